@@ -644,13 +644,13 @@ t.test('of an aggregate with a subject it is remembered that it refused, and not
 t.test('a command that follows another is decided right after it, or not at all', async t => {
   const store = holdable(createMemoryStore())
   const solo = await withHost(t, { store })
-  const add = (commandId: string, after?: string) =>
+  const add = (commandId: string, behind?: string) =>
     solo.host.execute(partition, {
       aggregate: { type: 'counter', id: 'a' },
       command: { type: 'Add', data: { by: 1 } },
       commandId,
       metadata: {},
-      ...(after === undefined ? {} : { after }),
+      ...(behind === undefined ? {} : { behind }),
     })
   await add('one')
   store.hold()

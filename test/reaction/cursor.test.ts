@@ -12,10 +12,11 @@ import { eventually } from '../runtime/memory-cluster.ts'
 /** Of one event and of two, in turn: entry 1 has one. */
 function eventsOf(entries: number, charactersOf: (index: number) => number): readonly StoredEvent[] {
   const rows: StoredEvent[] = []
+  const own = { aggregateType: 'counter', commandId: 'c', metadata: '{}' }
   for (let index = 1; index <= entries; index += 1) {
     const data = JSON.stringify('x'.repeat(charactersOf(index)))
     for (let offset = 0; offset <= (index + 1) % 2; offset += 1)
-      rows.push({ index, offset, sequence: rows.length + 1, data, metadata: '{}' } as StoredEvent)
+      rows.push({ ...own, index, offset, sequence: rows.length + 1, data } as StoredEvent)
   }
   return rows
 }

@@ -17,8 +17,10 @@ function openCounting(t: Test, path: string) {
   connection.prepare = ((sql: string) => {
     const statement = prepare(sql) as Statement<unknown[], unknown>
     const { get, all } = statement
-    // Many aggregates may share an entry of this index: a search that does not count them has no end of its own.
-    const unsaid = sql.includes('log_by_command') ? Number.POSITIVE_INFINITY : 1
+    // Many aggregates may share an entry of this index: a search that does not count them has no end of its own. What is left of a
+    // removed command is found by a hash that has its aggregate in it.
+    const isShared = sql.includes('log_by_command') && !sql.includes("kind = 'removed'")
+    const unsaid = isShared ? Number.POSITIVE_INFINITY : 1
     const count = (row: unknown): void => {
       counted.rows += (row as { readonly looked?: number } | undefined)?.looked ?? unsaid
     }
