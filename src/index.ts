@@ -138,6 +138,7 @@ export type { Accepted, Outcome, Rejected } from './core/outcome.ts'
 export type { Position } from './core/position.ts'
 export type { NewQueryMessage, QueryMessage } from './core/query-message.ts'
 export type { RecordedEvent, StoredEvent } from './core/record.ts'
+export type { Retention } from './core/retention.ts'
 export type { AccessToken } from './core/rights.ts'
 export {
   type Forgotten,

@@ -10,6 +10,8 @@ export interface ArchiveState {
   readonly restorePoint: string | null
   /** ISO 8601: all that was acknowledged by then can be restored. Later than the restore point when nothing has happened since. */
   readonly completeUntil: string | null
+  /** How far it has the history, where this node has written or read that. */
+  readonly token?: string | undefined
   /** Entries, while there is much to copy. */
   readonly copying: { readonly done: number; readonly total: number } | null
   /** Why it gets nothing, or cannot be read from this node, in words. */

@@ -107,6 +107,10 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         completeUntil: time()
           .nullable()
           .describe('All that was acknowledged by then can be restored. Null: nothing yet.'),
+        token: z
+          .string()
+          .optional()
+          .describe('How far it has the history; only the node that copies says so.'),
         copying: z
           .object({ done: count(), total: count() })
           .nullable()

@@ -1,7 +1,8 @@
 // What a restore and a recovery write after the entries that are left.
 import type { AggregateKey } from '../core/command.ts'
 import type { StoredEvent } from '../core/record.ts'
-import { removedEventType, removeIdPrefix } from '../core/system-types.ts'
+import { removedEvent } from '../core/retention.ts'
+import { isDeletion, removeIdPrefix } from '../core/system-types.ts'
 import type { Entry } from '../raft/entry.ts'
 import { readRestored, restoredRecord } from '../reaction/restores.ts'
 import { hashEntry } from '../store/hash-entry.ts'
@@ -51,11 +52,11 @@ export function removedPayload(
     last = page.at(-1) ?? last
     if (page.length < pageEvents) break
   }
-  if (last === undefined || last.type === removedEventType) return null
+  if (last === undefined || isDeletion(last)) return null
   const through = last.sequence
   return encodeRecord({
     ...{ aggregate, commandId: `${removeIdPrefix}${through}`, firstSequence: through + 1 },
     ...{ timeMs, metadata: '{}' },
-    events: [{ type: removedEventType, version: 1, data: JSON.stringify({ through }) }],
+    events: [removedEvent({ through })],
   })
 }

@@ -4,6 +4,7 @@ import { checkEventSchemas, checkSynchronous, inWords } from './check-definition
 import type { Command, CommandContext } from './command.ts'
 import { GlynError } from './errors.ts'
 import type { DomainEvent } from './event.ts'
+import { checkRetentions, type Retention } from './retention.ts'
 import { isSystemType, systemPrefix } from './system-types.ts'
 import {
   checkChains,
@@ -103,6 +104,16 @@ export interface Aggregate<
    * an hour that the same patient has booked already. Otherwise an aggregate may take again what it holds.
    */
   readonly claimsOnce?: boolean
+  /**
+   * An aggregate whose last command has yielded one of these events has ended. After `keepFor` all its events are removed, and it takes no more
+   * commands. Every query that reads the type has to say `needsEnded: false`.
+   */
+  readonly ends?: Retention<Event['type']>
+  /**
+   * Closes the books: each of these events sets the whole state, so that `apply` needs nothing of what came before its command. That is removed
+   * after `keepFor`, and the aggregate goes on. Every query that reads the type has to say `needsEnded: false`.
+   */
+  readonly carry?: Retention<Event['type']>
 }
 
 /** Any aggregate: every definition can be given where this is asked for. */
@@ -156,6 +167,8 @@ interface Inferred<
   /** Texts: as types they would take the place of those that are inferred from handle. */
   readonly events?: readonly string[]
   readonly eventSchemas?: { readonly [type: string]: StandardSchemaV1 }
+  readonly ends?: Retention
+  readonly carry?: Retention
 }
 
 /** An aggregate with `claims` rejects commands with a code of its own, and a grouped one with those of the others that it asks. */
@@ -321,10 +334,8 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
   if (grouped !== undefined && typeof grouped !== 'boolean') complain('grouped', grouped, 'true or false')
   if (commands !== undefined && (typeof commands !== 'object' || commands === null))
     complain('commands', commands, 'an object by type')
-  checkEventSchemas(value, (field, found, allowed) => complain(`${String(type)}: ${field}`, found, allowed))
-  checkChains(value as { events?: unknown; upcast?: unknown }, (field, found, allowed) =>
-    complain(`${String(type)}: ${field}`, found, allowed),
-  )
+  for (const check of [checkEventSchemas, checkChains, checkRetentions])
+    check(value, (field, found, allowed) => complain(`${String(type)}: ${field}`, found, allowed))
 }
 
 export const namePattern = /^[A-Za-z][A-Za-z0-9_.-]{0,127}$/

@@ -2,7 +2,7 @@
 // What they say together counts or nothing of it does.
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { type AggregateGroup, type AggregateKey, type CommandContext, toJsonCommand } from './command.ts'
-import { type Decided, decide } from './decide.ts'
+import { checkCarried, type Decided, decide } from './decide.ts'
 import { GlynError } from './errors.ts'
 import { limits } from './limits.ts'
 import { checkAggregateKey } from './names.ts'
@@ -135,6 +135,8 @@ export function decideInGroup(
       `${definition.type}: handle(${command.type}) changes ${names} and yields no event of its own; allowed: with one, which keeps the id of the command`,
     )
   }
+  // One of them may have been asked several times.
+  for (const other of changed) checkCarried(other.definition, other.events, other.state)
   return { ...decided, others: changed }
 }
 

@@ -4,10 +4,12 @@ import { isPromise } from './check-definition.ts'
 import type { AggregateKey, Command, CommandContext } from './command.ts'
 import { GlynError } from './errors.ts'
 import type { DomainEvent } from './event.ts'
+import { showValue } from './format.ts'
 import { toJson } from './json.ts'
 import { limits } from './limits.ts'
 import { copyState } from './own-state.ts'
 import type { RecordedEvent } from './record.ts'
+import { carriedIn, differenceOf } from './retention.ts'
 import { eventIssues, schemaIssues, validateAtOnce } from './schema-issues.ts'
 import { isLikeSealed, sealedField } from './sealed-data.ts'
 import { onLoan, type StateAccess } from './state-access.ts'
@@ -72,7 +74,33 @@ export function decide(
     next = access.change(next, type, apply, events.length > 0)
     events.push(recorded)
   }
+  if (aggregate.carry !== undefined) checkCarried(aggregate, events, next)
   return { type: 'accepted', events, state: next }
+}
+
+/** Throws AGGREGATE_FAILED where the events of one command close the books, and the state after them needs earlier ones. */
+export function checkCarried(
+  aggregate: AnyAggregate,
+  events: readonly RecordedEvent[],
+  state: unknown,
+): void {
+  const carried = carriedIn(aggregate, events)
+  if (carried === undefined) return
+  const what = `${aggregate.type}: ${carried.type} is in carry.events, so the events of its command`
+  // One more says that the books are closed.
+  if (events.length >= limits.eventsPerCommandMax)
+    throw new GlynError('MESSAGE_TOO_LARGE', `${what} have to be fewer than ${limits.eventsPerCommandMax}`)
+  const alone = events.reduce(
+    (before, { type, version, data }) =>
+      applyNew(aggregate, before, { type, version, data: JSON.parse(data) as unknown }),
+    copyState(aggregate.emptyState, true),
+  )
+  const found = differenceOf(copyState(state, true), alone)
+  if (found === null) return
+  throw new GlynError(
+    'AGGREGATE_FAILED',
+    `${what} have to make the whole state from emptyState; ${found.path} would be ${showValue(found.other)} instead of ${showValue(found.one)}. Put it into the event, and let apply set it`,
+  )
 }
 
 /** As {@link applyEvent}, for an event that is not stored yet: without a state after it, it never is. */

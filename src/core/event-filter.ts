@@ -34,7 +34,7 @@ export interface ForgottenEvent {
   readonly data: Forgotten
 }
 
-/** What readers get when the events of an aggregate before this one are gone, if their filter has its type. */
+/** What readers get when the events of an aggregate before this one count no more, if their filter has its type. */
 export interface RemovedEvent {
   readonly type: 'glyn.Removed'
   readonly data: Removed

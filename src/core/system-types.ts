@@ -65,13 +65,28 @@ export interface Forgotten {
   readonly key: string
 }
 
-/** In an aggregate whose events before this one are gone: nobody reads them any more. */
+/** In an aggregate whose events before this one count no more. They are gone, or go when every reader is through. */
 export const removedEventType = `${systemPrefix}Removed`
 
 /** The data of an event of {@link removedEventType}. */
 export interface Removed {
-  /** Events 1 to this sequence are gone. */
+  /** Events 1 to this sequence count no more. */
   readonly through: number
+  /** `ended`: because of `ends`. `carried`: because of `carry`, and the next events set the state anew. Left out: somebody has deleted it. */
+  readonly reason?: 'ended' | 'carried'
+}
+
+/** Somebody has deleted the aggregate with this event, as it is stored. */
+export const isDeletion = ({ type, data }: { readonly type: string; readonly data: string }): boolean =>
+  type === removedEventType && (JSON.parse(data) as Removed).reason === undefined
+
+/** Of glyn-node's own: the events before some of {@link removedEventType} that have a `reason` are gone now. */
+export const releasedEventType = `${systemPrefix}Released`
+
+/** The data of an event of {@link releasedEventType}: aggregates of one type by id, and the last sequence of each that is gone. */
+export interface Released {
+  readonly type: string
+  readonly through: readonly (readonly [id: string, sequence: number])[]
 }
 
 /** Ids of the commands that remove events begin so: the sequence of the last of them follows. */

@@ -36,6 +36,7 @@ import {
   ofReplicasBehind,
   ofStandingMoves,
 } from './watchers/partitions.ts'
+import { ofHeldUp, ofNeedingQueries } from './watchers/retention.ts'
 import { ofDiskSpace, ofDiskSpeed, ofOwnStore, ofSharedStore } from './watchers/stores.ts'
 
 /** A node looks at each promise so often, also when nobody asks. */
@@ -346,6 +347,26 @@ export const watchedPromises: readonly WatchedPromise[] = [
     severity: 'warning',
     toldWithinMs: lookMs,
     find: ofHistory,
+  },
+  {
+    name: 'ends-allowed',
+    holds: 'No query needs the events that `ends` and `carry` are to remove',
+    promisedIn: ['history.md'],
+    kind: 'plugin',
+    severity: 'warning',
+    toldWithinMs: lookMs,
+    find: ofNeedingQueries,
+  },
+  {
+    name: 'ends',
+    holds: 'Events are removed when their time is over',
+    promisedIn: ['history.md'],
+    kind: 'history',
+    severity: 'info',
+    patienceMs: 600_000,
+    meanwhile: 'it is tried again all the time',
+    toldWithinMs: 660_000 + lookMs,
+    find: ofHeldUp,
   },
   {
     name: 'files',

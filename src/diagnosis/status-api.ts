@@ -17,6 +17,7 @@ import { packageVersion } from '../platform/version.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 import type { NodeQueries } from '../runtime/node-queries.ts'
 import type { NodeParts } from '../runtime/parts/node-parts.ts'
+import type { HeldUp } from '../runtime/removal/sweeper.ts'
 import type { StoreGate } from '../runtime/store-gate.ts'
 import { repeat } from '../time/waiting.ts'
 import type { CallCounts } from './call-counts.ts'
@@ -34,6 +35,7 @@ import { sourcesOfParts } from './sources-of-parts.ts'
 import type { StatusSources } from './status-sources.ts'
 import { systemStats } from './system-stats.ts'
 import { ofFilters } from './watchers/code.ts'
+import { needingQueries, ofNeedingQueries } from './watchers/retention.ts'
 
 /** Leaders that do not say in this time how far consumers are are named. */
 const consumersTimeoutMs = 1000
@@ -85,6 +87,7 @@ export function createStatusApi(init: {
   readonly historyProblems: readonly string[]
   /** Of what was loaded when the node started. */
   readonly pluginProblems: readonly string[]
+  readonly heldUp: () => readonly HeldUp[]
   /** Null: this node has none. */
   readonly archive: () => ArchiveState | null
   /** Of the server in front of this node; null without TLS. */
@@ -160,6 +163,8 @@ export function createStatusApi(init: {
       aggregates: init.aggregates,
       kinds: gate === undefined ? () => store.eventKinds() : null,
     }),
+    needingQueries: needingQueries(queries.host.reads(), init.aggregates, () => store.eventKinds()),
+    heldUp: init.heldUp(),
     pluginProblems: [...init.pluginProblems, ...queries.problems()],
   })
 
@@ -189,7 +194,7 @@ export function createStatusApi(init: {
   const toldFilters = new Set<string>()
   /** Whoever writes a file looks at the log, and not at the status. */
   const tellFilters = (seen: StatusSources): void => {
-    for (const finding of ofFilters(seen)) {
+    for (const finding of [...ofFilters(seen), ...ofNeedingQueries(seen)]) {
       const text = textOf(finding)
       if (toldFilters.has(text) || toldFilters.size >= filtersToldMax) continue
       toldFilters.add(text)

@@ -7,6 +7,7 @@ import type { ClusterState } from '../cluster/cluster-state.ts'
 import type { LostLink } from '../cluster/member-contacts.ts'
 import type { StandingMove } from '../cluster/move-watch.ts'
 import type { QuarantineStatus } from '../partition/quarantine.ts'
+import type { QueryReads } from '../query/define-query.ts'
 import type { QueryStatus } from '../query/query.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 import type { ReactionStatus } from '../reaction/reaction-status.ts'
@@ -16,6 +17,7 @@ import type { TwiceHeld } from '../runtime/parts/claim-rules.ts'
 import type { Contacts } from '../runtime/parts/contacts.ts'
 import type { Unordered } from '../runtime/parts/cut-waits.ts'
 import type { MissingReplicas } from '../runtime/parts/missing-replicas.ts'
+import type { HeldUp } from '../runtime/removal/sweeper.ts'
 import type { Truncation } from '../store/shared-log.ts'
 import type { OddNames } from './filter-names.ts'
 
@@ -34,6 +36,14 @@ export interface Running {
   readonly runs: readonly string[] | null
   /** Null: it has none. Left out by members of earlier releases. */
   readonly archive?: ArchiveState | null
+}
+
+/** A query that reads types with `ends` or `carry`, and does not say that it can do without what these remove. */
+export interface NeedingQuery extends Pick<QueryReads, 'form'> {
+  readonly name: string
+  readonly types: readonly string[]
+  /** Some of their events may be gone already: it is newer than that. */
+  readonly mayLack: boolean
 }
 
 export interface StatusSources {
@@ -102,6 +112,10 @@ export interface StatusSources {
   /** Kinds of events that rest here and that nothing which is loaded can read, a line each. */
   readonly historyProblems: readonly string[]
   readonly oddNames: readonly OddNames[]
+  /** Of this node. None when left out. */
+  readonly needingQueries?: readonly NeedingQuery[]
+  /** In the partitions that this node leads. Nothing when left out. */
+  readonly heldUp?: readonly HeldUp[]
   /** Files of the config directory that were not loaded, a line each. */
   readonly pluginProblems: readonly string[]
 }

@@ -1,9 +1,9 @@
 // What `stats` says of a node: what rests on its disk, and what was asked of it since it runs.
 import type { CommandCounts, SystemStats } from '../api/inspection.ts'
 import type { NodeStatus } from '../api/node-api.ts'
-import { isForReaders } from '../core/system-types.ts'
+import { isForReaders, removedEventType } from '../core/system-types.ts'
 import type { QueryStatus } from '../query/query.ts'
-import type { LocalStore } from '../store/store.ts'
+import type { EventKind, LocalStore } from '../store/store.ts'
 import type { CallCounts } from './call-counts.ts'
 
 export function systemStats(facts: {
@@ -46,11 +46,18 @@ export function systemStats(facts: {
   }
 }
 
+/** Each closing of books is one more beginning, and an aggregate that has ended is none: until the events before the word of that are removed. */
+function countAggregates(store: LocalStore, type: string, kinds: readonly EventKind[]): number {
+  const beginnings = kinds.reduce((sum, kind) => sum + kind.aggregates, 0)
+  const words = kinds.find(({ eventType }) => eventType === removedEventType)?.events
+  return words === undefined ? beginnings : beginnings - Math.max(0, words - store.countRemoved(type))
+}
+
 function aggregatesByType(store: LocalStore): SystemStats['store']['aggregates'] {
   const kinds = store.eventKinds().filter(isForReaders)
   return [...Map.groupBy(kinds, ({ aggregateType }) => aggregateType)].map(([type, ofType]) => ({
     type,
-    aggregates: ofType.reduce((sum, kind) => sum + kind.aggregates, 0),
+    aggregates: countAggregates(store, type, ofType),
     events: ofType.reduce((sum, kind) => sum + kind.events, 0),
     kinds: ofType.map(({ eventType, version, events }) => ({ type: eventType, version, events })),
   }))

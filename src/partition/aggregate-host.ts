@@ -47,6 +47,8 @@ export interface AggregateHostInit {
   readonly recordGrouped?: (type: string) => Promise<void> | undefined
   /** All members read rejections that rest encrypted. Left out: they do not. */
   readonly sealsRejections?: () => boolean
+  /** All members know aggregates whose first events count no more. Left out: they do not. */
+  readonly mayRemove?: () => boolean
   /**
    * Resolves when what is committed now comes after these places in the order of all events; undefined: it does. Rejects with QUERY_LAGGING after
    * a moment. Left out: there is no such order.
@@ -162,6 +164,7 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
   const sealsRejections = init.sealsRejections ?? (() => false)
   const execute = createCommandExecutor({
     ...{ ...parts, log, sealsRejections, timings, traffic },
+    mayRemove: init.mayRemove ?? (() => false),
     whenAllReached: init.whenAllReached,
   })
   const append = createEventAppender(parts)

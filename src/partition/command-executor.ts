@@ -13,15 +13,15 @@ import { checkAggregateKey, checkName } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { copyState } from '../core/own-state.ts'
 import type { Positions } from '../core/position.ts'
-import { type StoredEvent, toStoredEvents } from '../core/record.ts'
+import { type RecordedEvent, type StoredEvent, toStoredEvents } from '../core/record.ts'
+import { carriedIn, removedEvent } from '../core/retention.ts'
 import {
   type Forgotten,
   forgetIdPrefix,
   forgottenEventType,
   isSystemType,
   ownIdPrefix,
-  type Removed,
-  removedEventType,
+  processPrefix,
   removeIdPrefix,
 } from '../core/system-types.ts'
 import type { PairCounts, Timings } from '../core/timings.ts'
@@ -85,6 +85,8 @@ export function createCommandExecutor(init: {
   readonly journal: Pick<Journal, 'keepsRetries' | 'cipher'>
   /** All members read rejections that are encrypted. */
   readonly sealsRejections: () => boolean
+  /** All members know aggregates whose first events count no more. */
+  readonly mayRemove: () => boolean
   readonly aggregates: AggregateBindings
   readonly calls: Calls
   readonly actors: AggregateActors
@@ -149,7 +151,7 @@ export function createCommandExecutor(init: {
     const refused =
       refuseOtherSequence(actor.proposedSequence, envelope) ?? refuseChangedGroup(leadership, actor, envelope)
     if (refused !== undefined) return refused
-    if (isRemoval) return removeEvents(actor)
+    if (isRemoval) return removeEvents(actor, command.data as RemoveOrder)
     if (command.type === claimCommand) return claimHeld(leadership, actor, taking)
     return decideOrFail(actor.definition, actor.proposedState, envelope, {
       sequence: actor.proposedSequence,
@@ -178,7 +180,7 @@ export function createCommandExecutor(init: {
           commandId,
           timeMs,
           metadata: JSON.stringify(metadata),
-          events: decided.events,
+          events: closingBooks(actor, decided.events),
           stateAfter: decided.state,
           title: command.type,
           kind: 'events',
@@ -192,6 +194,15 @@ export function createCommandExecutor(init: {
       if (rejection === undefined) throw error
       return { type: 'rejected', rejection }
     }
+  }
+
+  /** Where they carry the state on, it is said first that those before them count no more. Until that may be said, the next closing does. */
+  function closingBooks(
+    { definition, proposedSequence: through }: AggregateActor,
+    events: readonly RecordedEvent[],
+  ): readonly RecordedEvent[] {
+    if (carriedIn(definition, events) === undefined || through === 0 || !init.mayRemove()) return events
+    return [removedEvent({ through, reason: 'carried' }), ...events]
   }
 
   async function executeInGroup(
@@ -260,7 +271,7 @@ export function createCommandExecutor(init: {
         before.length > 0 ||
         proposals.find(leadership, actor, { commandId: envelope.commandId }) !== undefined ||
         journal.keptOf(actor, { commandId: envelope.commandId }).length > 0
-      if (!isUsed) return { actor, events, stateAfter: state }
+      if (!isUsed) return { actor, events: closingBooks(actor, events), stateAfter: state }
       const name = `${aggregate.type}/${aggregate.id}`
       const text = `the command id ${envelope.commandId} was sent to ${name} before, which this command changes, too; send it with an id of its own`
       throw new GlynError('INVALID_ARGUMENT', text)
@@ -529,23 +540,30 @@ const withKeys = (
         return key === undefined ? row : { ...row, key }
       })
 
+/** The data of a command that removes events. */
+export interface RemoveOrder {
+  readonly reason?: 'ended'
+  /** It has ended by itself, and somebody deletes it: at once, and from what a restore brings back. */
+  readonly isAgain?: boolean
+}
+
 /** All that it has, and nothing twice. */
-const removeEvents = (actor: AggregateActor): Decided => {
+const removeEvents = (actor: AggregateActor, { reason, isAgain = false }: RemoveOrder): Decided => {
   const { definition, proposedSequence: through } = actor
-  const isOver = through === 0 || hasEnded(actor)
-  const data: Removed = { through }
+  const isOver = through === 0 || (hasEnded(actor) && !isAgain)
   return {
     type: 'accepted',
-    events: isOver ? [] : [{ type: removedEventType, version: 1, data: JSON.stringify(data) }],
+    events: isOver ? [] : [removedEvent(reason === undefined ? { through } : { through, reason })],
     state: isOver ? actor.proposedState : copyState(definition.emptyState, true),
   }
 }
 
-/** A process is told as of any refusal. */
+/** A process is told as of any refusal. Its own instances pass over what comes after their end, as they did before. */
 const refuseEnded = (
-  { key }: AggregateActor,
+  { key, proposedState: state }: AggregateActor,
   { keepsOutcome }: Pick<CommandEnvelope, 'keepsOutcome'>,
 ): DecidedOrFailed => {
+  if (key.type.startsWith(processPrefix)) return { type: 'accepted', events: [], state }
   const error = aggregateEnded(key)
   return keepsOutcome === true
     ? { type: 'rejected', rejection: reject(error.code, error.message) }

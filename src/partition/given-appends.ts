@@ -76,16 +76,22 @@ export function createEventAppender(init: {
     if (left !== undefined && isRemovedOutcome(first, commandId)) acceptedOnce(append, { left, replicas: 0 })
     if (left !== undefined) return Promise.resolve(duplicateOf(first))
     if (hasEnded(actor)) throw aggregateEnded(append.aggregate)
-    beginAfterRemoved(actor, append)
-    if (expectedSequence !== actor.proposedSequence) return leadership.journal.judge(actor, append)
-    const proposal = proposals.propose(leadership, actor, {
-      ...{ commandId, timeMs, metadata, events },
-      stateAfter: stateAfter(actor.definition, actor.proposedState, events),
-      title: `the append ${commandId}`,
-      kind: 'events',
-      keepsOutcome: false,
-    })
-    return answerOf(leadership, proposal, false)
+    const { proposedSequence } = actor
+    if (expectedSequence !== sequenceBefore(actor, append)) return leadership.journal.judge(actor, append)
+    try {
+      actor.proposedSequence = expectedSequence
+      const proposal = proposals.propose(leadership, actor, {
+        ...{ commandId, timeMs, metadata, events },
+        stateAfter: stateAfter(actor.definition, actor.proposedState, events),
+        title: `the append ${commandId}`,
+        kind: 'events',
+        keepsOutcome: false,
+      })
+      return answerOf(leadership, proposal, false)
+    } catch (error) {
+      actor.proposedSequence = proposedSequence
+      throw error
+    }
   }
 
   /** Takes what has no answer yet, one after the other. */
@@ -173,19 +179,21 @@ async function answerOf(
 }
 
 /**
- * An aggregate whose first events are gone begins elsewhere with the event that says so. Throws INVALID_ARGUMENT for such an event anywhere
- * else: nobody removes events by appending some.
+ * The sequence that these events have to follow. An aggregate whose first events are gone begins elsewhere with the event that says so. Throws
+ * INVALID_ARGUMENT for a deletion anywhere else: nobody removes events by appending some. An end, and closed books, may come after all events, or after
+ * some: the others were removed while an export was made.
  */
-function beginAfterRemoved(actor: AggregateActor, { aggregate, expectedSequence, events }: Append): void {
+function sequenceBefore({ proposedSequence }: AggregateActor, { aggregate, events }: Append): number {
   const place = events.findLastIndex(({ type }) => type === removedEventType)
-  if (place === -1) return
-  const { through } = JSON.parse(events[place]?.data ?? '{}') as Partial<Removed>
-  if (place > 0 || through !== expectedSequence || actor.proposedSequence > 0)
-    throw new GlynError(
-      'INVALID_ARGUMENT',
-      `${aggregate.type}/${aggregate.id}: ${removedEventType} is written by glyn-node; allowed: as the first event of an aggregate that has none here`,
-    )
-  actor.proposedSequence = through
+  if (place === -1) return proposedSequence
+  const { through = 0, reason } = (JSON.parse(events[place]?.data ?? '{}') ?? {}) as Partial<Removed>
+  const isAnnounced = reason === (events.length === 1 ? 'ended' : 'carried')
+  if (place === 0 && Number.isSafeInteger(through) && through > 0 && (proposedSequence === 0 || isAnnounced))
+    return Math.max(proposedSequence, through)
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `${aggregate.type}/${aggregate.id}: ${removedEventType} is written by glyn-node; allowed: as the first event of an aggregate that has none here. To delete this one: glyn-node delete ${aggregate.type} ${aggregate.id}`,
+  )
 }
 
 const duplicateOf = (events: readonly StoredEvent[]): AppendResult => ({ type: 'duplicate', events })

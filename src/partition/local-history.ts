@@ -203,7 +203,7 @@ export function createLocalHistory(init: {
     // Those of events that are gone only the store knows.
     const removed = read.findLast(({ type }) => type === removedEventType)
     if (removed === undefined) return
-    actor.removedSequence = removed.sequence
+    actor.removedSequence = Math.max(actor.removedSequence, removed.sequence)
     commandIds.unreadThrough = 0
   }
 

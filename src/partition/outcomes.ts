@@ -39,11 +39,13 @@ export function acceptedWith(
   const last = rows.at(-1)
   invariant(last !== undefined, 'an entry of a command holds at least one event')
   const position = { partition: last.partition, index: last.index }
+  // That the books are closed is none of the events that `handle` has yielded.
+  const own = rows.length > 1 && rows[0]?.type === removedEventType ? rows.slice(1) : rows
   return {
     type: 'accepted',
     commandId: last.commandId,
     aggregate: { type: last.aggregateType, id: last.aggregateId },
-    events: rows.map(toEventEnvelope),
+    events: own.map(toEventEnvelope),
     sequence: last.sequence,
     position,
     token: tokenOf(position),
@@ -139,7 +141,10 @@ export function refuseOtherSequence(
 }
 
 export const aggregateEnded = ({ type, id }: AggregateKey): GlynError =>
-  new GlynError('AGGREGATE_ENDED', `${type}/${id} was deleted, and takes no more commands; allowed: a new id`)
+  new GlynError(
+    'AGGREGATE_ENDED',
+    `${type}/${id} has ended or was deleted, and takes no more commands; allowed: a new id`,
+  )
 
 /** What a command has led to is gone: the store gives what is left in its place. */
 export const isRemovedOutcome = (

@@ -94,10 +94,8 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
       'an object { name, handle, … } or a function (aggregateId, events) => …',
     )
   }
-  const { name, formerly, version, filter, order, init, handle, onMessage, answer } = value as Record<
-    string,
-    unknown
-  >
+  const { name, formerly, version, filter, order, needsEnded, init, handle, onMessage, answer } =
+    value as Record<string, unknown>
   checkQueryName(name)
   const isName = typeof formerly === 'string' && queryNamePattern.test(formerly)
   if (formerly !== undefined && !(isName && formerly !== name))
@@ -106,6 +104,8 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
     throw invalid('version', version, 'a positive integer')
   }
   if (order !== undefined && order !== 'cluster') throw invalid('order', order, "'cluster', or nothing")
+  if (needsEnded !== undefined && typeof needsEnded !== 'boolean')
+    throw invalid('needsEnded', needsEnded, 'true or false')
   if (typeof handle !== 'function')
     throw invalid('handle', handle, 'a function (aggregateId, events, { db })')
   if (isAsync(handle)) {
@@ -135,6 +135,7 @@ export interface QueryReads {
   readonly filter: EventFilter
   /** As in {@link QueryDefinition}. */
   readonly order?: 'cluster' | undefined
+  readonly needsEnded?: boolean | undefined
   readonly questions: readonly QueryQuestion[]
 }
 

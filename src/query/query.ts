@@ -47,6 +47,11 @@ export interface QueryDefinition<
    * Left out: only those of one partition have an order. Not on a shared store.
    */
   readonly order?: 'cluster'
+  /**
+   * `false`: it may be built again without the events that `ends` and `carry` of an aggregate remove, and deletes what it has of them when it
+   * gets `glyn.Removed`. Left out: it needs them, so none are removed of the types that it reads.
+   */
+  readonly needsEnded?: boolean
   /** Creates tables. Runs at every start, before any event. */
   init?(db: QueryDatabase): void
   /**

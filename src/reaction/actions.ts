@@ -3,13 +3,13 @@
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { CommandOf } from '../core/aggregate-types.ts'
 import type { AggregateKey, Command } from '../core/command.ts'
+import { parseDelay } from '../core/delay.ts'
 import { GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { showValue } from '../core/format.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import { isSystemType, systemPrefix } from '../core/system-types.ts'
 import { checkMoment } from '../time/moment.ts'
-import { parseDelay } from './delay.ts'
 import { parseSchedule, type Schedule, type Weekday } from './schedule.ts'
 
 /** A command to an aggregate. */

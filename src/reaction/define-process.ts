@@ -3,6 +3,7 @@ import type { AnyAggregate } from '../core/aggregate.ts'
 import type { EventOf } from '../core/aggregate-types.ts'
 import { checkSynchronous } from '../core/check-definition.ts'
 import type { AggregateKey, Command } from '../core/command.ts'
+import { durationMs } from '../core/delay.ts'
 import type { DomainEvent, EnvelopeOf } from '../core/event.ts'
 import {
   type AggregatesFilter,
@@ -11,6 +12,7 @@ import {
   type FilteredType,
   withNamedFilter,
 } from '../core/event-filter.ts'
+import { keepForAllowed } from '../core/retention.ts'
 import type { ProcessAction } from './actions.ts'
 import {
   checkAttempts,
@@ -64,6 +66,11 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
    * under its old id. Pure. Without it, an instance that has ended is told nothing more.
    */
   restartOn?(event: EnvelopeOf<Event>): boolean
+  /**
+   * How long the steps of an instance stay after its end: `90d`, or `forever`. Left out: 30 days where old events are compressed, which gives their
+   * room back, and else for ever. Not with `restartOn`.
+   */
+  readonly keepFor?: string
   /** An aggregate said no to a command of this instance. Pure. Without it, the command is listed: `glyn-node processes refused`. */
   rejected?(state: State, rejection: ProcessRejection): ProcessReaction<State>
   /**
@@ -133,6 +140,7 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
     correlate,
     react,
     restartOn,
+    keepFor,
     rejected,
     startFrom,
     backfill,
@@ -154,6 +162,11 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
   if (typeof react !== 'function') complain('react', react, 'a function (state, event) => { state?, do? }')
   if (restartOn !== undefined && typeof restartOn !== 'function')
     complain('restartOn', restartOn, 'a function (event) => true or false')
+  if (keepFor !== undefined && keepFor !== 'forever') {
+    if (Number.isNaN(durationMs(keepFor))) complain('keepFor', keepFor, `${keepForAllowed}, or "forever"`)
+    if (restartOn !== undefined)
+      complain('keepFor', keepFor, 'none together with restartOn: an instance that may start again stays')
+  }
   if (rejected !== undefined && typeof rejected !== 'function')
     complain('rejected', rejected, 'a function (state, rejection) => { state?, do? }')
 }

@@ -65,6 +65,12 @@ export interface HostedReactions {
     readonly formerly: string
     readonly filter: EventFilter
   })[]
+  /** Those whose instances never start again, and how long each says that they stay after their end. */
+  ending(): readonly {
+    readonly name: string
+    readonly formerly: string
+    readonly keepFor?: string | undefined
+  }[]
   /** Of handlers, by name. */
   readonly timings: Timings
   /** Commands of handlers, by the name of the handler and the type of the aggregate that they went to. */
@@ -284,6 +290,10 @@ export function createHostedReactions(init: {
         ...{ kind: 'process' as const, name, formerly, filter: definition.filter ?? {} },
       })),
     ],
+    ending: () =>
+      [...processes].flatMap(([formerly, { name, definition }]) =>
+        definition.restartOn === undefined ? [{ name, formerly, keepFor: definition.keepFor }] : [],
+      ),
     timings,
     sentByHandlers,
     passedOver,

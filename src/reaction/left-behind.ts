@@ -4,6 +4,7 @@
 // such a timer.
 import type { AggregateKey } from '../core/command.ts'
 import type { StoredEvent } from '../core/record.ts'
+import { removedEventType } from '../core/system-types.ts'
 import { type PendingTimer, timerKey } from './checkpoint-aggregate.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import { takenOverId } from './derived-id.ts'
@@ -243,7 +244,10 @@ async function readInstance(
     const rows = await environment.store.readAggregate(aggregate, { ...range, limit: stepsPerRead })
     for (const row of rows) {
       const data = JSON.parse(row.data) as Reacted
-      state = applyStep(state, { type: row.type, data })
+      state =
+        row.type === removedEventType
+          ? { state: undefined, sequence: row.sequence, timers: {}, ended: true }
+          : applyStep(state, { type: row.type, data })
       if (row.type !== unlistedType && data.timers !== undefined) steps.set(row.sequence, data)
     }
     last = rows.at(-1) ?? last

@@ -2,11 +2,10 @@
 // past them. What one has put aside is not handled.
 import type { AggregateKey } from '../core/command.ts'
 import type { EventFilter } from '../core/event-filter.ts'
-import { isSystemType } from '../core/system-types.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import { type LeftBehindInit, leftPlaces, parkedOfLeft } from './left-behind.ts'
 import { lastFilterOf } from './missed.ts'
-import { ownersOf } from './names.ts'
+import { ownersOf, processKeys } from './names.ts'
 import { isSame, type ParkedOwner } from './parked-events.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
@@ -69,8 +68,20 @@ export async function whoIsNotThrough(
     const { places } = (await own?.status()) ?? { places: null }
     await look(consumerKey(consumer).split('/').slice(0, 2).join(' '), places?.get(last.partition), own)
   }
-  if (!isSystemType(aggregate.type)) lines.push(...(await whatIsLeftBehind(last, readers, partition?.left())))
+  lines.push(...(await whatIsLeftBehind(last, readers, partition?.left())))
   return lines
+}
+
+/** Of an instance: only its own process reads its steps. `process`: its first name. */
+export function whatIsUndone(
+  { aggregate, index }: LastEvent,
+  { partition, process }: { readonly partition: PartitionReactions | undefined; readonly process: string },
+): readonly string[] {
+  const { timers, out, unlisted } = processKeys(process)
+  const isDone = [timers, out, unlisted].every(
+    key => (partition?.cursor(key)?.status().position ?? 0) >= index,
+  )
+  return isDone ? [] : [`process ${process} has not done all that its instance ${aggregate.id} has decided`]
 }
 
 /** A file that is gone may come back, or be on other nodes: what it had still to do waits for it. `init`: undefined until it is known. */

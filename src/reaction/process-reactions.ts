@@ -6,13 +6,14 @@ import type { EventEnvelope } from '../core/event.ts'
 import { passesSinceRenamed } from '../core/event-filter.ts'
 import { checkName } from '../core/names.ts'
 import { eventIdOf, partIn, type StoredEvent } from '../core/record.ts'
+import { removedEventType } from '../core/system-types.ts'
 import { toEventEnvelope } from '../store/event-envelope.ts'
 import { timerKey } from './checkpoint-aggregate.ts'
 import type { AnyProcess } from './define-process.ts'
 import { inputId } from './derived-id.ts'
 import { processKeys } from './names.ts'
 import type { Led } from './partition-reactions.ts'
-import { instanceType, processOf, type Reacted, unlistedType } from './process-aggregate.ts'
+import { instanceType, processOf, type Reacted, reactedType, unlistedType } from './process-aggregate.ts'
 import {
   isFailure,
   isGivenUp,
@@ -38,7 +39,7 @@ export function processReactions(
   }
   const keys = processKeys(process.name)
   const isOfInstance = (row: StoredEvent): boolean => processOf(row.aggregateType) === process.name
-  const isStep = (row: StoredEvent): boolean => isOfInstance(row) && row.type !== unlistedType
+  const isStep = (row: StoredEvent): boolean => isOfInstance(row) && row.type === reactedType
   // Instances may have steps from before this partition was ever looked at.
   const common = {
     startFrom: 'beginning',
@@ -160,5 +161,5 @@ async function tell(
     return environment.send({ ...envelope, command: { type: 'PutAside', data } }, options)
   })
   // Whatever an instance is told is an event, unless it has ended.
-  if (stepsIn(told).length === 0) onPassedOver(instance, event)
+  if (stepsIn(told).length === 0 && row.type !== removedEventType) onPassedOver(instance, event)
 }

@@ -16,9 +16,10 @@ import {
 } from './hosted-reactions.ts'
 import { handleLeft, type LeftBehindOrder } from './left-behind.ts'
 import { processKeys, withLeftBehind } from './names.ts'
-import { type LastEvent, whoIsNotThrough } from './not-through.ts'
+import { type LastEvent, whatIsUndone, whoIsNotThrough } from './not-through.ts'
 import { allOf, type ParkedOwner } from './parked-events.ts'
 import { createPartitionReactions, type LastReader, type PartitionReactions } from './partition-reactions.ts'
+import { processOf } from './process-aggregate.ts'
 import type { ReactionEnvironment } from './reaction.ts'
 import { byName, createStatusOf, type OwnReactionStatus, type ReactionStatus } from './reaction-status.ts'
 import type { StuckTimers } from './timers.ts'
@@ -34,7 +35,7 @@ export interface ReactionsInit {
 export interface Reactions
   extends Pick<
     HostedReactions,
-    'aggregates' | 'start' | 'reads' | 'timings' | 'sentByHandlers' | 'instancesOf'
+    'aggregates' | 'start' | 'reads' | 'ending' | 'timings' | 'sentByHandlers' | 'instancesOf'
   > {
   /** This node serves the partition in this term, and `commitIndex` was committed when it began to. */
   lead(
@@ -69,7 +70,7 @@ export interface Reactions
   /** Timers of the partitions that this node leads, which do not fire. */
   stuckTimers(): readonly StuckTimers[]
   /**
-   * Who has not handled all events of an aggregate, a line each. For the leader of its partition. `consumers`: all there are.
+   * Who has not handled all events of an aggregate, or steps of an instance, a line each. For the leader of its partition. `consumers`: all there are.
    */
   notThrough(last: LastEvent, consumers: readonly StoredConsumer[]): Promise<readonly string[]>
   /** Finishes what is under way, within a bound, and writes down how far everything is. Nothing new is begun. */
@@ -185,6 +186,7 @@ export function createReactions(init: ReactionsInit): Reactions {
   return {
     aggregates: hosted.aggregates,
     reads: hosted.reads,
+    ending: hosted.ending,
     timings: hosted.timings,
     sentByHandlers: hosted.sentByHandlers,
     instancesOf: hosted.instancesOf,
@@ -277,8 +279,10 @@ export function createReactions(init: ReactionsInit): Reactions {
     async notThrough(last, consumers) {
       // Also without any: some may have been here before.
       need()
-      const readers = hosted.reads().map(one => ({ ...one, key: hosted.find(one.kind, one.name).key }))
       const partition = led.get(last.partition)
+      const process = processOf(last.aggregate.type)
+      if (process !== undefined) return whatIsUndone(last, { partition, process })
+      const readers = hosted.reads().map(one => ({ ...one, key: hosted.find(one.kind, one.name).key }))
       return [
         ...hosted.unloadedFiles().map(file => `${file} has not loaded, and may want these events`),
         ...(await whoIsNotThrough(last, { partition, readers, consumers })),

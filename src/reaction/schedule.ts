@@ -1,7 +1,8 @@
 // Turns that come again: every so often, or at a time of day in a time zone, also across a change of summer time.
+
+import { parseDelay } from '../core/delay.ts'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
-import { parseDelay } from './delay.ts'
 
 /** In English, in small letters. */
 export type Weekday = 'sunday' | 'monday' | 'tuesday' | 'wednesday' | 'thursday' | 'friday' | 'saturday'

@@ -65,7 +65,10 @@ import { claimsSubject } from './parts/claim-registers.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { findPlainReasons } from './plain-reasons.ts'
 import { createProcessesApi, createRefusedCounts } from './refused-commands.ts'
-import { createRemovals } from './removals.ts'
+import { createDeleteAggregate } from './removal/delete-aggregate.ts'
+import { type Copy, createHolders, placesOfQueries } from './removal/holders.ts'
+import { createRules } from './removal/retention-rules.ts'
+import { keptByStore, startSweeper } from './removal/sweeper.ts'
 import type { StoreGate } from './store-gate.ts'
 import { createStoryApi } from './story/story-of-node.ts'
 import { createSubscribers, subscribersTimeoutMs } from './subscribers.ts'
@@ -153,7 +156,8 @@ export function createNodeApi(init: {
     createParkedEventsApi(leaders, { kind, canPark: mayPark })
   const processes = { ...places, parts, clock, aggregates: aggregateApi, isPersonal }
   const followed = new Set<SubscriptionFilter>()
-  const logApi = createLogApi({ ...init, followed, elsewhere: gate?.store.location ?? null })
+  const copies = new Set<Copy>()
+  const logApi = createLogApi({ ...init, followed, copies, elsewhere: gate?.store.location ?? null })
   const consumers = createConsumersApi({ ...init, ...places, list, leaders, heads: logApi.heads })
   keepRefusals({ ...init, store, refusals: parts.host.refusals })
   const refusedCounts = createRefusedCounts({ ...processes, isShared })
@@ -168,12 +172,23 @@ export function createNodeApi(init: {
     consumers,
   }
 
-  const removals = createRemovals({
-    ...{ self: mesh.peerId, rpc, clock, parts, queries: queries.host },
-    consumers: async () => Object.values((await list.known()).byName),
-    consumersApi: consumers,
-    load: async ({ type, id }) => (await aggregateApi.loadAggregate(type, id)).state,
+  const holders = createHolders({
+    ...{ self: mesh.peerId, rpc, parts, consumersApi: consumers },
+    here: {
+      queries: partition => placesOfQueries(queries.host, partition),
+      copies: () => copies,
+      archive: init.archive,
+    },
+    consumers: async () => Object.values((await list.load({})).byName),
   })
+  const deleteAggregate = createDeleteAggregate({ rpc, clock, parts, holders })
+  const rules = createRules({
+    parts,
+    holders,
+    aggregates,
+    compresses: !isShared && store.compresses === true,
+  })
+  const heldUp = isShared ? () => keptByStore(rules(), clock) : startSweeper({ ...init, store, rules })
 
   const questions = createTimings()
   async function timed<Answer>(name: string, asked: Promise<Answer>): Promise<Answer> {
@@ -205,6 +220,7 @@ export function createNodeApi(init: {
     counts,
     followed,
     refusedCounts,
+    heldUp,
     consumers: consumers.list,
     isServing: ending.isServing,
   })
@@ -344,10 +360,13 @@ export function createNodeApi(init: {
           'INVALID_ARGUMENT',
           `the events rest in ${gate.store.location}, from which glyn-node deletes nothing; allowed: where the nodes keep the events themselves`,
         )
-      return await removals.deleteAggregate(type, id, {
-        timeoutMs: checkPositive('timeoutMs', timeoutMs),
-        signal,
-      })
+      return await deleteAggregate(
+        { type, id },
+        {
+          timeoutMs: checkPositive('timeoutMs', timeoutMs),
+          signal,
+        },
+      )
     },
 
     lostKeys: options => findLostKeys({ ...options, forget: false }),

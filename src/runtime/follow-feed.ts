@@ -22,6 +22,7 @@ import { hasPassed } from '../store/ordered-reader.ts'
 import { describeTruncation, type Truncation } from '../store/shared-log.ts'
 import { createWaker } from '../time/waker.ts'
 import { createOrderedPages, type OrderedPages, type OrderSource, type ReadEvents } from './ordered-pages.ts'
+import type { Copy } from './removal/holders.ts'
 
 /** Events read at a time from one partition: what takes half a millisecond with all that is made of them. */
 const pageEvents = 50
@@ -43,6 +44,8 @@ export interface FollowInit {
   readonly renamed?: RenamedTypes
   /** Holds a filter for each reader while it reads. */
   readonly followed?: Set<SubscriptionFilter> | undefined
+  /** Holds each reader that ends somewhere, as an export does, while it reads. */
+  readonly copies?: Set<Copy> | undefined
   readonly signal?: AbortSignal | undefined
   /** The node stops: the iteration ends with SHUTTING_DOWN, because there may be more. */
   readonly closed?: AbortSignal
@@ -115,6 +118,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       waker.wake()
     })
     const reading = { ...filter }
+    let copy: Copy | undefined
     let ordered: OrderedPages | undefined
     let seat: TailSeat | undefined
     /** Of the batch of the tail that comes next; null: what comes next is in the store. */
@@ -130,6 +134,8 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       for (const partition of open.keys()) if (!heads.has(partition)) open.delete(partition)
       const until = endingPositions(heads, init)
       const ends = until && own(until)
+      if (ends !== null && followed === undefined) copy = { name: 'an export', filter: reading, ends }
+      if (copy !== undefined) init.copies?.add(copy)
       let isFarBehind = false
       let keyless: unknown
       const onFailure = (error: unknown): void => {
@@ -237,6 +243,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       }
     } finally {
       init.followed?.delete(reading)
+      if (copy !== undefined) init.copies?.delete(copy)
       seat?.leave()
       stopAdvance()
       stopWatching?.()

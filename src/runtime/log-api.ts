@@ -17,6 +17,7 @@ import type { OrderSource } from './ordered-pages.ts'
 import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { upcastingFeed } from './parts/upcast-events.ts'
+import type { Copy } from './removal/holders.ts'
 import { subscribeToFeed } from './subscription.ts'
 
 export type LogApi = Pick<NodeApi, 'subscribe' | 'heads' | 'backup'>
@@ -41,6 +42,8 @@ export function createLogApi(init: {
   readonly elsewhere: string | null
   /** Filters of the subscriptions that are read. */
   readonly followed: Set<SubscriptionFilter>
+  /** Backups and exports that are being made. */
+  readonly copies?: Set<Copy>
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
 }): LogApi {
@@ -104,20 +107,29 @@ export function createLogApi(init: {
         inOrder: orderFor(order, ordered),
         closed,
         followed: init.followed,
+        copies: init.copies,
         partitions: parts.dataPartitions(),
         partitionOf: parts.partitionOf,
       })
     },
     heads: async ({ signal } = {}) =>
       formatToken(await readHeads(parts.logCopy, parts.dataPartitions(), untilClosed(signal))),
-    backup: ({ signal } = {}) =>
-      writeBackup({
-        elsewhere,
-        copy: parts.logCopy,
-        restorePoints: parts.restorePoints,
-        settings: () => ({ ...settings, ...parts.state().settings }),
-        timeMs: clock.wallTime(),
-        signal: untilClosed(signal),
-      }),
+    async *backup({ signal } = {}) {
+      // It ends there, or later.
+      const copy = { name: 'a backup', filter: {}, ends: new Map(parts.feed.heads()) }
+      init.copies?.add(copy)
+      try {
+        yield* writeBackup({
+          elsewhere,
+          copy: parts.logCopy,
+          restorePoints: parts.restorePoints,
+          settings: () => ({ ...settings, ...parts.state().settings }),
+          timeMs: clock.wallTime(),
+          signal: untilClosed(signal),
+        })
+      } finally {
+        init.copies?.delete(copy)
+      }
+    },
   }
 }

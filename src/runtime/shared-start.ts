@@ -157,6 +157,11 @@ export function checkShareable(
     '`grouped: true`',
   )
   refuse(({ claims }) => claims !== undefined, 'has claims, which cannot be kept unique', 'its claims')
+  refuse(
+    ({ ends, carry }) => ends !== undefined || carry !== undefined,
+    'has `ends` or `carry`, and no event can be removed',
+    'these',
+  )
 }
 
 // Whose history a shared store holds: nodes of one cluster must have one store, or they answer from two histories.

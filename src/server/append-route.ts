@@ -11,7 +11,7 @@ import { GlynError, toErrorBody } from '../core/errors.ts'
 import { fromJsonToWrite } from '../core/json.ts'
 import type { RecordedEvent } from '../core/record.ts'
 import { everything } from '../core/rights.ts'
-import { isOwnMetadata } from '../core/system-types.ts'
+import { isOwnMetadata, removedEventType } from '../core/system-types.ts'
 import { checkEventTime } from '../time/moment.ts'
 import { type Caller, signed } from './callers.ts'
 import { addLineRoute, type LineCall, lineKeyOf } from './line-calls.ts'
@@ -55,13 +55,19 @@ export function addAppendRoute(app: FastifyInstance, context: ServerContext): vo
 function signedAppend(append: GivenAppend, caller: Caller): GivenAppend {
   const metadata = JSON.parse(append.metadata) as Metadata
   const own = Object.keys(metadata).find(isOwnMetadata)
-  if (caller.name === null || (own !== undefined && caller.mayDoEverything())) return append
-  if (own !== undefined)
+  if (caller.name === null) return append
+  const refuse = (what: string): never => {
     throw new GlynError(
       'FORBIDDEN',
-      `metadata has ${JSON.stringify(own)}, which only a caller with the right ${everything} may send; import with such a token`,
+      `${what}, which only a caller with the right ${everything} may send; import with such a token`,
       { details: { token: caller.name, missing: everything } },
     )
+  }
+  // The events before it would count no more.
+  if (append.events.some(({ type }) => type === removedEventType) && !caller.mayDoEverything())
+    refuse(`an event is ${removedEventType}`)
+  if (own !== undefined)
+    return caller.mayDoEverything() ? append : refuse(`metadata has ${JSON.stringify(own)}`)
   return { ...append, metadata: JSON.stringify(signed(metadata, caller)) }
 }
 

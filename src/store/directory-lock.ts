@@ -38,7 +38,7 @@ export function lockDirectory(directory: string): DirectoryLock {
   const path = join(directory, 'lock')
   let database: Database.Database | null = null
   let asTaken: string
-  makeDirectory(directory, { what: 'the data directory' })
+  makeDirectory(directory, { what: 'the data directory', mode: 0o700 })
   try {
     database = new Database(path, { timeout: 0 })
     asTaken = hold(database)

@@ -150,6 +150,8 @@ export interface LocalStore {
    * `glyn.Removed`. Durable when it resolves; idempotent. Their room is given back later, as old history is compressed.
    */
   removeEvents(partition: number, removals: readonly Removal[]): Promise<void>
+  /** Aggregates of this type of which events are removed. It counts them, so it is for people who ask. */
+  countRemoved(type: string): number
   /** Left out where all events stay here. */
   readonly archivable?: ArchivableBlocks
   /** Resolves when a read that was refused with HistoryElsewhere can be repeated. Rejects with UNAVAILABLE. */

@@ -80,6 +80,14 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
     },
   },
   certificate: { certificateEndsMs: nowMs + 13 * 86_400_000 },
+  'ends-allowed': {
+    needingQueries: [{ name: 'revenue', form: 'definition', types: ['order'], mayLack: false }],
+  },
+  ends: {
+    heldUp: [
+      { owner: 'order', id: 'o-1', by: [{ text: 'a backup is being made', nodes: ['a'] }], sinceMs: nowMs },
+    ],
+  },
   'claimed-once': {
     twiceHeld: [
       {

@@ -2,11 +2,11 @@
 import t from 'tap'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import type { Command } from '../../src/core/command.ts'
+import { parseDelay } from '../../src/core/delay.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { after, at, cancel, end, send, sortActions } from '../../src/reaction/actions.ts'
 import { defineHandler, normalizeHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { parseDelay } from '../../src/reaction/delay.ts'
 import {
   dueId,
   inputId,

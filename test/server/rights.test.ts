@@ -201,6 +201,12 @@ t.test('each line of a batch is looked at', async t => {
   await ask('POST /v1/append', { as: all, type, body: lines(append('c', 0, ann), append('d', 0, byBoss)) })
   t.strictSame(await by('c'), { user: 'ann', 'glyn.by': 'holder-*' }, 'who may do everything has a name, too')
   t.strictSame(await by('d'), byBoss)
+  const ended = {
+    ...append('a', 9, ann),
+    events: [{ type: 'glyn.Removed', data: { through: 9, reason: 'ended' } }],
+  }
+  const { text } = await ask('POST /v1/append', { as, type, body: lines(ended) })
+  t.match(text, /"code":"FORBIDDEN".*an event is glyn.Removed/, 'who may append may not remove')
 })
 
 t.test('a stream has the events that its reader may see, and ends with the token', async t => {

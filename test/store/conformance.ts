@@ -620,6 +620,37 @@ export async function testConformance(t: Test, subject: ConformanceSubject): Pro
     },
   )
 
+  await t.test('an aggregate with a gap before closed books is read from there, in whole pages', async t => {
+    const store = await open(t)
+    const chain = createChain()
+    const aggregate = { type: 'bank_account', id: 'a' }
+    for (const [firstSequence, ...types] of [
+      [1, 'Deposited'],
+      [5, 'glyn.Removed', 'Carried'],
+      [7, 'Deposited'],
+      [8, 'glyn.Removed', 'Carried'],
+    ] as const) {
+      const events = types.map(type => ({ type, version: 1, data: '{}' }))
+      const record = {
+        aggregate,
+        firstSequence,
+        commandId: `c${firstSequence}`,
+        timeMs: 1,
+        metadata: '{}',
+        events,
+      }
+      chain.append('command', encodeRecord(record))
+    }
+    const hardState = { term: 1, vote: null, commit: 4 }
+    await store.write(batchOf({ partitions: [{ partition: 1, hardState, entries: chain.entries }] }))
+    const read = (limit: number): readonly number[] =>
+      store
+        .readAggregate(aggregate, { partition: 1, fromSequence: 1, throughIndex: 4, limit })
+        .map(({ sequence }) => sequence)
+    t.strictSame(read(3), [5, 6, 7], 'a short page would say that it ends there')
+    t.strictSame(read(99), [5, 6, 7, 8, 9])
+  })
+
   await t.test('settings are set, replaced and removed', async t => {
     const store = await open(t)
     await store.write(batchOf({ settings: { cluster: 'one', name: 'n' } }))

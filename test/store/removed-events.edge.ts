@@ -30,9 +30,9 @@ t.test(`${killsMin} kills leave each account whole or gone (GLYN_SEED=${seed})`,
     const chains = [1, 2].map(partition => createChain({ partition }))
     const writer = openSqliteWriter(path, { packing: { newestEvents: 300, charactersMin: 1500 } })
     allowBlocks(writer)
-    const idOf = (number: number): string =>
-      `${number % accounts < 30 ? 'gone' : 'left'}-${number % accounts}`
     const writes = chains.map((chain, place) => {
+      const idOf = (number: number): string =>
+        `${number % accounts < 30 ? 'gone' : 'left'}-${place}-${number % accounts}`
       for (let number = 0; number < entries; number += 1)
         chain.command(idOf(Math.floor(random() * 1e6)), { events: 1 + (number % 3) })
       for (let number = 0; number < 30; number += 1) chain.command(idOf(number), { type: 'glyn.Removed' })

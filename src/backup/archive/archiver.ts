@@ -10,6 +10,7 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
+import { formatToken } from '../../core/token.ts'
 import { packageVersion } from '../../platform/version.ts'
 import type { LogCopy } from '../../runtime/parts/log-copy.ts'
 import type { RestorePoints } from '../../runtime/parts/restore-points.ts'
@@ -405,6 +406,9 @@ export function createArchiver(init: ArchiverInit): Archiver {
       isWriter: init.isLeader(),
       restorePoint,
       completeUntil: completeMs === null ? null : new Date(completeMs).toISOString(),
+      ...(tail === null
+        ? {}
+        : { token: formatToken(new Map([...tail.ends].map(([id, { index }]) => [id, index]))) }),
       copying: progress,
       problem: problem ?? store.waitsFor() ?? rival() ?? wrongTime(),
       increments,

@@ -1,7 +1,7 @@
 // What was removed after a moment stays removed when that moment is restored: people who were deleted do not come back with an older state.
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import { isDeletion, removedEventType } from '../../core/system-types.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { type ArchiveReader, lastOf } from './archive-series.ts'
@@ -13,7 +13,7 @@ export interface RemovedLater {
   readonly unreadable: string | null
 }
 
-/** Those of which nothing was carried on. In all series from that of the moment on. */
+/** Those that somebody has deleted: what has only ended since comes back. In all series from that of the moment on. */
 export async function removedAfter(
   archive: ArchiveReader,
   { place, increment }: { readonly place: Place; readonly increment: Increment },
@@ -61,5 +61,5 @@ function removedBy({ kind, payload }: Entry): readonly AggregateKey[] {
   )
     return []
   const { aggregate, events } = decodeRecord(payload)
-  return events.length === 1 && events[0]?.type === removedEventType ? [aggregate] : []
+  return events.length === 1 && events.every(isDeletion) ? [aggregate] : []
 }

@@ -64,8 +64,8 @@ export function startQueryRunner(init: RunnerInit): void {
       query = loaded
       const { name, formerly, version, questions, onError, attempts } = loaded
       const takesMessages = loaded.definition?.onMessage !== undefined
-      const { filter = {}, order } = loaded.definition ?? {}
-      const reads = { form: loaded.form, filter, order, questions: describeQuestions(loaded) }
+      const { filter = {}, order, needsEnded } = loaded.definition ?? {}
+      const reads = { form: loaded.form, filter, order, needsEnded, questions: describeQuestions(loaded) }
       const code = init.code?.() ?? null
       const names = { name, formerly }
       port.post({

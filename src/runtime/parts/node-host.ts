@@ -1,5 +1,5 @@
 // Chooses what decides commands: aggregates on the log that this node replicates, or on the store that all nodes share.
-import { levelForSealedRejections } from '../../cluster/cluster-state.ts'
+import { levelForRemovals, levelForSealedRejections } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { cutsAggregate } from '../../core/event-order.ts'
 import type { Log } from '../../core/log.ts'
@@ -18,13 +18,16 @@ import type { Reactions } from '../../reaction/reactions.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { retentionAggregate } from '../removal/retention-aggregate.ts'
 import { secretAggregate } from './claim-registers.ts'
 import type { EventOrder } from './event-order.ts'
 import type { NodePubsub } from './node-pubsub.ts'
 
 /** Names the code of aggregates that are glyn-node's own: a snapshot of a form that is no more is not used. */
 const ownCode = 'glyn:1'
-const ownAggregates = new Map([claimAggregate, secretAggregate, cutsAggregate].map(one => [one.type, one]))
+const ownAggregates = new Map(
+  [claimAggregate, secretAggregate, cutsAggregate, retentionAggregate].map(one => [one.type, one]),
+)
 
 /** What is asked of a node that must not decide anything is refused with the reason. */
 export function guardHost(host: AggregateHost, refusal: () => Error | null): AggregateHost {
@@ -92,6 +95,7 @@ export function assembleHost(init: {
       journal: createRaftJournal({ engine, store, clock, cipher }),
       claims: init.claims,
       whenAllReached: places => init.order()?.whenAllReached(places),
+      mayRemove: () => init.level() >= levelForRemovals,
       sealsRejections: () => init.level() >= levelForSealedRejections,
     })
   const { headOf } = pubsub.sharedFeed

@@ -1,10 +1,12 @@
-// Events that are gone: each replica tells its store of every committed `glyn.Removed`. That event is the only truth. How far the log was
+// Events that are gone: each replica tells its store of every committed event that says so. That event is the only truth. How far the log was
 // looked through is kept now and then; after a crash the same is told again.
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import { type Removed, removedEventType } from '../../core/system-types.ts'
+import { removedEventType } from '../../core/system-types.ts'
 import { decodeJson, encodeJson, type Rpc } from '../../mesh/rpc.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
+import { readElsewhere } from '../../store/read-elsewhere.ts'
+import { removalsOf, removingTypes } from '../../store/removed-events.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { createOneAtATime, nextTurn, pause, repeat } from '../../time/waiting.ts'
 
@@ -43,7 +45,7 @@ export function createRemovalMarks(init: {
   readonly log: Log
   readonly store: Pick<
     LocalStore,
-    'settings' | 'write' | 'log' | 'readPartition' | 'removeEvents' | 'eventKinds'
+    'settings' | 'write' | 'log' | 'readPartition' | 'readAggregate' | 'fetch' | 'removeEvents' | 'eventKinds'
   >
   readonly engine: Pick<RaftEngine, 'status'>
   readonly dataPartitions: () => readonly number[]
@@ -92,14 +94,11 @@ export function createRemovalMarks(init: {
     for (;;) {
       const throughIndex = Math.min(commitIndexOf(partition), afterIndex + entriesPerLook)
       if (throughIndex <= afterIndex || over.signal.aborted) break
-      const filter = { eventTypes: [removedEventType] }
-      const page = store.readPartition(partition, { afterIndex, throughIndex, limit: marksAtOnce, filter })
-      const removals = page.events.map(({ aggregateType, aggregateId, sequence, data }) => ({
-        aggregate: { type: aggregateType, id: aggregateId },
-        // Never itself, whatever it says.
-        throughSequence: Math.min((JSON.parse(data) as Removed).through, sequence - 1),
-      }))
-      if (removals.length > 0) await store.removeEvents(partition, removals)
+      const range = { afterIndex, throughIndex, limit: marksAtOnce, filter: { eventTypes: removingTypes } }
+      const page = await readElsewhere(store, () => store.readPartition(partition, range))
+      const removals = await readElsewhere(store, () => page.events.flatMap(one => removalsOf(one, store)))
+      for (let at = 0; at < removals.length; at += marksAtOnce)
+        await store.removeEvents(partition, removals.slice(at, at + marksAtOnce))
       hasRemoved ||= removals.length > 0
       if (page.throughIndex <= afterIndex) break
       afterIndex = page.throughIndex

@@ -352,8 +352,8 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
         if (event !== undefined) events.push(event)
       }
       const left = fromRemoval(events, first)
-      // What is missing may have been removed, which a later event says.
-      if (left === events && events.length >= limit && !isWhole(events, first)) {
+      // What is missing may have been removed, which a later event says. And more may follow that one.
+      if (events.length >= limit && !isWhole(events, first)) {
         const all = { partition, fromSequence, throughIndex, limit: Number.MAX_SAFE_INTEGER }
         return store.readAggregate(aggregate, all).slice(0, limit)
       }
@@ -414,6 +414,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       return listed
     },
     eventKinds: () => kinds.list(),
+    countRemoved: type => [...removals.keys()].filter(key => key.startsWith(keyOf({ type, id: '' }))).length,
     snapshots: ({ type, after, limit }) =>
       [...snapshots.values()]
         .filter(({ aggregate }) => type === undefined || aggregate.type === type)

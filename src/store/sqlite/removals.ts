@@ -27,6 +27,8 @@ const whole: BlockState = { rewrites: 0, isDue: 0 }
 export interface Removals {
   /** The last sequence of the aggregate that is removed; 0 when nothing is. */
   through(aggregate: AggregateKey): number
+  /** Aggregates of this type of which any is. */
+  count(type: string): number
   /** What is left of these events. */
   left(events: readonly StoredEvent[]): readonly StoredEvent[]
   /** How often this block was written without removed events, and whether it has some again. */
@@ -41,13 +43,22 @@ export const hasRemovals = (database: Database): boolean =>
 
 export function readRemovals(database: Database): Removals {
   if (!hasRemovals(database))
-    return { through: () => 0, left: events => events, ofBlock: () => whole, entriesLeft: entries => entries }
+    return {
+      through: () => 0,
+      count: () => 0,
+      left: events => events,
+      ofBlock: () => whole,
+      entriesLeft: entries => entries,
+    }
   const readAny = database.prepare('select 1 from removals limit 1')
   const readThrough = database
     .prepare<[string, string], number>(
       'select through_sequence from removals where aggregate_type = ? and aggregate_id = ?',
     )
     .pluck() as Statement<[string, string], number>
+  const readCount = database
+    .prepare<[string], number>('select count(*) from removals where aggregate_type = ?')
+    .pluck()
   const readBlock = database.prepare<[number], BlockState>(
     'select rewrites, is_due as isDue from block_rewrites where block = ?',
   )
@@ -70,6 +81,7 @@ export function readRemovals(database: Database): Removals {
 
   return {
     through,
+    count: type => readCount.get(type) ?? 0,
     left(events) {
       if (events.length === 0 || !hasAny()) return events
       const known = new Map<string, number>()

@@ -39,6 +39,7 @@ export type SqliteReader = Pick<
   | 'settings'
   | 'aggregates'
   | 'eventKinds'
+  | 'countRemoved'
   | 'snapshots'
 > &
   Required<Pick<LocalStore, 'readBlocks'>> & {
@@ -149,8 +150,8 @@ export function createSqliteReader(
     // After an index, the events say where the aggregate goes on.
     const expected = afterIndex === 0 ? Math.max(1, fromSequence) : (found[0]?.sequence ?? first)
     const events = fromRemoval(found, expected)
-    // What is missing may have been removed, which a later event says.
-    if (events === found && found.length >= limit && !isWhole(found, expected))
+    // What is missing may have been removed, which a later event says. And more may follow that one.
+    if (found.length >= limit && !isWhole(found, expected))
       return readStream({ type, id }, { ...range, limit: Number.MAX_SAFE_INTEGER }).slice(0, limit)
     checkSequences({ partition, type, id }, events === found ? expected : (events[0]?.sequence ?? 0), events)
     return events
@@ -406,6 +407,7 @@ export function createSqliteReader(
     }),
     aggregates,
     eventKinds: prepareEventKinds(database),
+    countRemoved: removals.count,
     snapshots({ type, after, limit }) {
       const rows = statements.readSnapshots.all(after?.type ?? type ?? '', after?.id ?? '', limit)
       return rows

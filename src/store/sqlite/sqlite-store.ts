@@ -145,6 +145,7 @@ function createStore(components: {
     problems: () => [...writer.problems(), ...[...damage].map(text => ({ text, stopsWrites: false }))],
     aggregates: filter => read(() => reader.aggregates(filter)),
     eventKinds: () => read(() => reader.eventKinds()),
+    countRemoved: type => read(() => reader.countRemoved(type)),
     snapshots: filter => read(() => reader.snapshots(filter)),
     close() {
       closing ??= close()

@@ -1,0 +1,79 @@
+// Events that need not stay for ever: all of an aggregate that has ended, and those before one that carries the state on.
+import { durationMs } from './delay.ts'
+import { isPlain } from './own-state.ts'
+import type { RecordedEvent } from './record.ts'
+import { isOwnEvent, type Removed, removedEventType } from './system-types.ts'
+
+/** After which events history may go, and how long it stays until then. */
+export interface Retention<Type extends string = string> {
+  readonly events: readonly Type[]
+  /** `90d`, `12h`: of the time in which the cluster runs, from when it has seen such an event. */
+  readonly keepFor: string
+}
+
+export const keepForAllowed = 'a whole number with s, m, h or d, such as "90d"'
+
+/** Of the definition of an aggregate. */
+export function checkRetentions(
+  definition: { readonly events?: unknown; readonly ends?: unknown; readonly carry?: unknown },
+  complain: (field: string, found: unknown, allowed: string) => never,
+): void {
+  const known = Array.isArray(definition.events) ? (definition.events as readonly unknown[]) : undefined
+  const taken = new Set<unknown>()
+  for (const field of ['ends', 'carry'] as const) {
+    const given = definition[field]
+    if (given === undefined) continue
+    if (typeof given !== 'object' || given === null || Array.isArray(given))
+      complain(field, given, `{ events: ['Closed'], keepFor: '90d' }`)
+    const { events, keepFor, ...others } = given as Record<string, unknown>
+    for (const other of Object.keys(others)) complain(`${field}, a key`, other, 'events, keepFor')
+    if (!Array.isArray(events) || events.length === 0)
+      complain(`${field}.events`, events, 'a list of one type of events at least')
+    for (const type of events as readonly unknown[]) {
+      if (typeof type !== 'string' || isOwnEvent(type) || known?.includes(type) === false)
+        complain(`${field}.events, one`, type, known?.join(', ') ?? 'a type of its own events')
+      if (taken.has(type)) complain(`${field}.events, one`, type, 'each type once, in ends or in carry')
+      taken.add(type)
+    }
+    if (Number.isNaN(durationMs(keepFor))) complain(`${field}.keepFor`, keepFor, keepForAllowed)
+  }
+}
+
+/** The first of the events of one command that carries the state on. */
+export const carriedIn = (
+  { carry }: { readonly carry?: Retention },
+  events: readonly RecordedEvent[],
+): RecordedEvent | undefined => carry && events.find(({ type }) => carry.events.includes(type))
+
+/** The word that the events so far count no more. */
+export const removedEvent = (removed: Removed): RecordedEvent => ({
+  ...{ type: removedEventType, version: 1 },
+  data: JSON.stringify(removed),
+})
+
+/** Where two states differ first, with what each has there; null where they do not. */
+export function differenceOf(
+  one: unknown,
+  other: unknown,
+  path = 'state',
+): { readonly path: string; readonly one: unknown; readonly other: unknown } | null {
+  if (one === other || Object.is(one, other)) return null
+  const [parts, otherParts] = [partsOf(one), partsOf(other)]
+  if (parts === null || otherParts === null || Array.isArray(one) !== Array.isArray(other))
+    return { path, one, other }
+  for (const key of new Set([...parts.keys(), ...otherParts.keys()])) {
+    const found = differenceOf(parts.get(key), otherParts.get(key), `${path}.${String(key)}`)
+    if (found !== null) return found
+  }
+  return null
+}
+
+function partsOf(value: unknown): ReadonlyMap<unknown, unknown> | null {
+  if (typeof value !== 'object' || value === null) return null
+  if (isPlain(value)) return new Map(Object.entries(value))
+  if (value instanceof Map) return value
+  if (value instanceof Set) return new Map([...value].entries())
+  // A date has its value nowhere else.
+  const own: unknown = value.valueOf()
+  return new Map(own === value ? Object.entries(value) : [['value', own]])
+}

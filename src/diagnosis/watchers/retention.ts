@@ -1,0 +1,46 @@
+// Watches that events go when their time is over, and that no query loses what it needs.
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { removedEventType } from '../../core/system-types.ts'
+import type { QueryReads } from '../../query/define-query.ts'
+import type { EventKind } from '../../store/store.ts'
+import type { Finding } from '../promise.ts'
+import type { NeedingQuery, StatusSources } from '../status-sources.ts'
+
+export function needingQueries(
+  queries: readonly (QueryReads & { readonly name: string })[],
+  aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>,
+  kinds: () => readonly EventKind[],
+): readonly NeedingQuery[] {
+  const retained = [...aggregates].flatMap(([type, { definition }]) =>
+    definition.ends === undefined && definition.carry === undefined ? [] : type,
+  )
+  return queries.flatMap(({ name, form, needsEnded = true, filter: { aggregateTypes } }) => {
+    const types = needsEnded ? retained.filter(type => aggregateTypes?.includes(type) ?? true) : []
+    if (types.length === 0) return []
+    const isWord = (kind: EventKind): boolean =>
+      kind.eventType === removedEventType && types.includes(kind.aggregateType)
+    return { name, form, types, mayLack: kinds().some(isWord) }
+  })
+}
+
+export const ofNeedingQueries = ({ needingQueries: queries = [] }: StatusSources): Finding[] =>
+  queries.map(({ name, form, types, mayLack }) => {
+    const lacks = mayLack ? '; those that were removed before it came are missing in it' : ''
+    const say = `${form === 'function' ? 'write it with defineQuery, and ' : ''}say needsEnded: false in it`
+    return {
+      id: name,
+      what: `query ${name} needs all events of ${types.join(', ')} when it is built again, so ends and carry remove none of them${lacks}`,
+      todo: `${say}, or leave the type out of its filter. To keep all events and spare the disks, take --keep-local instead of ends and carry`,
+    }
+  })
+
+export const ofHeldUp = ({ heldUp = [] }: StatusSources): Finding[] =>
+  heldUp.map(({ owner, id, by, sinceMs }) => ({
+    id: `${owner} ${id ?? ''}`,
+    what: `events of ${id === null ? owner : `${owner} ${id}`} stay, although their time is over`,
+    because: by
+      .map(({ text, nodes }) => (nodes.length === 0 ? text : `${text} (${nodes.join(', ')})`))
+      .join('; '),
+    todo: null,
+    sinceMs,
+  }))

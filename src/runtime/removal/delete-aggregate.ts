@@ -1,0 +1,142 @@
+// Deletes aggregates. Their leader writes that the events of one are gone, when nobody holds that up; until then it says who does.
+import type { Deletion } from '../../api/deletion.ts'
+import { checkMember, levelForRemovals } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { checkAggregateKey } from '../../core/names.ts'
+import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../../core/system-types.ts'
+import type { NotReached } from '../../erasure/forgetting.ts'
+import { decodeJson, encodeJson, type Rpc } from '../../mesh/rpc.ts'
+import type { AggregateHost } from '../../partition/aggregate-host.ts'
+import type { RemoveOrder } from '../../partition/command-executor.ts'
+import { readsType } from '../../reaction/not-through.ts'
+import { pause } from '../../time/waiting.ts'
+import type { NodeParts } from '../parts/node-parts.ts'
+import { type Answers, byText, type Holders, nameOf } from './holders.ts'
+
+const method = 'aggregate.delete'
+/** Whoever is not through is asked again after this long. */
+const askAgainMs = 250
+
+/** What the leader has done. */
+type Attempt = Omit<Deletion, 'aggregate'>
+
+/**
+ * Throws ENTITY_NOT_FOUND for an aggregate without events, UNAVAILABLE until the level of the cluster is high enough, and what every call to a leader
+ * throws.
+ */
+export type DeleteAggregate = (
+  aggregate: AggregateKey,
+  options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+) => Promise<Deletion>
+
+export function createDeleteAggregate(init: {
+  readonly rpc: Rpc
+  readonly clock: Clock
+  readonly parts: Pick<
+    NodeParts,
+    'router' | 'leaderWait' | 'host' | 'partitionOf' | 'state' | 'controller' | 'removalMarks'
+  >
+  readonly holders: Holders
+}): DeleteAggregate {
+  const { rpc, clock, parts, holders } = init
+  const { router, leaderWait, host, partitionOf } = parts
+
+  async function deleteHere(partition: number, aggregate: AggregateKey): Promise<Attempt> {
+    const sequence = await host.sequenceOf(partition, aggregate)
+    if (sequence === 0)
+      throw new GlynError('ENTITY_NOT_FOUND', `${nameOf(aggregate)} has no events; look at how it is written`)
+    const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
+    const answers = await holders.ask(partition)
+    const notReached = notReachedBy(aggregate, answers)
+    if (last === undefined) return { isDeleted: false, waitsFor: [], notReached }
+    if (!isDeletion(last)) {
+      const place = { aggregate, partition, index: last.index }
+      const [waitsFor = []] = await holders.whoHolds([place], { answers, purpose: 'delete' })
+      const order = { isAgain: last.type === removedEventType }
+      const isRemoved = waitsFor.length === 0 && (await remove(host, { ...place, sequence }, order))
+      if (!isRemoved) return { isDeleted: false, waitsFor, notReached }
+    }
+    await parts.removalMarks.tell(partition, await host.head(partition))
+    return { isDeleted: true, waitsFor: [], notReached }
+  }
+
+  rpc.serve(method, async (from, body) => {
+    checkMember(parts.state(), from)
+    const aggregate = decodeJson<AggregateKey>(body)
+    const partition = partitionOf(aggregate)
+    return encodeJson(await leaderWait.run(partition, () => deleteHere(partition, aggregate)))
+  })
+
+  return async (aggregate, { timeoutMs, signal }) => {
+    checkAggregateKey(aggregate)
+    if (isSystemType(aggregate.type))
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `type is ${aggregate.type}, which is glyn-node's own; allowed: yours`,
+      )
+    await parts.controller.requireLevel(levelForRemovals, 'delete', 'UNAVAILABLE')
+    const partition = partitionOf(aggregate)
+    const untilMs = clock.now() + timeoutMs
+    for (;;) {
+      const attempt = await router.route({
+        partition,
+        timeoutMs: Math.max(1, untilMs - clock.now()),
+        signal,
+        here: () => deleteHere(partition, aggregate),
+        there: async (peerId, { timeoutMs: attemptMs }) =>
+          decodeJson<Attempt>(
+            await rpc.request(peerId, method, encodeJson(aggregate), { timeoutMs: attemptMs }),
+          ),
+      })
+      if (attempt.isDeleted || clock.now() + askAgainMs >= untilMs) return { aggregate, ...attempt }
+      await pause(clock, askAgainMs, signal)
+      signal?.throwIfAborted()
+    }
+  }
+}
+
+/** Writes that its events through the last one, `sequence`, count no more. False: something has happened to it meanwhile. */
+export async function remove(
+  host: Pick<AggregateHost, 'execute'>,
+  { aggregate, partition, sequence }: { aggregate: AggregateKey; partition: number; sequence: number },
+  order: RemoveOrder,
+): Promise<boolean> {
+  try {
+    await host.execute(partition, {
+      aggregate,
+      command: { type: 'Remove', data: order },
+      commandId: `${removeIdPrefix}${sequence}`,
+      expectedSequence: sequence,
+      metadata: {},
+    })
+    return true
+  } catch (error) {
+    if (hasCode(error, 'SEQUENCE_CONFLICT')) return false
+    throw error
+  }
+}
+
+/** Of every node: nothing in it knows where these are. */
+const everywhere =
+  'backups, archives, exports and logs keep what they had, and so do other systems that were told: delete them yourself'
+
+function notReachedBy(aggregate: AggregateKey, answers: Answers): readonly NotReached[] {
+  const lines = answers.flatMap(({ node, answer }) =>
+    (typeof answer === 'string' ? [] : answer.queries).flatMap(({ name, form, filter }) => {
+      if (!readsType(filter, aggregate)) return []
+      if (form === 'function')
+        return {
+          node,
+          text: `query ${name} is a function: what it wrote anywhere is for it to delete, or for you`,
+        }
+      const text =
+        filter.eventTypes?.includes(removedEventType) === false
+          ? `the read model of query ${name} keeps what it has until it is built again: its filter leaves ${removedEventType} out`
+          : `the read model of query ${name}: it gets ${removedEventType}, and its handle has to delete what it has`
+      return { node, text }
+    }),
+  )
+  return [...byText(lines), { text: everywhere, nodes: answers.map(({ node }) => node).sort() }]
+}

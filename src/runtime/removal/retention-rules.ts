@@ -1,0 +1,210 @@
+// What `ends` and `carry` of aggregates, and `keepFor` of processes, come to: which events are looked for, and what is done when their time is over.
+//
+// Events go in two steps. First `glyn.Removed` says in the aggregate that they count no more: at once where the books are closed, after `keepFor` where
+// it has ended. When everybody is past that word, `glyn.Released` lets the replicas remove them. So no backup, export or archive has a hole without it.
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { durationMs } from '../../core/delay.ts'
+import { hasCode } from '../../core/errors.ts'
+import type { EventFilter } from '../../core/event-filter.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import {
+  forgottenEventType,
+  ownIdPrefix,
+  processPrefix,
+  type Released,
+  type Removed,
+  releasedEventType,
+  removedEventType,
+} from '../../core/system-types.ts'
+import { currentTypes } from '../../core/upcast.ts'
+import type { NotReached } from '../../erasure/forgetting.ts'
+import { type LastEvent, readsType } from '../../reaction/not-through.ts'
+import { keyOf } from '../../reaction/parked-events.ts'
+import {
+  type InstanceState,
+  instanceType,
+  type Reacted,
+  reactedType,
+} from '../../reaction/process-aggregate.ts'
+import type { NodeParts } from '../parts/node-parts.ts'
+import { remove } from './delete-aggregate.ts'
+import { type Answers, type Holders, nameOf } from './holders.ts'
+import { retentionKey } from './retention-aggregate.ts'
+
+/** Of instances of processes that say nothing, where their room is given back. */
+const instancesKeptFor = '30d'
+/** More than one command yields. */
+const lastEventsMax = 2000
+
+/** An event whose time is over, and that could not be dealt with. */
+export interface Held {
+  readonly event: StoredEvent
+  /** Empty: it is tried again, and nobody needs to hear of it here. */
+  readonly by: readonly NotReached[]
+}
+
+export interface Rule {
+  /** Names its progress in each partition. Under another one, the log is looked through anew, and `keepFor` begins anew. */
+  readonly key: string
+  /** Whose events these are, for people: `order`, `process payment`. */
+  readonly owner: string
+  /** Null: its events are written by another rule, and dealt with in the next round. */
+  readonly keepMs: number | null
+  readonly filter: EventFilter
+  isMeant(event: StoredEvent): boolean
+  /** With events of one partition, in their order. Returns those that stay for now. Throws what calls to leaders throw. */
+  act(partition: number, events: readonly StoredEvent[]): Promise<readonly Held[]>
+}
+
+export interface RulesInit {
+  readonly parts: Pick<NodeParts, 'host' | 'reactions' | 'removalMarks'>
+  readonly holders: Holders
+  readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
+  /** Old events of this node are compressed. */
+  readonly compresses: boolean
+}
+
+/** The last event of an aggregate that has ended. Null: it has gone on, or is dealt with. */
+type FindEnd = (end: StoredEvent) => Promise<(LastEvent & { readonly sequence: number }) | null>
+
+/** Returns those of the code of now. */
+export function createRules(init: RulesInit): () => readonly Rule[] {
+  const { holders, aggregates } = init
+  const { host, reactions, removalMarks } = init.parts
+
+  /** Null while a query needs these events: the node that runs it says so. */
+  async function askFor({ aggregateType: type, partition }: StoredEvent): Promise<Answers | null> {
+    const answers = await holders.ask(partition)
+    const queries = answers.flatMap(({ answer }) => (typeof answer === 'string' ? [] : answer.queries))
+    const isNeeded = queries.some(
+      ({ needsEnded, filter }) => needsEnded && readsType(filter, { type, id: '' }),
+    )
+    return isNeeded && !type.startsWith(processPrefix) ? null : answers
+  }
+
+  const lastOfAggregate: FindEnd = async end => {
+    const { partition, index, sequence } = end
+    const aggregate = keyOf(end)
+    const rest = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: lastEventsMax })
+    const last = rest.at(-1)
+    const isOver = rest.every(event => event.index === index || event.type === forgottenEventType)
+    return last === undefined || !isOver
+      ? null
+      : { aggregate, partition, index: last.index, sequence: last.sequence }
+  }
+
+  /** Steps may follow the end, such as a command that found no room on the list. */
+  const lastOfInstance: FindEnd = async end => {
+    const { partition } = end
+    const aggregate = keyOf(end)
+    const { state, sequence } = await host.load(partition, aggregate)
+    const { ended, waiting = [] } = state as InstanceState
+    if (!ended || waiting.length > 0) return null
+    const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
+    return last === undefined ? null : { aggregate, partition, index: last.index, sequence }
+  }
+
+  const ending =
+    (findEnd: FindEnd): Rule['act'] =>
+    async (_, events) => {
+      const answers = events[0] && (await askFor(events[0]))
+      if (!answers) return events.map(event => ({ event, by: [] }))
+      const held: Held[] = []
+      /** One that cannot be loaded holds up no other. */
+      const orHeld = <Result>(event: StoredEvent, action: Promise<Result>): Promise<Result | null> =>
+        action.catch((error: unknown) => {
+          if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'AGGREGATE_FAILED', 'KEY_UNAVAILABLE')) throw error
+          held.push({ event, by: [{ text: `${nameOf(keyOf(event))}: ${error.message}`, nodes: [] }] })
+          return null
+        })
+      const found = await Promise.all(
+        events.map(async event => ({ event, last: await orHeld(event, findEnd(event)) })),
+      )
+      const ended = found.flatMap(({ event, last }) => (last === null ? [] : { event, last }))
+      const holds = await holders.whoHolds(
+        ended.map(({ last }) => last),
+        { answers, purpose: 'end' },
+      )
+      await Promise.all(
+        ended.map(async ({ event, last }, at) => {
+          const by = holds[at] ?? []
+          const isDone = by.length === 0 && (await orHeld(event, remove(host, last, { reason: 'ended' })))
+          if (isDone === false) held.push({ event, by })
+        }),
+      )
+      return held.sort((a, b) => a.event.index - b.event.index)
+    }
+
+  const releasing: Rule['act'] = async (partition, events) => {
+    const answers = events[0] && (await askFor(events[0]))
+    if (!answers) return events.map(event => ({ event, by: [] }))
+    const lasts = events.map(event => ({ aggregate: keyOf(event), partition, index: event.index }))
+    const holds = await holders.whoHolds(lasts, { answers, purpose: 'release' })
+    const all = events.map((event, at) => ({ event, by: holds[at] ?? [] }))
+    const free = all.flatMap(({ event, by }) => (by.length === 0 ? event : []))
+    const [first] = free
+    if (first !== undefined) {
+      // Who leads next must not look for a step that is gone, to learn that a timer is no more.
+      if (first.aggregateType.startsWith(processPrefix)) await reactions.logPlaces(partition)
+      const data: Released = {
+        type: first.aggregateType,
+        through: free.map(({ aggregateId, sequence }) => [aggregateId, sequence - 1]),
+      }
+      const outcome = await host.execute(partition, {
+        ...{ aggregate: retentionKey(partition), command: { type: releasedEventType, data }, metadata: {} },
+        // Others are free by the time that it is tried again.
+        commandId: `${ownIdPrefix}release/${first.index}/${await host.head(partition)}`,
+      })
+      if (outcome.type === 'accepted') await removalMarks.tell(partition, outcome.position.index)
+    }
+    return all.filter(({ by }) => by.length > 0)
+  }
+
+  const release = (
+    { type, owner }: { readonly type: string; readonly owner: string },
+    reason: NonNullable<Removed['reason']>,
+    keepMs: number | null,
+  ): Rule => ({
+    ...{ key: `${reason}/${type}`, owner, keepMs, act: releasing },
+    filter: { aggregateTypes: [type], eventTypes: [removedEventType] },
+    isMeant: event =>
+      event.type === removedEventType && (JSON.parse(event.data) as Removed).reason === reason,
+  })
+
+  /** What is released comes first: the word that was written just now has reached nobody yet. */
+  function rulesOfType(definition: AnyAggregate): readonly Rule[] {
+    const { type, ends, carry } = definition
+    const own = { type, owner: type }
+    const carried = carry === undefined ? [] : [release(own, 'carried', durationMs(carry.keepFor))]
+    if (ends === undefined) return carried
+    const end: Rule = {
+      ...{
+        key: `ends/${type}/${ends.events.toSorted().join()}`,
+        owner: type,
+        keepMs: durationMs(ends.keepFor),
+      },
+      filter: { aggregateTypes: [type] },
+      isMeant: event => currentTypes(definition, event.type).some(now => ends.events.includes(now)),
+      act: ending(lastOfAggregate),
+    }
+    return [...carried, release(own, 'ended', null), end]
+  }
+
+  function rulesOfProcess(process: ReturnType<typeof reactions.ending>[number]): readonly Rule[] {
+    const { name, formerly, keepFor = init.compresses ? instancesKeptFor : 'forever' } = process
+    if (keepFor === 'forever') return []
+    const own = { type: instanceType(formerly), owner: `process ${name}` }
+    const end: Rule = {
+      ...{ key: `ends/${own.type}`, owner: own.owner, keepMs: durationMs(keepFor) },
+      filter: { aggregateTypes: [own.type] },
+      isMeant: ({ type, data }) => type === reactedType && (JSON.parse(data) as Reacted).ended === true,
+      act: ending(lastOfInstance),
+    }
+    return [release(own, 'ended', null), end]
+  }
+
+  return () => [
+    ...[...aggregates.values()].flatMap(({ definition }) => rulesOfType(definition)),
+    ...reactions.ending().flatMap(rulesOfProcess),
+  ]
+}

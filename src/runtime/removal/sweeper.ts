@@ -1,0 +1,257 @@
+// Goes through the partitions that this node leads, and applies the rules of retention to events whose time is over. What is held up stays in memory,
+// and is tried again with each round; the log has how far all is dealt with, and the next leader goes on from there.
+import { levelForRemovals } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { Log } from '../../core/log.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { ownIdPrefix } from '../../core/system-types.ts'
+import type { NotReached } from '../../erasure/forgetting.ts'
+import { readElsewhere } from '../../store/read-elsewhere.ts'
+import type { LocalStore } from '../../store/store.ts'
+import { nextTurn, pause } from '../../time/waiting.ts'
+import type { NodeParts } from '../parts/node-parts.ts'
+import {
+  type Looked,
+  lookedType,
+  noProgress,
+  type RetentionState,
+  type RuleNews,
+  type RuleProgress,
+  retentionKey,
+} from './retention-aggregate.ts'
+import type { Held, Rule } from './retention-rules.ts'
+
+const roundMsMin = 1000
+const roundMsMax = 60_000
+/** Without any rule: a file may bring one. */
+const idleMs = 10_000
+/** Of `keepFor`: so much later than that an event may go. */
+const precision = 1 / 100
+/** While something waits, the age of a partition is written down so often at least. The rest is lost with the leadership. */
+const ageMsMax = 3_600_000
+/** One look stops the node for some milliseconds. */
+const entriesPerLook = 5000
+const eventsPerLook = 1000
+const eventsAtOnce = 50
+/** Of one rule in one partition. Later events wait for them. */
+const heldMax = 200
+/** So many entries without news are looked through again by the next leader at most. */
+const unwrittenEntriesMax = 50_000
+
+/** Events whose time is over, and that stay. */
+export interface HeldUp {
+  /** See {@link Rule}. */
+  readonly owner: string
+  /** The aggregate that has waited longest; null where the partition cannot be looked through. */
+  readonly id: string | null
+  readonly by: readonly NotReached[]
+  /** Wall time. */
+  readonly sinceMs: number
+}
+
+/** Of one rule in one partition. */
+interface Scan {
+  /** What is meant through this index is dealt with, or held. */
+  scanned: number
+  /** What is meant through this index is covered by what was seen. */
+  covered: number
+  held: readonly Held[]
+  /** Why the last round failed. */
+  failure: string | null
+  /** Since when the entry with this index stands in the way, by the clock's `now`. */
+  standing: { readonly index: number; readonly sinceMs: number } | null
+  readonly owner: string
+}
+
+interface Leadership {
+  readonly term: number
+  /** The age of the partition when this leadership was first looked at, and the clock's `now` then. */
+  readonly began: { readonly ageMs: number; readonly atMs: number }
+  /** Undefined: it is loaded anew. */
+  state: RetentionState | undefined
+  readonly scans: Map<string, Scan>
+  writes: number
+}
+
+/** Until `closed`. Returns who holds up what, of each owner what has waited longest. */
+export function startSweeper(init: {
+  readonly clock: Clock
+  readonly log: Log
+  readonly parts: Pick<NodeParts, 'engine' | 'host' | 'state' | 'dataPartitions'>
+  readonly store: Pick<LocalStore, 'readPartition' | 'fetch'>
+  readonly rules: () => readonly Rule[]
+  readonly closed: AbortSignal
+}): () => readonly HeldUp[] {
+  const { clock, log, store, closed } = init
+  const { engine, host, state, dataPartitions } = init.parts
+  const leaderships = new Map<number, Leadership>()
+
+  function termOf(partition: number): number | undefined {
+    const status = engine.status(partition)
+    return status?.role === 'leader' && status.canServe ? status.term : undefined
+  }
+
+  /** One step of the way from `afterIndex` to `end`. */
+  async function look(partition: number, rule: Rule, afterIndex: number, end: number) {
+    await nextTurn(clock)
+    closed.throwIfAborted()
+    const throughIndex = Math.min(end, afterIndex + entriesPerLook)
+    const range = { afterIndex, throughIndex, limit: eventsPerLook, filter: rule.filter }
+    const page = await readElsewhere(store, () => store.readPartition(partition, range))
+    if (page.throughIndex <= afterIndex) throw new Error(`nothing beyond entry ${afterIndex} can be read`)
+    return { events: page.events.filter(rule.isMeant), throughIndex: page.throughIndex }
+  }
+
+  async function actOn(
+    partition: number,
+    rule: Rule,
+    events: readonly StoredEvent[],
+  ): Promise<readonly Held[]> {
+    const held: Held[] = []
+    for (let at = 0; at < events.length; at += eventsAtOnce) {
+      const some = events.slice(at, at + eventsAtOnce)
+      const isFull = held.length >= heldMax || closed.aborted
+      held.push(...(isFull ? some.map(event => ({ event, by: [] })) : await rule.act(partition, some)))
+    }
+    return held
+  }
+
+  /** Deals with what is meant through `due`. True: something was. */
+  async function work(partition: number, rule: Rule, scan: Scan, due: number): Promise<boolean> {
+    // The rule may keep them longer by now.
+    const again = scan.held.flatMap(({ event }) => (event.index <= due ? event : []))
+    const early = scan.held.slice(again.length).map(({ event }) => ({ event, by: [] }))
+    let open = scan.held.length
+    scan.held = [...(await actOn(partition, rule, again)), ...early]
+    while (scan.scanned < due && scan.held.length < heldMax) {
+      const { events, throughIndex } = await look(partition, rule, scan.scanned, due)
+      open += events.length
+      scan.held = [...scan.held, ...(await actOn(partition, rule, events))]
+      scan.scanned = throughIndex
+    }
+    return open > scan.held.length
+  }
+
+  /** Whether something is meant through `head` that has not been seen. */
+  async function hasUnseen(partition: number, rule: Rule, scan: Scan, head: number): Promise<boolean> {
+    while (scan.covered < head) {
+      const { events, throughIndex } = await look(partition, rule, scan.covered, head)
+      if (events.length > 0) return true
+      scan.covered = throughIndex
+    }
+    return false
+  }
+
+  /** Returns what is worth writing down. */
+  async function sweep(
+    partition: number,
+    rule: Rule,
+    scan: Scan,
+    { progress, ageMs, head }: { progress: RuleProgress; ageMs: number; head: number },
+  ): Promise<RuleNews | undefined> {
+    const keepMs = rule.keepMs ?? 0
+    const [lastSeen = 0, lastSeenMs = Number.NEGATIVE_INFINITY] = progress.seen.at(-1) ?? []
+    const due = keepMs === 0 ? head : (progress.seen.findLast(([, atMs]) => ageMs - atMs >= keepMs)?.[0] ?? 0)
+    const hasActed = await work(partition, rule, scan, due)
+    scan.covered = Math.max(scan.covered, scan.scanned, lastSeen)
+    const isSeen =
+      ageMs - lastSeenMs >= stepMsOf(rule) && keepMs > 0 && (await hasUnseen(partition, rule, scan, head))
+    // Nothing that is meant lies in between.
+    if (scan.scanned >= lastSeen) scan.scanned = scan.covered
+    const through = (scan.held[0]?.event.index ?? scan.scanned + 1) - 1
+    if (isSeen) return { through, due, seen: head }
+    const isFurther = through >= (progress.seen[0]?.[0] ?? progress.through + unwrittenEntriesMax)
+    return isFurther || (hasActed && through > progress.through) ? { through, due } : undefined
+  }
+
+  async function round(partition: number, term: number, rules: readonly Rule[]): Promise<void> {
+    const known = leaderships.get(partition)
+    const own = known?.term === term ? known : undefined
+    const before =
+      own?.state ?? ((await host.load(partition, retentionKey(partition))).state as RetentionState)
+    const began = { ageMs: before.ageMs, atMs: clock.now() }
+    const led: Leadership = own ?? { term, began, state: before, scans: new Map(), writes: 0 }
+    led.state = before
+    leaderships.set(partition, led)
+    const ageNow = (): number => Math.floor(led.began.ageMs + clock.now() - led.began.atMs)
+    for (const key of led.scans.keys()) if (!rules.some(rule => rule.key === key)) led.scans.delete(key)
+    const news: Record<string, RuleNews> = {}
+    let isAgeDue = false
+    for (const rule of rules) {
+      const progress = before.rules[rule.key] ?? noProgress
+      const scan = led.scans.get(rule.key) ?? newScan(rule, progress)
+      led.scans.set(rule.key, scan)
+      const head = engine.status(partition)?.commitIndex ?? 0
+      try {
+        const found = await sweep(partition, rule, scan, { progress, ageMs: ageNow(), head })
+        if (found !== undefined) news[rule.key] = found
+        scan.failure = null
+      } catch (error) {
+        if (closed.aborted || termOf(partition) !== term) return
+        scan.failure = `partition ${partition}: ${error instanceof Error ? error.message : String(error)}`
+      }
+      const index = scan.failure === null ? scan.held.find(({ by }) => by.length > 0)?.event.index : 0
+      if (index !== scan.standing?.index)
+        scan.standing = index === undefined ? null : { index, sinceMs: clock.now() }
+      // Soon at first, so that short leaderships count, too.
+      const everyMs = Math.min(stepMsOf(rule), ageMsMax, Math.max(roundMsMax, before.ageMs - led.began.ageMs))
+      const isWaiting = progress.seen.some(([, atMs]) => before.ageMs - atMs < (rule.keepMs ?? 0))
+      isAgeDue ||= isWaiting && ageNow() - before.ageMs >= everyMs
+    }
+    if ((!isAgeDue && Object.keys(news).length === 0) || termOf(partition) !== term) return
+    led.state = undefined
+    led.writes += 1
+    await host.execute(partition, {
+      aggregate: retentionKey(partition),
+      command: { type: lookedType, data: { ageMs: ageNow(), rules: news } satisfies Looked },
+      commandId: `${ownIdPrefix}looked/${term}/${led.writes}`,
+      metadata: {},
+    })
+  }
+
+  async function run(): Promise<void> {
+    while (!closed.aborted) {
+      const rules = state().level >= levelForRemovals ? init.rules() : []
+      for (const partition of dataPartitions()) {
+        const term = rules.length === 0 || closed.aborted ? undefined : termOf(partition)
+        if (term === undefined) leaderships.delete(partition)
+        else
+          await round(partition, term, rules).catch((error: unknown) =>
+            // A partition that takes nothing is told by others.
+            log.debug({ partition, error: String(error) }, 'retention: tried again with the next round'),
+          )
+      }
+      const steps = rules.flatMap(rule => (rule.keepMs === null ? [] : stepMsOf(rule)))
+      await pause(clock, steps.length === 0 ? idleMs : Math.min(roundMsMax, ...steps), closed)
+    }
+  }
+
+  void run()
+  return () => {
+    const scans = [...leaderships].flatMap(([partition, { term, scans }]) =>
+      termOf(partition) === term ? [...scans.values()] : [],
+    )
+    const all = scans.flatMap(({ owner, standing, failure, held }): readonly HeldUp[] => {
+      if (standing === null) return []
+      const sinceMs = clock.wallTime() - (clock.now() - standing.sinceMs)
+      if (failure !== null) return [{ owner, id: null, by: [{ text: failure, nodes: [] }], sinceMs }]
+      const first = held.find(({ by }) => by.length > 0)
+      return first === undefined ? [] : [{ owner, id: first.event.aggregateId, by: first.by, sinceMs }]
+    })
+    const oldestLast = all.sort((a, b) => b.sinceMs - a.sinceMs)
+    return [...new Map(oldestLast.map(one => [one.owner, one])).values()]
+  }
+}
+
+/** On a shared store, in place of a sweeper. */
+export const keptByStore = (rules: readonly Rule[], clock: Clock): readonly HeldUp[] =>
+  [...new Set(rules.map(({ owner }) => owner))].map(owner => ({
+    ...{ owner, id: null, sinceMs: clock.wallTime() },
+    by: [{ text: 'nothing is removed from a shared store, so leave out keepFor', nodes: [] }],
+  }))
+
+const stepMsOf = ({ keepMs }: Rule): number => Math.max(roundMsMin, (keepMs ?? 0) * precision)
+
+const newScan = ({ owner }: Rule, { through }: RuleProgress): Scan => ({
+  ...{ owner, scanned: through, covered: through, held: [], failure: null, standing: null },
+})
