@@ -63,9 +63,8 @@ export function createOrderedPages(
   /** Undefined: it has to wait. */
   async function begin(places: Positions, name: string): Promise<Positions | undefined> {
     checkPlace(from, name)
-    const isPlace = orderOf(from) !== '' || places.size === 0
-    const passed = isPlace ? -1 : await unlessPassing(() => order.findPassed(places, { signal }), options)
-    if (passed !== undefined) reader.move(places, isPlace ? undefined : passed)
+    const passed = await unlessPassing(() => order.findPassed(places, { signal }), options)
+    if (passed !== undefined) reader.move(places, passed)
     return passed === undefined ? undefined : places
   }
 
@@ -80,9 +79,8 @@ export function createOrderedPages(
         await init.giveWay()
         const page = await unlessPassing(() => reader.next({ limit: pageEvents, end }), options)
         if (page === undefined || signal.aborted) return
-        const { events, after, isInOrder } = page
-        at = after
-        yield { events, after, order: isInOrder ? name : '' }
+        at = page.after
+        yield { ...page, order: name }
       }
     },
     isInOrder: () => at !== undefined && reader.isInOrder,

@@ -73,12 +73,14 @@ export function createEventTurns(init: {
 }
 
 /**
- * For a reader at places that are of no order, as those of a command: it is through with the cuts up to this index of partition 1, and maybe with
- * later ones. `readCut`: by its number, from 1 on.
+ * For a reader that comes with places: it is through with the cuts up to this index of partition 1, and maybe with later ones. Those of a command
+ * are of no order, and that of an event lags where nothing was for its reader. `readCut`: by its number, from 1 on. `nextNumber`: of the first cut
+ * that is not before the place in partition 1; with it the search begins there, and not among the oldest cuts, which may rest in an archive.
  */
 export async function findPassed(
   places: Positions,
   readCut: (number: number) => Promise<Pick<StoredEvent, 'index' | 'data'> | undefined>,
+  nextNumber?: number,
 ): Promise<number> {
   let passed = 0
   const hasPassed = async (mark: number): Promise<boolean> => {
@@ -88,10 +90,14 @@ export async function findPassed(
     return true
   }
   let low = 0
-  let high = 1
-  while (await hasPassed(high)) {
+  let high = Math.floor((nextNumber ?? 0) / markEvery) + 1
+  while (nextNumber === undefined && (await hasPassed(high))) {
     low = high
     high *= 2
+  }
+  for (let step = 1; low === 0 && step < high; step *= 2) {
+    if (await hasPassed(high - step)) low = high - step
+    else high -= step
   }
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2)

@@ -12,8 +12,6 @@ export interface OrderedPage {
   readonly events: readonly StoredEvent[]
   /** Where the reader stands behind them. */
   readonly after: Positions
-  /** All places from the first of them on are of the order: see `EventTurns`. */
-  readonly isInOrder: boolean
 }
 
 export interface OrderedReader {
@@ -78,7 +76,6 @@ export function createOrderedReader(init: {
   return {
     async next({ limit, end }) {
       const before = places
-      const { isInOrder } = turns
       const events: StoredEvent[] = []
       try {
         for (let count = 0; count < turnsMax && events.length < limit; count += 1) {
@@ -91,7 +88,7 @@ export function createOrderedReader(init: {
         // What was read before is not lost: the failure comes again.
         if (places === before) throw error
       }
-      return places === before ? undefined : { events, after: places, isInOrder }
+      return places === before ? undefined : { events, after: places }
     },
     get isInOrder() {
       return turns.isInOrder

@@ -2,13 +2,22 @@
 import t, { type Test } from 'tap'
 import type { EventEnvelope } from '../../src/core/event.ts'
 import { parsePlace } from '../../src/core/event-cursor.ts'
+import { partitionOf } from '../../src/core/partition-of.ts'
 import { formatToken, orderOf } from '../../src/core/token.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createLiveTail } from '../../src/pubsub/live-tail.ts'
 import { createTurns } from '../../src/pubsub/turns.ts'
+import { createNode } from '../../src/runtime/create-node.ts'
 import type { FollowInit } from '../../src/runtime/follow-feed.ts'
 import { type FeedSubscription, subscribeToFeed } from '../../src/runtime/subscription.ts'
-import { createMemoryCluster, eventually, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
+import {
+  counter,
+  createMemoryCluster,
+  eventually,
+  type MemoryCluster,
+  type MemoryNode,
+  testTiming,
+} from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 /** Of this release, once nobody can go back. */
@@ -89,6 +98,37 @@ t.test('each reader has the same order, from each place of it, and from places o
     all.filter(id => id.startsWith('counter/c')),
     'behind a token of no order comes what is behind it, in the order',
   )
+})
+
+t.test('the place of an event is enough to come to the end, also with a filter', async t => {
+  const aggregates = [counter, { ...counter, type: 'other' }]
+  const node = await createNode({
+    topic: 'test',
+    dataDirectory: null,
+    partitions: 4,
+    aggregates,
+    timing: testTiming,
+  })
+  t.teardown(() => node.close())
+  const command = { type: 'Add', data: { by: 1 } }
+  const order = 'cluster'
+  const inCuts = async (): Promise<unknown> =>
+    await gather(node.subscribe({ from: 'start', until: 'now', order }))
+  await inCuts()
+  for (const id of 'abcdefgh') await node.execute('other', id, command)
+  await inCuts()
+  // No later cut names the other partitions again.
+  const id = [...'abcdefghijkl'].find(id => partitionOf({ type: 'counter', id }, 4) === 1)
+  await node.execute('counter', id ?? '', command)
+  await inCuts()
+
+  const options = { until: await node.heads(), filter: { aggregateTypes: ['counter'] }, order } as const
+  const events = node.subscribe({ ...options, from: 'start' })
+  let from = ''
+  for await (const _ of events) from = events.token()
+  const signal = AbortSignal.timeout(20_000)
+  t.same(await gather(node.subscribe({ ...options, from, signal })), [])
+  t.equal(signal.aborted, false, `from ${from} it has come to ${options.until}`)
 })
 
 t.test('whoever begins now gets all that comes, live, on every node in one order', async t => {

@@ -1,7 +1,14 @@
 // Readers of all partitions in their one order: wherever they begin, stop and go on, and however little they read at once, each has the events that the
 // definition gives, in that order.
 import t from 'tap'
-import { type Cut, cutsAggregate, cutsPartition, newReaches, toCut } from '../../src/core/event-order.ts'
+import {
+  type Cut,
+  cutsAggregate,
+  cutsPartition,
+  markEvery,
+  newReaches,
+  toCut,
+} from '../../src/core/event-order.ts'
 import type { Positions } from '../../src/core/position.ts'
 import type { StoredEvent } from '../../src/core/record.ts'
 import { findPassed } from '../../src/store/event-turns.ts'
@@ -112,16 +119,16 @@ t.test('whoever reads the order has its events once, in order, from any place to
       const first = readerAt(places, passed)
       const found: string[] = []
       let at: Positions = places
-      let isInOrder = false
       for (let pages = dice.integer(0, 20); pages > 0; pages -= 1) {
         const page = await first.next({ limit: 10 })
         if (page === undefined) break
         found.push(...page.events.map(nameOf))
         at = page.after
-        isInOrder = page.isInOrder
       }
       // Another one goes on there.
-      const again = isInOrder ? undefined : await findPassed(at, async number => cuts[number - 1])
+      const again = await findPassed(at, async number => cuts[number - 1])
+      const next = cuts.find(({ index }) => index >= (at.get(cutsPartition) ?? 0))
+      t.equal(await findPassed(at, async number => cuts[number - 1], next?.sequence), again, 'from both ends')
       found.push(...(await restOf(readerAt(at, again))))
       t.same(found, behind, `from ${JSON.stringify([...places])}`)
     }
@@ -140,4 +147,15 @@ t.test('whoever reads the order has its events once, in order, from any place to
     t.same([...before, ...(await restOf(reader))], order.map(nameOf), 'and there it goes on')
   }
   t.ok(marks > 20, `${marks} began behind a mark`)
+})
+
+t.test('whoever goes on near the end reads no old cut', async t => {
+  const { cuts, heads } = randomHistory(createDice(1))
+  const read: number[] = []
+  const readCut = async (number: number): Promise<StoredEvent | undefined> => {
+    read.push(number)
+    return cuts[number - 1]
+  }
+  await findPassed(heads, readCut, cuts.length)
+  t.same(read, [cuts.length - (cuts.length % markEvery)])
 })

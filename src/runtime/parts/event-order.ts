@@ -6,6 +6,7 @@ import { GlynError } from '../../core/errors.ts'
 import { cutsAggregate, cutsPartition } from '../../core/event-order.ts'
 import { hash32 } from '../../core/hash.ts'
 import type { Positions } from '../../core/position.ts'
+import type { StoredEvent } from '../../core/record.ts'
 import { encodeJson, type Rpc } from '../../mesh/rpc.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { Router } from '../../registry/router.ts'
@@ -31,7 +32,7 @@ export interface EventOrder extends CutWaits {
   readCuts(afterIndex: number, options: { readonly signal: AbortSignal }): Promise<EventPage>
   /** What places of this order have behind them, see `orderOf`: another one after a restore or a recovery. Throws as `readCuts`. */
   name(): Promise<string>
-  /** For a reader that comes with places of no order: see `core/event-order.ts`. */
+  /** For a reader that comes with places: see `findPassed` of `store/event-turns.ts`. */
   findPassed(places: Positions, options: { readonly signal: AbortSignal }): Promise<number>
 }
 
@@ -101,36 +102,45 @@ export function createEventOrder(
         .catch((error: unknown) => log.debug({ leader, error: String(error) }, 'order of events: not told'))
   }
 
+  async function readCuts(
+    afterIndex: number,
+    { signal, limit = cutsMax }: { readonly signal: AbortSignal; readonly limit?: number },
+  ): Promise<EventPage> {
+    const list = listOf() ?? (await whenBegun())
+    tellWriter()
+    const filter = { aggregateTypes: [cutsAggregate.type], aggregateId: list }
+    for (let throughIndex = afterIndex; ; ) {
+      const range = { afterIndex: throughIndex, limit, filter, withOwn: true }
+      const page = await feed.read(cutsPartition, range, { signal })
+      // A replica elsewhere may send more than was asked for.
+      const events = page.events.filter(
+        ({ aggregateType, aggregateId }) => aggregateType === cutsAggregate.type && aggregateId === list,
+      )
+      if (events.length > 0 || page.throughIndex <= throughIndex)
+        return { events, throughIndex: page.throughIndex }
+      throughIndex = page.throughIndex
+    }
+  }
+
   return {
     ...waits,
-    async readCuts(afterIndex, { signal }) {
-      const list = listOf() ?? (await whenBegun())
-      tellWriter()
-      const filter = { aggregateTypes: [cutsAggregate.type], aggregateId: list }
-      for (let throughIndex = afterIndex; ; ) {
-        const range = { afterIndex: throughIndex, limit: cutsMax, filter, withOwn: true }
-        const page = await feed.read(cutsPartition, range, { signal })
-        // A replica elsewhere may send more than was asked for.
-        const events = page.events.filter(
-          ({ aggregateType, aggregateId }) => aggregateType === cutsAggregate.type && aggregateId === list,
-        )
-        if (events.length > 0 || page.throughIndex <= throughIndex)
-          return { events, throughIndex: page.throughIndex }
-        throughIndex = page.throughIndex
-      }
-    },
+    readCuts,
     async name() {
       const list = listOf() ?? (await whenBegun())
       return `@${hash32(`${controller.state().settings?.clusterId} ${list}`).toString(36)}`
     },
     async findPassed(places, options) {
       const list = listOf() ?? (await whenBegun())
-      return await findPassed(places, async number => {
+      const own = places.get(cutsPartition) ?? 0
+      if (own === 0) return 0
+      const [next] = (await readCuts(own - 1, { ...options, limit: 1 })).events
+      const readCut = async (number: number): Promise<StoredEvent | undefined> => {
         const filter = { aggregateTypes: [cutsAggregate.type], aggregateId: list, fromSequence: number }
         const range = { afterIndex: 0, limit: 1, filter, withOwn: true }
         const { events } = await feed.read(cutsPartition, range, options)
         return events.find(row => row.aggregateId === list && row.sequence === number)
-      })
+      }
+      return await findPassed(places, readCut, next?.sequence)
     },
     stop() {
       stopListening?.()
