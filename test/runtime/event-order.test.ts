@@ -1,10 +1,17 @@
 // Queries with `order: 'cluster'` see one order of all events: on nodes with and without replicas, live and in a rebuild, before and after the
 // order was turned on.
 import t, { type Test } from 'tap'
+import { toCut } from '../../src/core/event-order.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../src/query/query-host.ts'
-import { createMemoryCluster, eventually, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
+import {
+  counter,
+  createMemoryCluster,
+  eventually,
+  type MemoryCluster,
+  type MemoryNode,
+} from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 /** Remembers in which order events came. */
@@ -95,6 +102,33 @@ t.test(
     const end = one.parts.feed.heads().get(1)
     await new Promise(resolve => setTimeout(resolve, 1500))
     t.equal(one.parts.feed.heads().get(1), end, 'where nothing happens nothing is written')
+  },
+)
+
+/** Turns the order on. */
+async function firstCutOf({ parts }: MemoryNode): Promise<readonly (readonly [number, number])[]> {
+  const read = async () => (await parts.order?.readCuts(0, new AbortController()))?.events[0]
+  await eventually(async () => (await read()) !== undefined, 'there is a cut')
+  const first = await read()
+  return first === undefined ? [] : toCut(first).reaches
+}
+
+t.test(
+  'the first cut names a command once, however many events it has: it has to fit into one entry',
+  async t => {
+    const cluster = createMemoryCluster({ partitions: 2, replicas: 1 })
+    t.teardown(() => cluster.stop())
+    const many = {
+      ...counter,
+      handle: () => Array.from({ length: 100 }, () => ({ type: 'Added', data: { by: 1 } })),
+    }
+    const one = await cluster.start('a', { releaseLevel: 4, aggregates: [many] })
+    await settle(cluster)
+    await eventually(() => one.parts.state().level === 4, 'the level has risen')
+    for (const id of 'abcd') await one.execute(id, { type: 'Add', data: {} })
+    const reaches = (await firstCutOf(one)).map(String)
+    t.ok(reaches.length >= 4)
+    t.equal(reaches.length, new Set(reaches).size)
   },
 )
 

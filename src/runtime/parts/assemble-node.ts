@@ -238,6 +238,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
       ? createEventOrder({
           ...{ self: mesh.peerId, rpc, clock, log, store, feed, engine, table, router, controller },
           host: () => host,
+          headOf: (partition, signal) => logCopy.head(partition, signal),
           checkMember: lookup.checkMember,
         })
       : undefined

@@ -60,6 +60,8 @@ export interface CutWriterInit {
   readonly feed: Pick<Feed, 'heads' | 'read' | 'updateHead'>
   readonly engine: Pick<RaftEngine, 'status'>
   readonly store: Pick<LocalStore, 'readAggregate'>
+  /** How far a partition is, by its leader. */
+  readonly headOf: (partition: number, signal: AbortSignal) => Promise<number>
   readonly host: () => Pick<AggregateHost, 'execute'>
   /** The list of cuts that counts; undefined while nobody has asked for the order. */
   readonly list: () => string | undefined
@@ -197,6 +199,11 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
 
   /** Once, before the first cut of a list. */
   async function orderHistory(): Promise<readonly Reach[]> {
+    // A node that has just started has heard little, and what the first cut leaves out is never sorted.
+    const asked = [...feed.heads().keys()].map(async partition =>
+      feed.updateHead(partition, await init.headOf(partition, stopped.signal)),
+    )
+    await Promise.all(asked)
     const heads = feed.heads()
     const entries = [...heads.values()].reduce((sum, index) => sum + index, 0)
     const size = Math.ceil(entries / piecesMax)
@@ -206,16 +213,18 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     return orderByTime(stretches, clock.wallTime())
   }
 
-  /** Of so many entries each, or a little more; of one event each where there is room for all. */
+  /** Of so many entries each, or a little more; of one command each where there is room for all. */
   async function* readStretches(partition: number, head: number, size: number): AsyncGenerator<Stretch> {
     const limit = size > 1 ? 1 : pageEvents
     for (let afterIndex = 0; afterIndex < head; ) {
       // With a filter, other nodes send a few entries, and not a megabyte.
       const page = await feed.read(partition, { afterIndex, limit, filter: {} }, stopped)
-      const events = page.events.filter(({ index }) => index <= head)
+      // One for each entry.
+      const events = page.events.filter(({ index }, at, all) => index <= head && index !== all[at - 1]?.index)
       const throughIndex = Math.min(head, Math.max(page.throughIndex, afterIndex + size))
       for (const { index, timeMs } of size > 1 ? [] : events) yield { partition, throughIndex: index, timeMs }
-      yield { partition, throughIndex, timeMs: events.at(-1)?.timeMs ?? null }
+      if (size > 1 || events.at(-1)?.index !== throughIndex)
+        yield { partition, throughIndex, timeMs: events.at(-1)?.timeMs ?? null }
       afterIndex = throughIndex
       await nextTurn(clock)
     }
