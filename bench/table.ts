@@ -137,10 +137,11 @@ const departures: readonly {
   { signal: 'SIGTERM', name: 'the leader is stopped (SIGTERM) and hands over', goalMs: 250 },
 ]
 
-const formatVisibility = ({ perSecond, p50Ms, p99Ms, ordered }: VisibilityResult): string =>
+const formatVisibility = ({ perSecond, p50Ms, p99Ms, ordered, besideOrdered }: VisibilityResult): string =>
   `an event is in a query of another node ${milliseconds(p50Ms)} ms (p50) to ${milliseconds(p99Ms)} ms (p99) after its command was ` +
   `answered, at ${Math.round(perSecond)} commands per second on three nodes; goal: 10 and 25 ms\n` +
-  `in one with \`order: 'cluster'\` ${milliseconds(ordered.p50Ms)} ms to ${milliseconds(ordered.p99Ms)} ms; goal: 150 ms (p50)`
+  `in one with \`order: 'cluster'\` ${milliseconds(ordered.p50Ms)} ms to ${milliseconds(ordered.p99Ms)} ms, at ${Math.round(ordered.perSecond)} per second; goal: 150 ms (p50)\n` +
+  `in the first one, beside that, ${milliseconds(besideOrdered.p50Ms)} ms to ${milliseconds(besideOrdered.p99Ms)} ms, at ${Math.round(besideOrdered.perSecond)} per second`
 
 function formatOrders({ rates, most }: OrdersResult): string {
   const table = new Table({

@@ -1,5 +1,6 @@
 // How long an event takes into a query of another node: three nodes, a thousand commands per second at one of them, and the question for
-// some of these to a second one, with the token of the command. Then the same to a query that sees all events in one order.
+// some of these to a second one, with the token of the command. Then the same to a query that sees all events in one order, and to the first
+// one again, while that order is on.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createControlClient } from '../src/client/control-client.ts'
@@ -22,6 +23,8 @@ const followedEach = 20
 
 export interface VisibilityResult extends Measurement {
   readonly ordered: Measurement
+  /** Of the query without an order, while the other one runs. */
+  readonly besideOrdered: Measurement
 }
 
 await runPart<VisibilityResult>(async (settings, cleanUp) => {
@@ -74,5 +77,7 @@ await runPart<VisibilityResult>(async (settings, cleanUp) => {
     return found?.state === 'running' && found.progress === null ? null : JSON.stringify(found)
   })
   await work(compileMs)
-  return { ...inAnyOrder, ordered: await work(3 * durationMs) }
+  const ordered = await work(3 * durationMs)
+  query = 'counting'
+  return { ...inAnyOrder, ordered, besideOrdered: await work(3 * durationMs) }
 })
