@@ -4,7 +4,7 @@ import type { PromiseRecord } from '../cluster/forming.ts'
 import { removedError } from '../cluster/removed-peers.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
-import { thisRelease } from '../core/level.ts'
+import { type ReleaseLevels, thisRelease } from '../core/level.ts'
 import {
   clusterSettingsRow,
   formedAloneRow,
@@ -108,7 +108,7 @@ export async function joinCluster(
 export async function settle(
   parts: NodeParts,
   settings: ClusterSettings,
-  options: EntryOptions & { readonly clock: Clock },
+  options: EntryOptions & { readonly clock: Clock; readonly release?: ReleaseLevels },
 ): Promise<void> {
   const self = parts.engine.id.slice(0, parts.engine.id.indexOf('/'))
   const isListed = (): boolean =>
@@ -128,7 +128,7 @@ export async function settle(
     isForming = true
     await parts.controller.submit({ type: 'form', settings }, { timeoutMs: settleTimeoutMs })
     // Nobody is here who would have to understand it. The node itself comes last: once it is listed, a crash ends the forming.
-    const level = thisRelease.needed
+    const level = (options.release ?? thisRelease).needed
     if (level > parts.state().level)
       await parts.controller.submit({ type: 'raise-level', level }, { timeoutMs: settleTimeoutMs })
     await parts.membership.putSelf()

@@ -74,6 +74,15 @@ export interface SimulateOptions {
   readonly restores?: boolean
   /** A query that sees all events in one order runs, too: with `order: 'cluster'`. In some seeds when left out. */
   readonly ordered?: boolean
+  /** While clients work, wall clocks jump by seconds, hours and years. In some seeds with `ordered` when left out. */
+  readonly clockJumps?: boolean
+  /**
+   * The nodes begin at the level of the release before the order of all events, without queries that ask for it, and are upgraded one by
+   * one while clients work. In some seeds with `ordered` when left out.
+   */
+  readonly upgrades?: boolean
+  /** Where all events have one order, a partition stands still for some seconds: the others must go on. In some seeds when left out. */
+  readonly standstill?: boolean
   /** What may break. A mix that the seed chooses when left out; none: nothing. */
   readonly faults?: readonly FaultKind[]
   /** Told of everything that happens, a line at a time. */
@@ -152,6 +161,8 @@ async function runRestored(
         expect: null,
         growth: [],
         slowDisk: false,
+        upgrades: false,
+        standstill: false,
         restores: false,
       },
       faultsMs: restoredSeconds * 1000,
@@ -201,7 +212,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
   )
   const kinds = options.faults ?? drawn
   const isFree = options.nodes === undefined && options.faults === undefined
-  return {
+  const plan = {
     seed: options.seed,
     nodes,
     queryNodes,
@@ -229,6 +240,26 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     slowDisk: options.slowDisk ?? (isFree && dice.apart('slow disk').chance(0.02)),
     ordered: options.ordered ?? (options.aggregates === undefined && dice.apart('order').chance(0.25)),
     restores: options.restores ?? (options.aggregates === undefined && dice.chance(0.3)),
+  }
+  return { ...plan, ...drawForOrder(options, { ...plan, isFree }, dice.apart('what disturbs the order')) }
+}
+
+function drawForOrder(
+  options: SimulateOptions,
+  plan: Pick<SimulationPlan, 'ordered' | 'reacts' | 'claims'> & { readonly isFree: boolean },
+  dice: Dice,
+): Pick<SimulationPlan, 'clockJumps' | 'upgrades' | 'standstill' | 'restorePoints'> {
+  const { aggregates, handlers, processes, workload, invariants } = options
+  const isOurs =
+    plan.ordered && [aggregates, handlers, processes, workload, invariants].every(one => one === undefined)
+  const draw = (name: 'clockJumps' | 'upgrades' | 'standstill'): boolean =>
+    options[name] ?? (isOurs && plan.isFree && dice.apart(name).chance(0.3))
+  return {
+    clockJumps: draw('clockJumps'),
+    upgrades: draw('upgrades'),
+    standstill: draw('standstill'),
+    // Reactions and unique values need them.
+    restorePoints: !isOurs || plan.reacts || plan.claims || dice.chance(0.3),
   }
 }
 

@@ -1,9 +1,12 @@
 // Seeds that failed once are kept, and run for ever.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import type { WorldName } from './worlds.ts'
 
 export interface FailedSeed {
   readonly seed: number
+  /** `any` when left out. */
+  readonly world?: WorldName
   /** What was wrong when it failed. */
   readonly violation: string
 }
@@ -15,7 +18,8 @@ export const readFailedSeeds = (): readonly FailedSeed[] =>
 
 export function rememberFailedSeed(failed: FailedSeed): void {
   const known = readFailedSeeds()
-  if (known.some(({ seed }) => seed === failed.seed)) return
+  if (known.some(({ seed, world = 'any' }) => seed === failed.seed && world === (failed.world ?? 'any')))
+    return
   const all = [...known, failed].sort((a, b) => a.seed - b.seed)
   writeFileSync(path, `${JSON.stringify(all, null, 2)}\n`)
 }

@@ -24,6 +24,9 @@ export interface PlantedBug {
     | 'growth'
     | 'restores'
     | 'ordered'
+    | 'clockJumps'
+    | 'upgrades'
+    | 'standstill'
     | 'faults'
   >
 }
@@ -78,7 +81,195 @@ const orderedWorld: PlantedBug['world'] = {
 /** The same, where a process and clients do one thing because of another. */
 const causingWorld: PlantedBug['world'] = { ...orderedWorld, reacts: true }
 
+/** A history from before the order, which wrong clocks have written. */
+const upgradedWorld: PlantedBug['world'] = { ...orderedWorld, seconds: 1, upgrades: true, clockJumps: true }
+
+/** One partition stands still, and nothing else breaks. */
+const stillWorld: PlantedBug['world'] = { ...causingWorld, seconds: 0, standstill: true, faults: [] }
+
+/** Backups without a restore point, in most seeds. */
+const restoredOrderWorld: PlantedBug['world'] = { ...orderedWorld, seconds: 2, restores: true, faults: [] }
+
 export const plantedBugs: readonly PlantedBug[] = [
+  {
+    name: 'cut-of-the-uncommitted',
+    what: 'a cut names what is in the log of a replica, and not yet committed',
+    seedsMax: 5,
+    world: orderedWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/cut-writer.ts',
+        find: 'newReaches(feed.heads(), reached) : await',
+        replace:
+          'newReaches(new Map([...feed.heads()].map(([id, head]) => [id, engine.status(id)?.lastIndex ?? head])), reached) : await',
+      },
+    ],
+  },
+  {
+    name: 'cuts-of-cuts',
+    what: 'a cut counts as something that was committed, and the next one follows',
+    seedsMax: 5,
+    world: orderedWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/cut-writer.ts',
+        find: '?? 0) > lastIndex ||',
+        replace: '?? 0) >= lastIndex ||',
+      },
+    ],
+  },
+  {
+    name: 'cuts-without-a-pause',
+    what: 'each commit gets a cut of its own',
+    seedsMax: 5,
+    world: orderedWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/cut-writer.ts',
+        find: 'const awaitedPaceMs = 50',
+        replace: 'const awaitedPaceMs = 1',
+      },
+    ],
+  },
+  {
+    name: 'cuts-for-nobody',
+    what: 'cuts are written though nobody has asked for the order',
+    seedsMax: 5,
+    world: { ...orderedWorld, ordered: false },
+    changes: [
+      {
+        file: 'src/runtime/parts/event-order.ts',
+        find: 'controller.state().settings?.cuts\n',
+        replace: "controller.state().settings?.cuts ?? 'always'\n",
+      },
+    ],
+  },
+  {
+    name: 'cut-backwards',
+    what: 'a cut goes through the partitions from the last to the first',
+    seedsMax: 5,
+    world: orderedWorld,
+    changes: [{ file: 'src/core/event-order.ts', find: '=> one - other)', replace: '=> other - one)' }],
+  },
+  {
+    name: 'cuts-by-the-calendar',
+    what: 'the pause between two cuts is taken from the wall clock, which jumps',
+    seedsMax: 10,
+    world: { ...orderedWorld, clockJumps: true },
+    changes: [
+      {
+        file: 'src/runtime/parts/event-order.ts',
+        find: 'createCutWriter({ ...init, list: listOf })',
+        replace: 'createCutWriter({ ...init, clock: { ...clock, now: clock.wallTime }, list: listOf })',
+      },
+    ],
+  },
+  {
+    name: 'cuts-wait-for-all',
+    what: 'no cut is written while any partition has no leader',
+    seedsMax: 20,
+    world: stillWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/cut-writer.ts',
+        find: 'if (by === undefined || !isAnythingNew(feed.heads())) return',
+        replace:
+          'if (by === undefined || !isAnythingNew(feed.heads()) || [...feed.heads().keys()].some(id => engine.status(id)?.leader === null)) return',
+      },
+    ],
+  },
+  {
+    name: 'handlers-wait-for-ever',
+    what: 'handlers and processes wait for a cut as long as partition 1 has no leader',
+    seedsMax: 20,
+    world: stillWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/cut-waits.ts',
+        find: 'const patienceMs = 2000',
+        replace: 'const patienceMs = 200_000',
+      },
+    ],
+  },
+  {
+    name: 'cuts-for-older-members',
+    what: 'the order begins while a member runs a release that knows no cuts',
+    seedsMax: 5,
+    world: upgradedWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/event-order.ts',
+        find: 'controller.requireLevel(levelForCuts,',
+        replace: 'controller.requireLevel(1,',
+      },
+      {
+        file: 'src/cluster/cluster-state.ts',
+        find: "'begin-cuts': levelForCuts,",
+        replace: "'begin-cuts': 1,",
+      },
+    ],
+  },
+  {
+    name: 'history-by-partition',
+    what: 'the history from before the first cut is not sorted by time',
+    seedsMax: 5,
+    world: upgradedWorld,
+    changes: [{ file: 'src/core/event-order.ts', find: 'a.sinceMs - b.sinceMs || ', replace: '' }],
+  },
+  {
+    name: 'history-by-each-time',
+    what: 'old events are sorted by their own times, and not by the latest so far in their partition',
+    seedsMax: 10,
+    world: upgradedWorld,
+    changes: [{ file: 'src/core/event-order.ts', find: 'Math.max(before, timeMs)', replace: 'timeMs' }],
+  },
+  {
+    name: 'history-waits-for-the-future',
+    what: 'one date in the future keeps all after it in its partition to the end of the old history',
+    seedsMax: 10,
+    world: upgradedWorld,
+    changes: [{ file: 'src/core/event-order.ts', find: ' || timeMs > nowMs', replace: '' }],
+  },
+  {
+    name: 'old-list-after-a-restore',
+    what: 'the list of cuts goes on after a restore, though it names entries that are not in the backup',
+    seedsMax: 20,
+    world: restoredOrderWorld,
+    changes: [
+      {
+        file: 'src/backup/restore-backup.ts',
+        find: 'cuts === undefined || restorePoint?.isMade !== true',
+        replace: 'cuts === undefined',
+      },
+    ],
+  },
+  {
+    name: 'old-place-after-a-restore',
+    what: 'a place from before a restore is taken for one of the order of now',
+    seedsMax: 10,
+    world: restoredOrderWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/event-order.ts',
+        find: 'settings?.clusterId} ',
+        replace: 'level} ',
+      },
+    ],
+  },
+  {
+    name: 'other-bytes-on-each-node',
+    what: 'a query gets the right events in the right order, with the time of its own node',
+    seedsMax: 5,
+    world: orderedWorld,
+    changes: [
+      {
+        file: 'src/query/thread/query-runner.ts',
+        find: 'const batches = await order.gather(first)',
+        replace:
+          'const batches = (await order.gather(first)).map(batch => ({ ...batch, events: batch.events.map(event => ({ ...event, time: new Date(this.#init.wallTime()).toISOString() })) }))',
+      },
+    ],
+  },
   {
     name: 'effect-before-its-cause',
     what: 'handlers and processes are given events that are in no cut yet',
@@ -305,9 +496,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/store/memory/memory-store.ts',
-        find: "const record = entry.kind === 'command' ? decodeRecord(entry.payload) : null",
+        find: "const record = entry.kind === 'command' ? decodeRecord(entry.payload) :",
         replace:
-          "const record = entry.kind === 'command' && entry.index % 9 > 0 ? decodeRecord(entry.payload) : null",
+          "const record = entry.kind === 'command' && entry.index % 9 > 0 ? decodeRecord(entry.payload) : entry.kind === 'command' ? null :",
       },
     ],
     seedsMax: 40,

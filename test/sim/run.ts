@@ -4,6 +4,7 @@ import { planOf, simulate } from '../../src/testing/simulate.ts'
 import { endUsage, parseFlags } from '../support/parse-flags.ts'
 import { rememberFailedSeed } from './failed-seeds.ts'
 import type { SeedDone } from './seed-worker.ts'
+import { isWorldName, worlds } from './worlds.ts'
 
 /** Of processor time: a seed of the default size takes some seconds; one that takes so long goes in circles. */
 const seedCpuMsMax = 120_000
@@ -14,15 +15,20 @@ const lookMs = 10_000
 const progressMs = 5000
 
 const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, told as it happens
-  npm run sim -- --seeds 1000 [--from 1] [--jobs 2]   many, so many at a time`
+  npm run sim -- --seeds 1000 [--from 1] [--jobs 2]   many, so many at a time
+  npm run sim -- --seeds 2000 --world order           small clusters with one order of all events, and all that could disturb it`
 
 const values = parseFlags(usage, {
   seed: { type: 'string' },
   seeds: { type: 'string' },
   from: { type: 'string', default: '1' },
   jobs: { type: 'string', default: '2' },
+  world: { type: 'string', default: 'any' },
   quiet: { type: 'boolean', default: false },
 })
+const world = isWorldName(values.world)
+  ? values.world
+  : endUsage(`--world is ${values.world}; allowed: ${Object.keys(worlds).join(', ')}`)
 
 if (values.seed !== undefined) await replay(wholeNumber('seed', values.seed))
 else if (values.seeds !== undefined) {
@@ -37,15 +43,15 @@ else if (values.seeds !== undefined) {
 }
 
 async function replay(seed: number): Promise<void> {
-  say(`seed ${seed}: ${JSON.stringify(planOf({ seed }))}`)
-  const report = await simulate({ seed, ...(values.quiet ? {} : { onLine: say }) })
+  say(`seed ${seed}: ${JSON.stringify(planOf(worlds[world](seed)))}`)
+  const report = await simulate({ ...worlds[world](seed), ...(values.quiet ? {} : { onLine: say }) })
   const { ok, traceHash, virtualMs, events, committed, accepted } = report
   if (!ok) tellFailure(report)
   say(
     `${ok ? 'passed' : 'FAILED'}: trace ${traceHash}, ${virtualMs / 1000} s of virtual time, ${events} events, ${committed} entries, ${accepted} commands accepted`,
   )
   if (ok) return
-  rememberFailedSeed({ seed, violation: report.violation ?? '' })
+  rememberFailedSeed({ seed, world, violation: report.violation ?? '' })
   process.exitCode = 1
 }
 
@@ -70,7 +76,7 @@ async function runMany(init: {
   /** Takes seeds until there are none left. Resolves early when its thread had to be ended. */
   const job = (): Promise<void> =>
     new Promise((resolve, reject) => {
-      const worker = new Worker(new URL('./seed-worker.ts', import.meta.url))
+      const worker = new Worker(new URL('./seed-worker.ts', import.meta.url), { workerData: world })
       let watchdog: NodeJS.Timeout | undefined
       let current = 0
       const give = (): void => {
@@ -106,7 +112,7 @@ async function runMany(init: {
         if (result.ok) return
         failed += 1
         tellFailure(result)
-        rememberFailedSeed({ seed: result.seed, violation: result.violation ?? '' })
+        rememberFailedSeed({ seed: result.seed, world, violation: result.violation ?? '' })
       }
       worker.on('message', (result: SeedDone) => {
         take(result)
@@ -130,7 +136,7 @@ async function runMany(init: {
 function tellFailure({ seed, violation, story }: Pick<SeedDone, 'seed' | 'violation' | 'story'>): void {
   say(`\nseed ${seed} failed: ${violation}`)
   for (const line of story) say(line)
-  say(`replay it with: npm run sim -- --seed ${seed}\n`)
+  say(`replay it with: npm run sim -- --seed ${seed}${world === 'any' ? '' : ` --world ${world}`}\n`)
 }
 
 function wholeNumber(name: string, text: string): number {

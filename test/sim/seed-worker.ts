@@ -1,6 +1,7 @@
 // Runs the seeds it is told, one after the other.
-import { parentPort } from 'node:worker_threads'
+import { parentPort, workerData } from 'node:worker_threads'
 import { simulate } from '../../src/testing/simulate.ts'
+import { type WorldName, worlds } from './worlds.ts'
 
 export interface SeedDone {
   readonly seed: number
@@ -14,7 +15,7 @@ export interface SeedDone {
 Error.stackTraceLimit = 1
 
 parentPort?.on('message', (seed: number) => {
-  simulate({ seed }).then(
+  simulate(worlds[workerData as WorldName](seed)).then(
     ({ ok, violation, story, accepted }) => parentPort?.postMessage({ seed, ok, violation, story, accepted }),
     (error: unknown) => {
       const violation = `the simulator itself failed: ${error instanceof Error ? error.stack : String(error)}`

@@ -2,18 +2,19 @@
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
 import { readFailedSeeds } from './failed-seeds.ts'
+import { worlds } from './worlds.ts'
 
-const more = Array.from({ length: 18 }, (_, place) => 5 + place)
-const failed = readFailedSeeds().map(({ seed }) => seed)
+const more = Array.from({ length: 18 }, (_, place) => worlds.any(5 + place))
+const failed = readFailedSeeds().map(({ seed, world = 'any' }) => worlds[world](seed))
 
 t.setTimeout(600_000)
 
 t.test('every seed passes', async t => {
   let accepted = 0
-  for (const seed of [...more, ...failed]) {
-    const report = await simulate({ seed })
+  for (const options of [...more, ...failed]) {
+    const report = await simulate(options)
     accepted += report.accepted
-    if (!report.ok) t.fail(`seed ${seed}: ${report.violation}`, { story: report.story })
+    if (!report.ok) t.fail(`seed ${options.seed}: ${report.violation}`, { story: report.story })
   }
   t.ok(accepted > 500, `${accepted} commands were accepted: a world without traffic proves nothing`)
 })

@@ -63,7 +63,7 @@ t.test('events run in the order of their times, and promises between them', asyn
 
 t.test('a process that stands still takes in later what came meanwhile, a dead one never', async t => {
   const time = createVirtualTime()
-  const process = createSimulatedProcess({ time, rate: 2, wallTimeMs: 0, onUncaught: unexpected })
+  const process = createSimulatedProcess({ time, rate: 2, wallTimeMs: () => 0, onUncaught: unexpected })
   const seen: string[] = []
   process.clock.after(20, () => seen.push(`timer at ${time.now()}`))
   process.clock.after(200, () => seen.push('dead'))
@@ -86,7 +86,7 @@ t.test('a crash loses what was not durable, and only that', async t => {
     onDurable: batch => durable.push(...batch.partitions.map(({ partition }) => partition)),
     onRefused: unexpected,
   })
-  const process = createSimulatedProcess({ time, rate: 1, wallTimeMs: 0, onUncaught: unexpected })
+  const process = createSimulatedProcess({ time, rate: 1, wallTimeMs: () => 0, onUncaught: unexpected })
   disk.health = { ...healthyDisk, syncMsMin: 10, syncMsMax: 10 }
   const store = disk.open(process)
   const entry = bootstrapEntry({ configuration: { voters: ['a/disk'], learners: [] }, hashEntry })
@@ -129,7 +129,7 @@ t.test('a disk that fails is final for the process', async t => {
     onDurable: () => {},
     onRefused: unexpected,
   })
-  const process = createSimulatedProcess({ time, rate: 1, wallTimeMs: 0, onUncaught: unexpected })
+  const process = createSimulatedProcess({ time, rate: 1, wallTimeMs: () => 0, onUncaught: unexpected })
   const store = disk.open(process)
   disk.health = { ...healthyDisk, failure: 'full' }
   const nothing = { partitions: [], snapshots: [], settings: {} }

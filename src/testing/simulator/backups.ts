@@ -4,8 +4,11 @@ import { readToEnd } from '../../backup/save-backup.ts'
 import { writeBackup } from '../../backup/write-backup.ts'
 import { isGlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/token.ts'
+import type { LogCopy } from '../../runtime/parts/log-copy.ts'
+import { pause } from '../../time/waiting.ts'
 import type { Canon } from './canon.ts'
 import type { Ledger } from './ledger.ts'
+import { clocksApartMs } from './phases.ts'
 import type { RaftWatch } from './raft-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import type { RunningNode } from './running-node.ts'
@@ -16,11 +19,11 @@ import type { TakenBackup } from './taken-backup.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const pauseMsMax = 3000
-/** More than the clocks of two nodes are ever apart. */
-const clocksApartMs = 300_000
+/** So long the leader of a partition may take to say how far it is. */
+const headMsMax = 300
 
 export interface Backups {
-  /** The last one that ends at a restore point; null when there was none. */
+  /** The last one that ends at a restore point, or needs none; null when there was none. */
   taken(): TakenBackup | null
 }
 
@@ -34,6 +37,9 @@ export function startBackups(init: {
   readonly reactions: ReactionWatch
   readonly nodes: () => readonly SimulatedNode[]
   readonly violated: (text: string) => void
+  /** No restore point is made, and nothing in the cluster needs one. */
+  readonly isWithoutPoint: boolean
+  readonly placeInOrder: () => string | null
   readonly isOver: () => boolean
 }): Backups {
   const { time, dice, story, canon, ledger, reactions } = init
@@ -43,7 +49,9 @@ export function startBackups(init: {
     const before = [...ledger.accepted()]
     const bytes: Buffer[] = []
     const summary = await node.call(running =>
-      readToEnd(bytesOf(running), 'the backup', { onBytes: async part => void bytes.push(part) }),
+      readToEnd(bytesOf(running, init.isWithoutPoint ? dice : undefined), 'the backup', {
+        onBytes: async part => void bytes.push(part),
+      }),
     )
     const positions = parseToken(summary.token)
     for (const { commandId, position } of before) {
@@ -54,7 +62,7 @@ export function startBackups(init: {
     story.tell(
       `${node.peerId} has made a backup, ${point?.isMade === true ? 'with' : 'without'} a restore point`,
     )
-    if (point?.isMade !== true) return
+    if (point?.isMade !== true && !init.isWithoutPoint) return
     last = {
       bytes,
       positions,
@@ -62,6 +70,7 @@ export function startBackups(init: {
       wasAsked: (aggregate, commandId) =>
         ledger.wasAsked(aggregate, commandId) || reactions.wasDecided(aggregate, commandId),
       handled: reactions.handledCounts(),
+      placeInOrder: init.placeInOrder(),
       timeMs: Math.ceil(firstWallTimeMs + time.turnedMs() + time.now() + clocksApartMs),
     }
   }
@@ -85,10 +94,21 @@ export function startBackups(init: {
   return { taken: () => last }
 }
 
-function bytesOf({ parts, clock, settings }: RunningNode): AsyncIterable<Uint8Array> {
+/** `withoutPoint`: these dice say in which moment each partition ends. */
+function bytesOf(
+  { parts, clock, settings }: RunningNode,
+  withoutPoint: Dice | undefined,
+): AsyncIterable<Uint8Array> {
+  const head: LogCopy['head'] = async (partition, signal) => {
+    if (withoutPoint !== undefined) await pause(clock, withoutPoint.between(1, headMsMax))
+    return await parts.logCopy.head(partition, signal)
+  }
   return writeBackup({
-    copy: parts.logCopy,
-    restorePoints: parts.restorePoints,
+    copy: { ...parts.logCopy, head },
+    restorePoints:
+      withoutPoint === undefined
+        ? parts.restorePoints
+        : { make: async () => ({ type: 'none', why: 'the simulator makes none' }) },
     settings: () => ({ ...settings, ...parts.state().settings }),
     timeMs: clock.wallTime(),
     signal: new AbortController().signal,

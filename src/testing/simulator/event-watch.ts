@@ -1,4 +1,5 @@
 // Who reads committed events, whether as a feed or as a query, gets each of them once, in the order of its partition.
+import { createHash } from 'node:crypto'
 import type { Database } from 'better-sqlite3'
 import type { EventEnvelope } from '../../core/event.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
@@ -96,8 +97,9 @@ export class FeedReader {
 export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on: string }): AnyQuery {
   const { canon, on } = init
   const dueIn = followLines(query, canon)
-  const dueInOrder =
-    query.order === 'cluster' ? followOrder(canon, events => dueTo(query, canon, events)) : undefined
+  const dueInOrder = hasOneOrder(query)
+    ? followOrder(canon, events => dueTo(query, canon, events.flatMap(canon.toCurrent)))
+    : undefined
   return {
     ...query,
     init(database: Database) {
@@ -105,12 +107,17 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
         `create table if not exists simulated
            (partition integer not null, line text not null, handled integer not null, primary key (partition, line))`,
       )
+      if (dueInOrder !== undefined)
+        database.exec(
+          'create table if not exists simulated_digest (one integer primary key, digest text not null)',
+        )
       query.init?.(database)
     },
     handle(aggregateId, events, context) {
       const { db } = context
       if (init.mayThrow())
         throw new Error('the simulator lets the query throw before it has handled anything')
+      if (dueInOrder !== undefined) addToDigest(db, events)
       query.handle(aggregateId, events, context)
       const read = db.prepare('select handled from simulated where partition = ? and line = ?').pluck()
       const write = db.prepare('insert or replace into simulated values (?, ?, ?)')
@@ -132,6 +139,22 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
         throw new Error('the simulator lets the query throw after it has handled everything')
     },
   }
+}
+
+/** What is parked comes late, and on each node at another time. */
+export const hasOneOrder = ({ order, onError }: AnyQuery): boolean =>
+  order === 'cluster' && onError !== 'park'
+
+/** Of every byte that a watched query with one order has handled, in that order. */
+export const digestOf = (database: Database): string =>
+  String(database.prepare('select digest from simulated_digest').pluck().get() ?? 'nothing')
+
+function addToDigest(database: Database, events: readonly EventEnvelope[]): void {
+  const digest = events.reduce(
+    (before, event) => createHash('sha256').update(before).update(JSON.stringify(event)).digest('hex'),
+    digestOf(database),
+  )
+  database.prepare('insert or replace into simulated_digest values (1, ?)').run(digest)
 }
 
 /** The committed events that are due to a query, by what keeps its order. Each of them is looked at once. */

@@ -1,7 +1,8 @@
 // The one order of all events, as the simulator knows it from the committed logs: every query that asks for it must see this one, on each node,
 // however often it is built again.
+import { createHash } from 'node:crypto'
 import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import type { Canon } from './canon.ts'
 
 /** What is due to a query, in order: longer with each cut. `wanted`: of these events, those that it asks for. */
@@ -43,3 +44,10 @@ export function followOrder(
     return due
   }
 }
+
+/** Of which event comes where. */
+export const hashOrder = (canon: Canon): string =>
+  createHash('sha256')
+    .update(JSON.stringify(followOrder(canon, events => events)().map(eventIdOf)))
+    .digest('hex')
+    .slice(0, 16)

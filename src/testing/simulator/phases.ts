@@ -20,7 +20,7 @@ import type { VirtualTime } from './virtual-time.ts'
 /** Without faults, a few nodes that come or go are in their places by then. */
 const growthMsMax = 60_000
 /** More than the clocks of two nodes are ever apart. */
-const clocksApartMs = 300_000
+export const clocksApartMs = 300_000
 /** A process may set a new timer with each that fires, for ever. */
 const calendarTurnsMax = 20
 /** What may happen while nodes form a cluster together. None of them loses its disk: as many new disks could form a second one. */

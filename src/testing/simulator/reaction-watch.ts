@@ -37,6 +37,8 @@ export interface ReactionWatchInit {
   readonly violated: (text: string, about: About) => void
   /** Thrown dice: the user's own code throws now and then. */
   readonly mayThrow: () => boolean
+  /** No clock that is right shows a later date. */
+  readonly latestDateMs: () => number
   /** What the cluster was restored from. */
   readonly restored?: Pick<TakenBackup, 'handled' | 'positions' | 'timeMs'> | undefined
 }
@@ -158,6 +160,12 @@ export class ReactionWatch {
     return new Map([...this.#handled].flatMap(([key, { count }]) => (count === null ? [] : [[key, count]])))
   }
 
+  /** Events that are due to handlers which go through these partitions in order, as `handledCounts` names them. */
+  dueCounts(partitions: readonly number[]): ReadonlyMap<string, number> {
+    const isMeant = (key: string): boolean => partitions.some(one => key.endsWith(` of partition ${one}`))
+    return new Map([...this.#handled].flatMap(([key, { due }]) => (isMeant(key) ? [[key, due.size]] : [])))
+  }
+
   /** The date of the next timer that is not waited for yet; null when there is none. */
   nextDate(): number | null {
     const dates = [...this.#timers.values()].map(({ dueMs }) => dueMs)
@@ -195,8 +203,9 @@ export class ReactionWatch {
         return `command ${id} of process ${process} is rejected, and not on its list`
     }
     for (const [key, { delayMs, dueMs, isRepeated }] of this.#timers) {
-      if ((delayMs <= delayMsAwaited && !isRepeated) || dueMs <= this.#calendarMs)
-        return `timer ${key} has not fired`
+      // A clock that was far ahead has set it for a later day.
+      const isSoon = delayMs <= delayMsAwaited && dueMs <= this.#init.latestDateMs()
+      if ((isSoon && !isRepeated) || dueMs <= this.#calendarMs) return `timer ${key} has not fired`
     }
     for (const [key, { due, count }] of this.#handled) {
       if (count !== null && count < due.size)

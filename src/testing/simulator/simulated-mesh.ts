@@ -1,6 +1,7 @@
 // A mesh as one process sees it: what arrives waits while the process is paused, and nothing arrives when it is dead.
 // Gossip comes late, twice and out of order, as the seed wants it.
 import type { Mesh } from '../../mesh/mesh.ts'
+import { decodeRaftFrame, encodeRaftFrame } from '../../partition/raft-frame.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 
 export interface SimulatedMeshInit {
@@ -8,6 +9,8 @@ export interface SimulatedMeshInit {
   readonly process: SimulatedProcess
   /** The delays after which a message of the topic is handled: one of 0 for once and at once, none for a loss. */
   readonly gossipDelaysMs: () => readonly number[]
+  /** Partitions whose messages are lost. */
+  readonly silent: ReadonlySet<number>
   /** Told of every frame before it leaves. */
   readonly onSend: (to: string, channel: 'raft' | 'bulk' | 'rpc', frame: Uint8Array) => void
   readonly after: (delayMs: number, action: () => void) => void
@@ -24,6 +27,13 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
       )
     })
 
+  function withoutSilent(to: string, bytes: Uint8Array): Uint8Array {
+    if (init.silent.size === 0) return bytes
+    const frame = decodeRaftFrame(bytes, { fromPeer: mesh.peerId, toPeer: to })
+    const messages = frame.messages.filter(({ partition }) => !init.silent.has(partition))
+    return encodeRaftFrame({ ...frame, messages })
+  }
+
   return {
     ...mesh,
     connect: (address, options) => taken(mesh.connect(address, options)),
@@ -32,7 +42,7 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
       mesh.onPeerChange((peerId, connected) => process.take(() => listener(peerId, connected))),
     send(to, channel, frame) {
       init.onSend(to, channel, frame)
-      return mesh.send(to, channel, frame)
+      return mesh.send(to, channel, channel === 'rpc' ? frame : withoutSilent(to, frame))
     },
     handle: (channel, handler) =>
       mesh.handle(channel, (from, frame) => process.take(() => handler(from, frame))),

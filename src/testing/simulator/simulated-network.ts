@@ -12,6 +12,8 @@ export interface SimulatedNetwork {
   gossipDelayMsMax: number
   /** Some of what clients send comes up to so much later. */
   requestDelayMsMax: number
+  /** Partitions whose replicas do not hear each other. */
+  readonly silent: Set<number>
   /** Every transfer from one to the other takes so much longer; 0 ends it. */
   slow(from: string, to: string, extraMs: number): void
   /** What `from` sends waits until the time is over: nobody notices, nothing is lost. One way only. */
@@ -62,6 +64,7 @@ export function createSimulatedNetwork(init: {
     gossipLoss: 0,
     gossipDelayMsMax: 0,
     requestDelayMsMax: 0,
+    silent: new Set(),
     slow(from, to, extraMs) {
       if (extraMs === 0) slowed.delete(`${from}>${to}`)
       else slowed.set(`${from}>${to}`, extraMs)

@@ -1,10 +1,11 @@
 // One machine of the simulation: a disk that stays, and the processes that come and go on it. It starts and stops as a real
 // node does, from the same parts; only the mesh, the disk, the clock and the dice are simulated.
 import type { Database } from 'better-sqlite3'
-import type { ClusterSettings } from '../../cluster/cluster-state.ts'
+import { type ClusterSettings, levelForCuts } from '../../cluster/cluster-state.ts'
 import type { CopyLimits } from '../../cluster/copying.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
+import { type ReleaseLevels, thisRelease } from '../../core/level.ts'
 import { silentLog } from '../../core/log.ts'
 import { createRpc } from '../../mesh/create-rpc.ts'
 import type { MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
@@ -51,6 +52,8 @@ export interface SimulatedWorld {
   readonly copyLimits: CopyLimits
   readonly caughtUpEntriesMax: number
   readonly gossipDelaysMs: () => readonly number[]
+  /** Partitions whose replicas do not hear each other. */
+  readonly silent: ReadonlySet<number>
   /** A node belongs to this cluster, by what is on its disk. */
   readonly entered: (peerId: string, cluster: ClusterSettings) => void
   /** A process ends, whyever. */
@@ -62,6 +65,8 @@ export interface SimulatedNode {
   readonly role: 'full' | 'query'
   /** It is no member any more: it left, or was removed. For ever. */
   readonly isGone: boolean
+  /** It runs, or ran last, a release that knows no order of all events. */
+  readonly isOlder: boolean
   readonly disk: SimulatedDisk
   /** `failed`: it ended by itself, `failure` says why. */
   readonly state: 'down' | 'starting' | 'ready' | 'paused' | 'stopping' | 'failed'
@@ -73,6 +78,12 @@ export interface SimulatedNode {
   database(query: string): Database | undefined
   /** As `glyn-node start`; without a cluster on its disk it forms one, alone or as one of `expect`, or joins through these. */
   start(bootstrap: readonly string[], expect?: number): void
+  /** Starts the release before from now on, until it is upgraded. Only before its first start. */
+  installOlder(): void
+  /** Counts from its next start on. */
+  upgrade(): void
+  /** Its wall clock jumps. */
+  setClockOff(ms: number): void
   crash(): void
   pause(): void
   resume(): void
@@ -88,6 +99,10 @@ const finishTimeoutMs = 5000
 const replacing = { byNameMs: 1500, backMs: 500 }
 /** Few: a seed has no time for many. */
 const checkpointsPerPartMax = 3
+/** The code of today at a lower level, and without queries that ask for the order. */
+const olderRelease: ReleaseLevels = { understood: levelForCuts - 1, needed: levelForCuts - 1, wayBackMs: 0 }
+/** Nobody goes back. */
+const newRelease: ReleaseLevels = { ...thisRelease, wayBackMs: 0 }
 /** When a simulation begins. The clocks of its nodes are up to a minute off. */
 export const firstWallTimeMs = Date.UTC(2026, 0, 1)
 
@@ -127,6 +142,9 @@ export function createSimulatedNode(
   const readModels = createSimulatedReadModels(dice.apart('read models'))
   const rate = 1 + dice.between(-world.clockDriftMax, world.clockDriftMax)
   const wallTimeMs = firstWallTimeMs + dice.between(-60_000, 60_000)
+  let clockOffMs = 0
+  let installed = newRelease
+  let release = installed
   let incarnation = 0
   let process: SimulatedProcess | undefined
   let parts: NodeParts | undefined
@@ -172,6 +190,7 @@ export function createSimulatedNode(
       mesh: world.network.createMesh({ peerId, scope: world.settings.scope }),
       process: own,
       gossipDelaysMs: world.gossipDelaysMs,
+      silent: world.silent,
       onSend(to, channel, frame) {
         story.note(Math.round(time.now() * 1000) + frame.length)
         if (channel !== 'rpc') world.watch.sent(replica, to, frame)
@@ -194,6 +213,7 @@ export function createSimulatedNode(
       scope: world.settings.scope,
       name,
       replacing,
+      release,
       role,
       aggregates: new Map(
         world.aggregates.map(definition => [
@@ -236,9 +256,12 @@ export function createSimulatedNode(
     const found = settings
     world.entered(peerId, found)
     assembled.startMembership()
-    await settle(assembled, found, { ...options, clock })
+    await settle(assembled, found, { ...options, clock, release })
     queries = createQueryHost({
-      queries: world.queriesOf(peerId).map(held),
+      queries: world
+        .queriesOf(peerId)
+        .filter(({ order }) => order === undefined || release !== olderRelease)
+        .map(held),
       dataDirectory: `/${storageId}`,
       connect: readModels.connect,
       source: eventSource(assembled, null),
@@ -288,6 +311,9 @@ export function createSimulatedNode(
     get isGone() {
       return isGone
     },
+    get isOlder() {
+      return release === olderRelease
+    },
     get failure() {
       return failure
     },
@@ -301,10 +327,11 @@ export function createSimulatedNode(
     start(bootstrap, expect) {
       if (process !== undefined || isGone) return
       incarnation += 1
+      release = installed
       const own = createSimulatedProcess({
         time,
         rate,
-        wallTimeMs,
+        wallTimeMs: () => wallTimeMs + clockOffMs,
         onUncaught(error) {
           const why = error instanceof Error ? (error.stack ?? error.message) : String(error)
           world.violated(`${peerId} ended by an error that nobody caught: ${why}`)
@@ -321,6 +348,15 @@ export function createSimulatedNode(
         if (!isGlynError(error)) world.violated(`${peerId} cannot start: ${failure}`)
         end(own, 'failed')
       })
+    },
+    installOlder() {
+      installed = olderRelease
+    },
+    upgrade() {
+      installed = newRelease
+    },
+    setClockOff(ms) {
+      clockOffMs = ms
     },
     crash() {
       if (process === undefined) return

@@ -19,8 +19,8 @@ export interface SimulatedProcessInit {
   readonly time: VirtualTime
   /** How fast its clock runs: 1.01 gains ten milliseconds in a second. */
   readonly rate: number
-  /** Its wall clock at the beginning of the simulation. */
-  readonly wallTimeMs: number
+  /** Its wall clock at the beginning of the simulation, as it is set now. */
+  readonly wallTimeMs: () => number
   /** Something was thrown that nobody caught: a real process would end by it. */
   readonly onUncaught: (error: unknown) => void
 }
@@ -61,7 +61,7 @@ export function createSimulatedProcess(init: SimulatedProcessInit): SimulatedPro
     },
     clock: {
       now: () => (time.now() - bornMs) * rate,
-      wallTime: () => Math.floor(init.wallTimeMs + time.turnedMs() + time.now() * rate),
+      wallTime: () => Math.floor(init.wallTimeMs() + time.turnedMs() + time.now() * rate),
       // As the timers of Node: a millisecond at least.
       after: (delayMs, action) => schedule(Math.max(1, delayMs), action),
       soon: action => schedule(0, action),

@@ -49,6 +49,14 @@ export interface SimulationPlan {
   readonly caughtUpEntriesMax: number
   /** The query that the simulator brings along for the order of all events runs too. */
   readonly ordered: boolean
+  /** Wall clocks jump by seconds, hours and years, while clients work. */
+  readonly clockJumps: boolean
+  /** The nodes begin with a release that knows no order of all events, and are upgraded before things break. */
+  readonly upgrades: boolean
+  /** Before things break, one partition stands still for some seconds. */
+  readonly standstill: boolean
+  /** Backups end at restore points. Without them, the order of all events begins anew after a restore. */
+  readonly restorePoints: boolean
   /** Backups are made meanwhile. The last good one becomes another cluster, in which everything has to hold on. */
   readonly restores: boolean
 }
@@ -78,6 +86,8 @@ export interface SimulationReport {
   readonly story: readonly string[]
   /** The same for the same run. */
   readonly traceHash: string
+  /** The same for the same events in the same order of the cluster, whatever their times are; before a restore. */
+  readonly orderHash: string
   readonly virtualMs: number
   readonly events: number
   readonly committed: number

@@ -4,6 +4,7 @@ import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { CommandContext } from '../../core/command.ts'
 import { cutsAggregate } from '../../core/event-order.ts'
+import { orderOf } from '../../core/token.ts'
 import { claimAggregate } from '../../partition/claims.ts'
 import { keptOutcomeAggregate } from '../../partition/outcomes.ts'
 import { checkpointAggregate } from '../../reaction/checkpoint-aggregate.ts'
@@ -17,14 +18,18 @@ import { type Backups, restoreTo, startBackups } from './backups.ts'
 import { type AggregateHistory, Canon } from './canon.ts'
 import { createCauseWatch } from './cause-watch.ts'
 import { createClient } from './client.ts'
+import { startClockJumps } from './clock-jumps.ts'
 import { type ConvergenceInit, whatDiffers, whatIsMissing } from './convergence.ts'
+import { createCutWatch } from './cut-watch.ts'
 import { FeedReader, watchQuery } from './event-watch.ts'
 import { startFeedReader } from './feed-reader.ts'
 import { createFleet, type Fleet } from './fleet.ts'
 import { statesOf } from './invariant.ts'
 import { Ledger } from './ledger.ts'
 import { createNemesis, type NemesisInit } from './nemesis.ts'
-import { convergenceMsMax, createPhases } from './phases.ts'
+import { createOrderPhases } from './order-phases.ts'
+import { hashOrder } from './order-watch.ts'
+import { clocksApartMs, convergenceMsMax, createPhases } from './phases.ts'
 import { startProber } from './prober.ts'
 import { createPromiseWatch } from './promise-watch.ts'
 import { RaftWatch } from './raft-watch.ts'
@@ -68,6 +73,7 @@ export async function runSimulation(
     onCommand(history, rows, isWhole) {
       reactions.committed(rows)
       ledger.committed(history, rows)
+      cuts.committed(rows)
       causes.committed(rows)
       if (isWhole) checkInvariants(history)
     },
@@ -90,6 +96,7 @@ export async function runSimulation(
     isGrouped: type => aggregates.get(type)?.grouped === true,
     violated,
     mayThrow,
+    latestDateMs: () => firstWallTimeMs + time.turnedMs() + time.now() + clocksApartMs,
     restored,
   })
   const causes = createCauseWatch({
@@ -99,6 +106,11 @@ export async function runSimulation(
     refusedBecauseOf: reactions.refusedBecauseOf,
     afterOf: ledger.afterOf,
     violated,
+  })
+  const isOrdered = plan.ordered || init.queries.some(({ order }) => order !== undefined)
+  const cuts = createCutWatch({
+    ...{ canon: () => canon, now: time.now, violated, isAskedFor: isOrdered },
+    olderMember: () => present().find(({ isOlder }) => isOlder)?.peerId,
   })
   const world: SimulatedWorld = {
     time,
@@ -130,6 +142,7 @@ export async function runSimulation(
     copyLimits: plan.copyLimits,
     caughtUpEntriesMax: plan.caughtUpEntriesMax,
     gossipDelaysMs: network.gossipDelaysMs,
+    silent: network.silent,
     entered,
     ends: causes.ends,
   }
@@ -137,6 +150,7 @@ export async function runSimulation(
   const { present, ready } = fleet
   let cluster: ClusterSettings | undefined
   function entered(peerId: string, found: ClusterSettings): void {
+    if (cluster === undefined && found.cuts !== undefined) cuts.counts(found.cuts)
     cluster ??= found
     if (found.clusterId !== cluster.clusterId)
       violated(`two clusters: ${peerId} belongs to ${found.clusterId}, others to ${cluster.clusterId}`)
@@ -195,6 +209,11 @@ export async function runSimulation(
     isCodeBroken: () => pluginsThrow > 0,
   })
   const { converge } = phases
+  const orderPhases = createOrderPhases({
+    ...{ plan, time, story, fleet, network, canon, cuts, reactions, phases, violated, isViolated },
+    dice: dice.apart('order'),
+    queriesOf: world.queriesOf,
+  })
 
   // Those of a restored cluster send commands of their own.
   const firstClient = restored === undefined ? 0 : plan.clients
@@ -232,6 +251,7 @@ export async function runSimulation(
   try {
     for (let place = 0; place < plan.nodes; place += 1)
       addNode(place < plan.nodes - plan.queryNodes ? 'full' : 'query')
+    if (plan.upgrades) for (const node of fleet.nodes) node.installOlder()
     const [first] = fleet.nodes
     if (restored !== undefined && first !== undefined) {
       time.turnCalendar(restored.timeMs - firstWallTimeMs)
@@ -239,6 +259,7 @@ export async function runSimulation(
         canon.committed(partition, [entry], { term, by: 'the backup' })
       await restoreTo(first, restored, watch)
     }
+    cuts.begin()
     if (plan.expect === null) for (const node of fleet.nodes) start(node)
     else await phases.formTogether(plan.expect)
     // What was restored is read from its beginning.
@@ -246,6 +267,11 @@ export async function runSimulation(
       startFeedReader({ reader, time, dice: dice.apart(`reader ${place}`), nodes: ready, violated })
     }
     await converge(formingMsMax, 'the cluster forms', () => null)
+    if (typeof restored?.placeInOrder === 'string' && !isViolated())
+      await orderPhases.refusePlace(restored.placeInOrder)
+    const setClocksRight = plan.clockJumps
+      ? startClockJumps({ time, story, dice: dice.apart('clocks'), nodes: () => fleet.nodes })
+      : undefined
     for (const client of clients) void work(client)
     startProber({
       time,
@@ -257,12 +283,17 @@ export async function runSimulation(
       isOver: () => isEnding,
     })
     promises.start()
+    if (plan.upgrades && !isViolated()) await orderPhases.upgrade()
+    if (plan.standstill && isOrdered && !isViolated()) await orderPhases.standStill()
     await phases.changeSize()
     if (plan.slowDisk && !isViolated()) await phases.slowDown()
     if (plan.restores)
       backups = startBackups({
         ...{ time, story, canon, ledger, reactions, violated },
         dice: dice.apart('backups'),
+        isWithoutPoint: !plan.restorePoints,
+        placeInOrder: () =>
+          readers.map(({ place }) => place).find(place => orderOf(place ?? '') !== '') ?? null,
         nodes: ready,
         isOver: () => isEnding,
       })
@@ -271,6 +302,7 @@ export async function runSimulation(
     await phases.runUntil(() => time.now() >= endMs)
     isEnding = true
     nemesis.heal()
+    setClocksRight?.()
     for (const copy of fleet.copies) for (const other of present()) network.heal(copy.peerId, other.peerId)
     if (!isViolated()) story.tell('everything is healed')
     await converge(
@@ -281,6 +313,7 @@ export async function runSimulation(
     )
     await phases.fireLateTimers()
     if (!isViolated()) await phases.handleParked()
+    if (!isViolated()) await orderPhases.rebuild()
     if (!isViolated()) {
       const differs = whatDiffers(converging())
       if (differs !== null) violated(differs.text, differs.about)
@@ -296,6 +329,7 @@ export async function runSimulation(
     violation: found?.text ?? null,
     story: found?.story ?? [],
     traceHash: story.hash(),
+    orderHash: hashOrder(canon),
     virtualMs: Math.round(time.now()),
     events: time.count(),
     committed: Array.from({ length: plan.partitions }, (_, place) => canon.log(place + 1).length).reduce(

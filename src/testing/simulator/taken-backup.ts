@@ -3,7 +3,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import type { Positions } from '../../core/position.ts'
 import type { CommittedEntry } from './canon.ts'
 
-/** A backup that ends at a restore point, and what the simulation knew of its cluster. */
+/** A backup, and what the simulation knew of its cluster. */
 export interface TakenBackup {
   readonly bytes: readonly Buffer[]
   readonly positions: Positions
@@ -12,6 +12,8 @@ export interface TakenBackup {
   readonly wasAsked: (aggregate: AggregateKey, commandId: string) => boolean
   /** Events that each handler had handled, by handler and partition. */
   readonly handled: ReadonlyMap<string, number>
+  /** Of a reader of all events in one order; null without one. */
+  readonly placeInOrder: string | null
   /** By everybody's clock, it is later than any time in it. */
   readonly timeMs: number
 }

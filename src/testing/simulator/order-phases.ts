@@ -1,0 +1,179 @@
+// What a cluster goes through for the one order of all events: an upgrade that brings the order to a history, a partition that stands still,
+// and, when all is over, a rebuild.
+import type { Database } from 'better-sqlite3'
+import { hasCode } from '../../core/errors.ts'
+import { cutsPartition } from '../../core/event-order.ts'
+import { thisRelease } from '../../core/level.ts'
+import { silentLog } from '../../core/log.ts'
+import type { AnyQuery } from '../../query/define-query.ts'
+import { createQueryHost, type QueryHost } from '../../query/query-host.ts'
+import { eventSource } from '../../runtime/node-queries.ts'
+import { subscribeToFeed } from '../../runtime/subscription.ts'
+import type { Canon } from './canon.ts'
+import type { CutWatch } from './cut-watch.ts'
+import { digestOf, hasOneOrder } from './event-watch.ts'
+import type { Fleet } from './fleet.ts'
+import { convergenceMsMax, type Phases } from './phases.ts'
+import type { ReactionWatch } from './reaction-watch.ts'
+import type { RunningNode } from './running-node.ts'
+import type { Dice } from './seeded-random.ts'
+import type { SimulatedNetwork } from './simulated-network.ts'
+import type { SimulationPlan } from './simulation-plan.ts'
+import type { About, Story } from './story.ts'
+import type { VirtualTime } from './virtual-time.ts'
+
+/** What was under way in a partition that stands still has come to its end by then. */
+const stoppingMs = 300
+/** Cuts come once a second at least. */
+const cutMsMax = 1500
+/** Handlers wait two seconds for a cut. */
+const goOnMsMax = 2700
+
+export interface OrderPhases {
+  /** The nodes, which ran the release before, are replaced one by one, while clients use them. */
+  upgrade(): Promise<void>
+  /** The replicas of one partition do not hear each other for a while: the others go on. */
+  standStill(): Promise<void>
+  /** Each node has handled the same bytes in the same order, and so does a read model that is built now. */
+  rebuild(): Promise<void>
+  /** This place is of the order of another cluster. */
+  refusePlace(place: string): Promise<void>
+}
+
+export function createOrderPhases(init: {
+  readonly plan: SimulationPlan
+  readonly dice: Dice
+  readonly time: VirtualTime
+  readonly story: Story
+  readonly fleet: Fleet
+  readonly network: Pick<SimulatedNetwork, 'silent'>
+  readonly canon: Canon
+  readonly cuts: CutWatch
+  readonly reactions: ReactionWatch
+  readonly phases: Pick<Phases, 'converge' | 'runUntil'>
+  /** Watched, as they run in this place. */
+  readonly queriesOf: (on: string) => readonly AnyQuery[]
+  readonly violated: (text: string, about?: About) => void
+  readonly isViolated: () => boolean
+}): OrderPhases {
+  const { plan, dice, time, story, fleet, canon, cuts, reactions, phases, violated, isViolated } = init
+  const partitions = Array.from({ length: plan.partitions }, (_, place) => place + 1)
+  const comesTo = (what: string, whatIsMissing: () => string | null): Promise<void> =>
+    phases.converge(convergenceMsMax, what, whatIsMissing, () => null)
+
+  async function pass(ms: number): Promise<void> {
+    const untilMs = time.now() + ms
+    await phases.runUntil(() => time.now() >= untilMs)
+  }
+
+  /** On any node, while time runs. */
+  async function perform(what: string, action: (running: RunningNode) => Promise<void>): Promise<void> {
+    let isDone = false
+    dice
+      .pick(fleet.ready())
+      .call(action)
+      .then(
+        () => {
+          isDone = true
+        },
+        (error: unknown) => violated(`${what} failed: ${String(error)}`),
+      )
+    await comesTo(what, () => (isDone ? null : 'it has not ended'))
+  }
+
+  async function cutsGoOn(still: number): Promise<void> {
+    const ends = partitions.filter(one => one !== still).map(one => [one, canon.log(one).length] as const)
+    await pass(cutMsMax)
+    for (const [partition, index] of ends)
+      if ((cuts.reachOf(partition) ?? 0) < index)
+        violated(`no cut reaches ${partition}:${index} while partition ${still} stands still`)
+  }
+
+  async function handlersGoOn(): Promise<void> {
+    const due = reactions.dueCounts(partitions.filter(one => one !== cutsPartition))
+    await pass(goOnMsMax)
+    const handled = reactions.handledCounts()
+    for (const [key, count] of due)
+      if ((handled.get(key) ?? count) < count)
+        violated(`handler ${key} waits for a cut for more than ${goOnMsMax} ms`)
+  }
+
+  return {
+    async upgrade() {
+      await pass(dice.between(100, 600))
+      for (const node of fleet.present()) {
+        if (isViolated()) return
+        story.tell(`${node.peerId} is upgraded`)
+        node.upgrade()
+        if (dice.chance(0.5)) node.stop()
+        else node.crash()
+        await comesTo(`${node.peerId} is upgraded`, () =>
+          node.isOlder || node.state !== 'ready' ? `it is ${node.state}` : null,
+        )
+      }
+      await comesTo('the level rises', () =>
+        fleet.ready().some(({ parts }) => parts?.state().level === thisRelease.needed) ? null : 'it has not',
+      )
+    },
+
+    async standStill() {
+      await comesTo('the order begins', () => (cuts.reachOf(cutsPartition) === undefined ? 'no cut' : null))
+      // A partition that has no leader anyway would be a second one.
+      await comesTo('all partitions are led', () => {
+        const isLed = (partition: number): boolean =>
+          fleet.ready().some(({ parts }) => parts?.engine.status(partition)?.canServe === true)
+        return partitions.every(isLed) ? null : 'one is not'
+      })
+      if (isViolated()) return
+      const still = dice.pick(partitions)
+      story.tell('its replicas do not hear each other', { partition: still })
+      init.network.silent.add(still)
+      await pass(stoppingMs)
+      await (still === cutsPartition ? handlersGoOn() : cutsGoOn(still))
+      init.network.silent.delete(still)
+      story.tell('its replicas hear each other again', { partition: still })
+    },
+
+    async rebuild() {
+      const built = new Map<string, Database>()
+      const queries = init
+        .queriesOf('a rebuild')
+        .filter(hasOneOrder)
+        .map(query => ({
+          ...query,
+          init(database: Database) {
+            built.set(query.name, database)
+            query.init?.(database)
+          },
+        }))
+      if (queries.length === 0) return
+      let host: QueryHost | undefined
+      await perform('the start of a rebuild', async ({ parts, clock }) => {
+        const source = eventSource(parts, null)
+        host = createQueryHost({ queries, dataDirectory: null, source, clock, log: silentLog })
+        await host.start()
+      })
+      await comesTo('the nodes and a rebuild have handled the same bytes', () => {
+        for (const { name } of queries)
+          for (const node of fleet.present()) {
+            const [live, again] = [node.database(name), built.get(name)].map(one => one && digestOf(one))
+            if (live !== again)
+              return `query ${name} has ${live} on ${node.peerId}, and ${again} in the rebuild`
+          }
+        return null
+      })
+      if (!isViolated()) await perform('the end of a rebuild', async () => await host?.close())
+    },
+
+    refusePlace: from =>
+      perform('to go on at a place from before the restore', async ({ parts, clock }) => {
+        const options = { from, until: 'now', partitions, clock, inOrder: parts.order }
+        try {
+          await subscribeToFeed(parts.feed, options).next()
+          violated(`the place ${from} is taken, which is of the order before the restore`)
+        } catch (error) {
+          if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
+        }
+      }),
+  }
+}

@@ -1,0 +1,25 @@
+// Worlds for `npm run sim -- --world <name>`: what a seed does not choose by itself there.
+import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+
+export const worlds = {
+  /** All is up to the seed. */
+  any: (seed: number): SimulateOptions => ({ seed }),
+  /** One order of all events, with all that could disturb it. Small: a seed takes about a second. */
+  order(seed: number): SimulateOptions {
+    const dice = createDice(seed).apart('world')
+    return {
+      ...{ seed, partitions: 3, clients: 2, seconds: 1.5, expect: null, growth: [], slowDisk: false },
+      ...{ ordered: true, clockJumps: true, claims: false },
+      nodes: dice.pick([3, 3, 4]),
+      reacts: dice.chance(0.4),
+      upgrades: dice.chance(0.3),
+      standstill: dice.chance(0.3),
+      restores: dice.chance(0.3),
+    }
+  },
+} as const
+
+export type WorldName = keyof typeof worlds
+
+export const isWorldName = (name: string): name is WorldName => Object.hasOwn(worlds, name)
