@@ -1,4 +1,5 @@
 // What time does: elections, heartbeats, the check for a majority, and what to think after the clock stood still.
+import type { ReplicaId } from '../core/replica-id.ts'
 import { mayStand, stand } from './election.ts'
 import { maybeQuiesce, wake } from './quiescence.ts'
 import type { Raft } from './raft.ts'
@@ -16,10 +17,16 @@ export function tick(state: ReplicaState): void {
     stand(state, 'the only voter')
   } else if (state.ticksElapsed >= state.electionTimeout) {
     if (mayStand(state)) stand(state, 'election timeout')
-    else if (state.leader !== null) {
-      becomeFollower(state, { term: state.term, leader: null, reason: `${state.leader} is not heard` })
-    }
+    else if (state.leader !== null) giveUpOn(state, state.leader)
   }
+}
+
+/** Who may not stand sends no pre-vote, which would wake a quiescent leader: that would never be heard again. */
+function giveUpOn(state: ReplicaState, leader: ReplicaId): void {
+  const { id: from, term, options, outbox } = state
+  if (options.quiesces)
+    outbox.send({ type: 'heartbeat-response', from, to: leader, term, readRound: 0, quiescentAt: 0 })
+  becomeFollower(state, { term, leader: null, reason: `${leader} is not heard` })
 }
 
 function tickLeader(state: ReplicaState, leadership: Leadership): void {
