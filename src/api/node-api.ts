@@ -131,7 +131,8 @@ export interface SubscribeOptions {
   readonly until?: 'now' | (string & {})
   /**
    * `cluster`: the events of all partitions come in one order, the same for every reader and for queries with this order. Left out: each
-   * partition is in order. Needs a local store, and members that all run 0.4.0 or newer.
+   * partition is in order. With `until` it ends where the order has passed that token, so later events of some partitions may come: go on
+   * from `token()`. Needs a local store, and members that all run 0.4.0 or newer.
    */
   readonly order?: 'cluster'
   /**

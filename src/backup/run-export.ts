@@ -171,7 +171,7 @@ async function write(
     events: progress.events,
     commands: progress.commands,
     hash: progress.content.text(),
-    token: formatToken(progress.positions),
+    token: `${formatToken(progress.positions)}${orderOf(end)}`,
     resumedAfter,
     remarks: source.remarks(),
   }

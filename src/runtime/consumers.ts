@@ -110,12 +110,15 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
         }),
       ),
     )
+    // To ask for its name would begin an order that a restore has ended.
+    const isOrdered = all.some(one => one.order !== undefined) && parts.state().settings?.cuts !== undefined
+    const order = isOrdered ? await parts.order?.name() : ''
     return all
       .map(consumer =>
         toStatus(
           consumer,
           found.flatMap(reports => reports[consumer.name] ?? []).filter(one => one.partitions.length > 0),
-          parts.dataPartitions(),
+          { partitions: parts.dataPartitions(), order: consumer.order === undefined ? '' : (order ?? '') },
         ),
       )
       .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -193,9 +196,12 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
     async create(name, given = {}, options = {}) {
       checkReactionName('consumer', name)
       const wanted = checkNew(given, { partitions, nowMs: clock.wallTime() })
-      await checkOrder(wanted)
       const known = (await list.load(options)).byName
-      if (!Object.hasOwn(known, name)) await store(name, wanted, { ...options, replaces: false })
+      // Programs create theirs at each start, also after a restore has ended the order of its first place.
+      if (!Object.hasOwn(known, name)) {
+        await checkOrder(wanted)
+        await store(name, wanted, { ...options, replaces: false })
+      }
       // Somebody else may have been a moment earlier.
       const differing = differenceOf(await list.find(name), wanted)
       if (differing === null) return await statusOf(name)
@@ -331,7 +337,7 @@ function differenceOf(known: StoredConsumer, wanted: WantedConsumer): string | n
 function toStatus(
   { generation: _, start: __, readings: ___, backfill: ____, ...consumer }: StoredConsumer,
   reports: readonly ConsumerReport[],
-  partitions: readonly number[],
+  { partitions, order }: { readonly partitions: readonly number[]; readonly order: string },
 ): ConsumerStatus {
   const known = new Set<number>()
   const sum = (count: (report: ConsumerReport) => number): number =>
@@ -348,7 +354,9 @@ function toStatus(
     }
   return {
     ...consumer,
-    ...(partitions.every(partition => places.has(partition)) ? { token: formatToken(places) } : {}),
+    ...(partitions.every(partition => places.has(partition))
+      ? { token: `${formatToken(places)}${order}` }
+      : {}),
     state: reports.some(({ isRetrying }) => isRetrying) ? 'retrying' : 'running',
     lag: sum(({ lag }) => lag),
     lagSeconds: Math.max(0, ...reports.map(({ lagMs = 0 }) => Math.round(lagMs / 100) / 10)),

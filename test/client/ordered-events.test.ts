@@ -117,6 +117,7 @@ t.test('on the command line, and in an export that goes on from the one before',
 
   await add(100)
   const { token } = JSON.parse(exported.out) as { readonly token: string }
+  t.match(token, /@[0-9a-z]+$/, 'it names the order, so that it is refused after a restore')
   const more = ['export', 'more.ndjson', '--order', 'cluster', '--from', token, '--url', url]
   t.equal((await runCli(folder, more)).code, 0)
   const now = await idsOf(node.subscribe({ from: 'start', order: 'cluster', until: await node.heads() }))

@@ -70,6 +70,7 @@ t.test('it gets all events in order, and goes on where it was after a restart', 
 
   const [status] = await node.consumers.list()
   t.strictSame(status?.unknown, [])
+  t.match(status?.token, /@[0-9a-z]+$/, 'its place names the order, so that it is refused after a restore')
   await add(node, ids)
   await node.consumers.create('next', { from: status?.token ?? '', order: 'cluster' })
   await eventually(async () => {
