@@ -90,12 +90,20 @@ export function createOrderPhases(init: {
   }
 
   async function handlersGoOn(): Promise<void> {
-    const due = reactions.dueCounts(partitions.filter(one => one !== cutsPartition))
+    const termOf = (partition: number): number | undefined => canon.log(partition).at(-1)?.entry.term
+    const others = partitions.filter(one => one !== cutsPartition)
+    const before = others.map(partition => ({
+      partition,
+      term: termOf(partition),
+      due: reactions.dueCounts(partition),
+    }))
     await pass(goOnMsMax)
     const handled = reactions.handledCounts()
-    for (const [key, count] of due)
-      if ((handled.get(key) ?? count) < count)
-        violated(`handler ${key} waits for a cut for more than ${goOnMsMax} ms`)
+    // A new leader waits anew.
+    for (const { due } of before.filter(({ partition, term }) => termOf(partition) === term))
+      for (const [key, count] of due)
+        if ((handled.get(key) ?? count) < count)
+          violated(`handler ${key} waits for a cut for more than ${goOnMsMax} ms`)
   }
 
   return {

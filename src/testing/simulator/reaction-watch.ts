@@ -160,9 +160,9 @@ export class ReactionWatch {
     return new Map([...this.#handled].flatMap(([key, { count }]) => (count === null ? [] : [[key, count]])))
   }
 
-  /** Events that are due to handlers which go through these partitions in order, as `handledCounts` names them. */
-  dueCounts(partitions: readonly number[]): ReadonlyMap<string, number> {
-    const isMeant = (key: string): boolean => partitions.some(one => key.endsWith(` of partition ${one}`))
+  /** Events that are due to handlers which go through this partition in order, as `handledCounts` names them. */
+  dueCounts(partition: number): ReadonlyMap<string, number> {
+    const isMeant = (key: string): boolean => key.endsWith(` of partition ${partition}`)
     return new Map([...this.#handled].flatMap(([key, { due }]) => (isMeant(key) ? [[key, due.size]] : [])))
   }
 
