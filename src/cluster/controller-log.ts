@@ -49,6 +49,8 @@ export interface ControllerLog {
   isLeader(): boolean
   /** The index of the last entry that is in the state. */
   through(): number
+  /** Such a command is in the log here, and not in the state. After a start it may have been committed long ago. */
+  isAhead(type: ControllerCommand['type']): boolean
   /** Peer id. */
   leader(): string | null
   /** Who leads it, or why nobody does: for errors that people read. */
@@ -115,6 +117,16 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     }
     through = range.to
     if (state !== before) for (const listener of listeners) listener()
+  }
+
+  function isAhead(type: ControllerCommand['type']): boolean {
+    const group = init.group()
+    const lastIndex = group?.status().lastIndex ?? 0
+    const entries = through < lastIndex ? group?.entries(through + 1, lastIndex, pageBytesMax) : undefined
+    return (entries ?? []).some(
+      ({ kind, payload }) =>
+        kind === 'command' && decodeRecord(payload).events.some(one => one.type === type),
+    )
   }
 
   function take(payload: Uint8Array): void {
@@ -255,6 +267,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     leader,
     leaderInWords,
     submit,
+    isAhead,
     requireLevel,
     levelLeftMs,
     committed,

@@ -26,6 +26,7 @@ t.test('a node that has just started asks the leaders how far the old history go
       },
     }),
     list: () => 'list',
+    isOn: () => true,
   })
   t.teardown(writer.stop)
   writer.look()

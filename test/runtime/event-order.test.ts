@@ -132,6 +132,25 @@ t.test(
   },
 )
 
+t.test(
+  'a node that has the order in its log, and does not know yet that it is committed, waits for cuts',
+  async t => {
+    const [cluster] = await start(t, 4)
+    const isReady = ({ parts }: MemoryNode): boolean =>
+      parts.controller.isLeader() && parts.state().level === 4
+    await eventually(() => cluster.nodes.some(isReady), 'the level has risen')
+    const node = cluster.nodes.find(isReady)
+    if (node === undefined) throw new Error('the controller has a leader')
+    // As after a start, while the controller has no leader.
+    for (const other of cluster.nodes) if (other !== node) cluster.network.mute(node.peerId, other.peerId)
+    await t.rejects(node.parts.controller.submit({ type: 'begin-cuts', list: 'one' }, { timeoutMs: 50 }))
+    t.equal(node.parts.state().settings?.cuts, undefined)
+    await t.rejects(async () => await node.parts.order?.whenAllReached(new Map([[2, 1]])), {
+      code: 'QUERY_LAGGING',
+    })
+  },
+)
+
 t.test('while a member cannot read cuts, none are written, and the query says why it waits', async t => {
   const [cluster, one] = await start(t, 3)
   if (one === undefined) throw new Error('four nodes were started')

@@ -159,8 +159,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/runtime/parts/event-order.ts',
-        find: 'createCutWriter({ ...init, list: listOf })',
-        replace: 'createCutWriter({ ...init, clock: { ...clock, now: clock.wallTime }, list: listOf })',
+        find: 'createCutWriter({ ...init,',
+        replace: 'createCutWriter({ ...init, clock: { ...clock, now: clock.wallTime },',
       },
     ],
   },
@@ -233,7 +233,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'old-list-after-a-restore',
     what: 'the list of cuts goes on after a restore, though it names entries that are not in the backup',
-    seedsMax: 20,
+    seedsMax: 60,
     world: restoredOrderWorld,
     changes: [
       {

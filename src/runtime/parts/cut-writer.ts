@@ -48,7 +48,7 @@ export interface CutWriter {
   look(): void
   /**
    * How far cuts have come in the partitions of these places: told when they have reached one of them, and with the next cut or after a while
-   * at the latest. Null: there is no order yet. Throws NOT_LEADER.
+   * at the latest. Null: there is no order yet. Throws NOT_LEADER, and UNAVAILABLE while that is not known.
    */
   reach(asked: AskedReach): Promise<readonly Reach[] | null>
   stop(): void
@@ -65,6 +65,8 @@ export interface CutWriterInit {
   readonly host: () => Pick<AggregateHost, 'execute'>
   /** The list of cuts that counts; undefined while nobody has asked for the order. */
   readonly list: () => string | undefined
+  /** Also while it is not known for sure, and which list counts. */
+  readonly isOn: () => boolean
 }
 
 export function createCutWriter(init: CutWriterInit): CutWriter {
@@ -138,7 +140,9 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
 
   function howFar(places: readonly Reach[]): readonly Reach[] | null {
     const list = init.list()
-    if (list === undefined) return null
+    if (!init.isOn()) return null
+    if (list === undefined)
+      throw new GlynError('UNAVAILABLE', 'the controller has had no leader since this node has started')
     if (lead(list) === undefined)
       throw new GlynError('NOT_LEADER', `this node does not lead partition ${cutsPartition}`)
     if (!hasBegun(list)) return null

@@ -37,22 +37,29 @@ export interface EventOrder extends CutWaits {
 }
 
 export function createEventOrder(
-  init: Omit<CutWriterInit, 'list'> & {
+  init: Omit<CutWriterInit, 'list' | 'isOn'> & {
     readonly self: string
     readonly rpc: Rpc
     readonly clock: Clock
     readonly router: Pick<Router, 'route'>
     readonly feed: { onAdvance(listener: () => void): () => void }
     readonly table: Pick<LeaderTable, 'leaderOf'>
-    readonly controller: Pick<ControllerLog, 'state' | 'onChange' | 'submit' | 'requireLevel'>
+    readonly controller: Pick<ControllerLog, 'state' | 'isAhead' | 'onChange' | 'submit' | 'requireLevel'>
     /** Throws unless it is one. */
     readonly checkMember: (peerId: string) => void
   },
 ): EventOrder {
   const { self, rpc, clock, log, feed, table, controller } = init
   const listOf = (): string | undefined => controller.state().settings?.cuts
-  const writer = createCutWriter({ ...init, list: listOf })
-  const waits = createCutWaits({ ...init, writer, isOn: () => listOf() !== undefined })
+  /** Until the controller has a leader again, a node that has started does not know that its last entries are committed. */
+  let mayBeOn = true
+  function isOn(): boolean {
+    if (listOf() !== undefined) return true
+    mayBeOn &&= controller.isAhead('begin-cuts')
+    return mayBeOn
+  }
+  const writer = createCutWriter({ ...init, list: listOf, isOn })
+  const waits = createCutWaits({ ...init, writer, isOn })
   let stopListening: (() => void) | undefined
   let beginning: Promise<string> | undefined
   let toldAtMs = Number.NEGATIVE_INFINITY
