@@ -392,8 +392,9 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     lastReader() {
       if (begun === undefined || cursors.size < opened.size) return undefined
       let last: LastReader = { name: null, position: commitIndex }
+      // Not those in other partitions: see `consumerKey`.
       const consumers = Object.entries(begun.checkpointer.places()).filter(([key]) =>
-        key.startsWith('consumer/'),
+        /^consumer\/[^/]+\/\d+$/.test(key),
       )
       const all = [
         ...[...cursors].map(([key, cursor]) => [key, cursor.status().position] as const),

@@ -3,7 +3,8 @@ import t, { type Test } from 'tap'
 import type { PulledEvents } from '../../src/api/consumers-api.ts'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
-import { counter, eventually, testTiming } from './memory-cluster.ts'
+import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
+import { counter, createMemoryCluster, eventually, testTiming } from './memory-cluster.ts'
 
 const start = async (t: Test, dataDirectory: string | null = null): Promise<GlynNode> => {
   const node = await createNode({
@@ -124,4 +125,46 @@ t.test('what fails too often is parked with what follows in its aggregate, and c
   })
   seen.length = 0
   t.same(idsOf(await node.consumers.pull('mail')), order)
+})
+
+t.test(
+  'its places in other partitions keep no old events of partition 1 from going to the archive',
+  async t => {
+    const cluster = createMemoryCluster({ partitions: 3, replicas: 1 })
+    t.teardown(() => cluster.stop())
+    const { parts, execute } = await cluster.start('a', { releaseLevel: 4 })
+    await eventually(() => parts.state().level === 4, 'the level has risen')
+    const id = [...ids, 'k', 'l'].find(id => parts.partitionOf({ type: 'counter', id }) === 1) ?? ''
+    for (let count = 0; count < 20; count += 1) await execute(id, { type: 'Add', data: { by: 1 } })
+    const { consumers } = parts.reactions
+    const begin = { from: 'start', start: '', filter: {}, created: '', generation: 1, maxAttempts: 1 }
+    let done = 0
+    await eventually(async () => {
+      const pulled = await consumers.pull(
+        { ...begin, name: 'all', order: 'cluster' },
+        { max: 50, leaseMs: 60_000 },
+      )
+      if (pulled === undefined) return false
+      await consumers.settle(1, { name: 'all', lease: pulled.lease, settlement: { type: 'ack' } })
+      done += pulled.rows.length
+      return done === 20
+    }, 'it has done all events')
+    t.ok((parts.reactions.lastReader(1)?.position ?? 0) > 20)
+  },
+)
+
+t.test('on a shared store it is refused, and so is a subscription', async t => {
+  const store = createMemorySharedStore()
+  const node = await createNode({
+    topic: 'test',
+    dataDirectory: null,
+    store,
+    aggregates: [counter],
+    timing: testTiming,
+  })
+  t.teardown(() => node.close())
+  const refusal = { code: 'INVALID_ARGUMENT', message: /needs a local store/ }
+  await t.rejects(node.consumers.create('ledger', { order: 'cluster' }), refusal)
+  await t.rejects(inOrder(node), refusal)
+  t.strictSame(await node.consumers.list(), [])
 })
