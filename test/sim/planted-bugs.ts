@@ -179,6 +179,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'readers-wait-for-all',
+    what: 'nobody is given cuts while any partition has no leader',
+    seedsMax: 20,
+    world: stillWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/event-order.ts',
+        find: '    tellWriter()\n',
+        replace:
+          '    tellWriter()\n    if ([...feed.heads().keys()].some(id => init.engine.status(id)?.leader === null)) return { events: [], throughIndex: afterIndex }\n',
+      },
+    ],
+  },
+  {
     name: 'handlers-wait-for-ever',
     what: 'handlers and processes wait for a cut as long as partition 1 has no leader',
     seedsMax: 20,

@@ -22,18 +22,21 @@ import type { SimulationPlan } from './simulation-plan.ts'
 import type { About, Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
-/** What was under way in a partition that stands still has come to its end by then. */
-const stoppingMs = 300
+const noticedMsMax = 2000
+/** Commands to the other partitions are committed by then. */
+const visitMs = 100
 /** Cuts come once a second at least. */
 const cutMsMax = 1500
+/** A replica that is behind is waited for half a second, and then another one is asked. */
+const readMsMax = 2000
 /** Handlers wait two seconds for a cut. */
 const goOnMsMax = 2700
 
 export interface OrderPhases {
   /** The nodes, which ran the release before, are replaced one by one, while clients use them. */
   upgrade(): Promise<void>
-  /** The replicas of one partition do not hear each other for a while: the others go on. */
-  standStill(): Promise<void>
+  /** The replicas of one partition do not hear each other for a while: the others go on. `visit`: more clients come. */
+  standStill(visit: () => void): Promise<void>
   /** Each node has handled the same bytes in the same order, and so does a read model that is built now. */
   rebuild(): Promise<void>
   /** This place is of the order of another cluster. */
@@ -61,6 +64,9 @@ export function createOrderPhases(init: {
   const comesTo = (what: string, whatIsMissing: () => string | null): Promise<void> =>
     phases.converge(convergenceMsMax, what, whatIsMissing, () => null)
 
+  const isLed = (partition: number): boolean =>
+    fleet.ready().some(({ parts }) => parts?.engine.status(partition)?.canServe === true)
+
   async function pass(ms: number): Promise<void> {
     const untilMs = time.now() + ms
     await phases.runUntil(() => time.now() >= untilMs)
@@ -87,6 +93,14 @@ export function createOrderPhases(init: {
     for (const [partition, index] of ends)
       if ((cuts.reachOf(partition) ?? 0) < index)
         violated(`no cut reaches ${partition}:${index} while partition ${still} stands still`)
+    await pass(readMsMax)
+    const ordered = init.queriesOf('').filter(hasOneOrder)
+    for (const { peerId, running } of fleet.ready())
+      for (const { name, state, positions } of running?.queries.status() ?? []) {
+        const isHeldUp = ends.some(([partition, index]) => (positions[partition] ?? 0) < index)
+        if (isHeldUp && state === 'running' && ordered.some(query => query.name === name))
+          violated(`query ${name} on ${peerId} waits for partition ${still}, which stands still`)
+      }
   }
 
   async function handlersGoOn(): Promise<void> {
@@ -124,19 +138,19 @@ export function createOrderPhases(init: {
       )
     },
 
-    async standStill() {
+    async standStill(visit) {
       await comesTo('the order begins', () => (cuts.reachOf(cutsPartition) === undefined ? 'no cut' : null))
       // A partition that has no leader anyway would be a second one.
-      await comesTo('all partitions are led', () => {
-        const isLed = (partition: number): boolean =>
-          fleet.ready().some(({ parts }) => parts?.engine.status(partition)?.canServe === true)
-        return partitions.every(isLed) ? null : 'one is not'
-      })
+      await comesTo('all partitions are led', () => (partitions.every(isLed) ? null : 'one is not'))
       if (isViolated()) return
       const still = dice.pick(partitions)
       story.tell('its replicas do not hear each other', { partition: still })
       init.network.silent.add(still)
-      await pass(stoppingMs)
+      // A leader that has nothing to do does not notice.
+      const untilMs = time.now() + noticedMsMax
+      await comesTo('its leader gives up', () => (isLed(still) && time.now() < untilMs ? 'not yet' : null))
+      visit()
+      await pass(visitMs)
       await (still === cutsPartition ? handlersGoOn() : cutsGoOn(still))
       init.network.silent.delete(still)
       story.tell('its replicas hear each other again', { partition: still })

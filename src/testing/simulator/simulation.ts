@@ -17,7 +17,7 @@ import { secretAggregate } from '../../runtime/parts/claim-registers.ts'
 import { type Backups, restoreTo, startBackups } from './backups.ts'
 import { type AggregateHistory, Canon } from './canon.ts'
 import { createCauseWatch } from './cause-watch.ts'
-import { createClient } from './client.ts'
+import { type ClientHandle, createClient } from './client.ts'
 import { startClockJumps } from './clock-jumps.ts'
 import { type ConvergenceInit, whatDiffers, whatIsMissing } from './convergence.ts'
 import { createCutWatch } from './cut-watch.ts'
@@ -42,6 +42,8 @@ import type { TakenBackup } from './taken-backup.ts'
 import { createVirtualTime } from './virtual-time.ts'
 
 const formingMsMax = 60_000
+/** Clients that come for one round of the workload while a partition stands still: the others soon wait for that one. */
+const visitors = 4
 
 export async function runSimulation(
   init: SimulationInit,
@@ -217,7 +219,7 @@ export async function runSimulation(
 
   // Those of a restored cluster send commands of their own.
   const firstClient = restored === undefined ? 0 : plan.clients
-  const clients = Array.from({ length: plan.clients }, (_, place) => firstClient + place).map(number =>
+  const clientOf = (number: number): ClientHandle =>
     createClient({
       number,
       dice: dice.apart(`client ${number}`),
@@ -227,12 +229,12 @@ export async function runSimulation(
       nodes: ready,
       requestDelayMs: network.requestDelayMs,
       violated,
-    }),
-  )
+    })
+  const clients = Array.from({ length: plan.clients }, (_, place) => clientOf(firstClient + place))
   let working = clients.length
   let isEnding = false
   let backups: Backups | undefined
-  async function work(client: (typeof clients)[number]): Promise<void> {
+  async function work(client: ClientHandle, roundsMax = Number.POSITIVE_INFINITY): Promise<void> {
     const maybeComplain = async (action: () => Promise<void>): Promise<void> => {
       try {
         await action()
@@ -240,7 +242,7 @@ export async function runSimulation(
         client.complain(error)
       }
     }
-    while (!isEnding) {
+    for (let round = 0; round < roundsMax && !isEnding; round += 1) {
       await maybeComplain(() => init.workload(client))
       await client.pause(client.dice.between(1, 60))
     }
@@ -284,7 +286,11 @@ export async function runSimulation(
     })
     promises.start()
     if (plan.upgrades && !isViolated()) await orderPhases.upgrade()
-    if (plan.standstill && isOrdered && !isViolated()) await orderPhases.standStill()
+    if (plan.standstill && isOrdered && !isViolated())
+      await orderPhases.standStill(() => {
+        working += visitors
+        for (let place = 0; place < visitors; place += 1) void work(clientOf(2 * plan.clients + place), 1)
+      })
     await phases.changeSize()
     if (plan.slowDisk && !isViolated()) await phases.slowDown()
     if (plan.restores)
