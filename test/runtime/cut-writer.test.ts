@@ -1,8 +1,12 @@
-// The first cut sorts all that was there before it, also where its writer has heard of none of that yet.
+// The first cut sorts all that was there before it, also where its writer has heard of none of that yet. Later ones come as often as they are read.
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
+import type { Outcome } from '../../src/core/outcome.ts'
+import type { StoredEvent } from '../../src/core/record.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import type { RaftStatus } from '../../src/raft/raft.ts'
 import { createCutWriter } from '../../src/runtime/parts/cut-writer.ts'
+import { createManualClock } from '../mesh/manual-clock.ts'
 import { createMemoryCluster } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
@@ -32,4 +36,43 @@ t.test('a node that has just started asks the leaders how far the old history go
   writer.look()
   const { reaches } = (await written.promise) as { readonly reaches: readonly [number, number][] }
   t.same([...new Map(reaches)].sort(), [...ends])
+})
+
+t.test('there is a cut each second, and twenty while somebody waits for them', async t => {
+  const clock = createManualClock()
+  const heads = new Map<number, number>()
+  let cuts = 0
+  const unused = (): never => {
+    throw new Error('only the first cut reads anything')
+  }
+  const writer = createCutWriter({
+    ...{ clock, log: silentLog, headOf: unused, list: () => 'list', isOn: () => true },
+    feed: { heads: () => heads, read: unused, updateHead: unused },
+    engine: { status: () => ({ role: 'leader', canServe: true, term: 1 }) as RaftStatus },
+    store: { readAggregate: () => [{} as StoredEvent] },
+    host: () => ({
+      async execute() {
+        cuts += 1
+        return { type: 'accepted', position: { partition: 1, index: cuts } } as Outcome
+      },
+    }),
+  })
+  t.teardown(writer.stop)
+  /** In two seconds, while commands are committed all the time. */
+  const count = async (): Promise<number> => {
+    const before = cuts
+    for (let ms = 0; ms < 2000; ms += 10) {
+      heads.set(2, (heads.get(2) ?? 0) + 1)
+      writer.look()
+      await clock.advance(10)
+    }
+    return cuts - before
+  }
+  await count()
+  t.equal(await count(), 2)
+  writer.awaited()
+  t.equal(await count(), 40)
+  await count()
+  await count()
+  t.equal(await count(), 2, 'nobody has waited for five seconds')
 })

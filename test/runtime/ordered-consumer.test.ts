@@ -2,6 +2,8 @@
 import t, { type Test } from 'tap'
 import type { PulledEvents } from '../../src/api/consumers-api.ts'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
+import { restoreBackup } from '../../src/backup/restore-backup.ts'
+import { silentLog } from '../../src/core/log.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
 import { counter, createMemoryCluster, eventually, testTiming } from './memory-cluster.ts'
@@ -168,3 +170,22 @@ t.test('on a shared store it is refused, and so is a subscription', async t => {
   await t.rejects(inOrder(node), refusal)
   t.strictSame(await node.consumers.list(), [])
 })
+
+t.test(
+  'after a restore its old place is refused for a new one, and it is created again as before',
+  async t => {
+    const node = await start(t)
+    const { token: from = '' } = await node.consumers.create('first', { order: 'cluster' })
+    await node.consumers.create('second', { from, order: 'cluster' })
+    const directory = t.testdir()
+    await restoreBackup(node.backup(), 'the backup', directory, {
+      log: silentLog,
+      signal: new AbortController().signal,
+    })
+    const restored = await start(t, directory)
+    await t.rejects(restored.consumers.create('third', { from, order: 'cluster' }), {
+      message: /order of events that has ended/,
+    })
+    t.match(await restored.consumers.create('second', { from, order: 'cluster' }), { from })
+  },
+)
