@@ -33,11 +33,11 @@ const summaryOf = (code: ErrorCode): string => errorTable[code].summary.replace(
 t.test('docs/errors.md has all of the table', async t => {
   const lists = groups.flatMap(([exitCode, what]) => {
     const rows = codes.flatMap(code =>
-      errorTable[code].exitCode === exitCode ? [`- \`${code}\`: ${summaryOf(code)}`] : [],
+      errorTable[code].exitCode === exitCode ? [`| \`${code}\` | ${summaryOf(code)} |`] : [],
     )
-    return [`## ${what}: exit code ${exitCode}`, '', ...rows, '']
+    return [`## ${what}: exit code ${exitCode}`, '', '| code | means |', '| --- | --- |', ...rows, '']
   })
-  t.equal(lists.filter(line => line.startsWith('- `')).length, codes.length, 'each code is in a group')
+  t.equal(lists.filter(line => line.startsWith('| `')).length, codes.length, 'each code is in a group')
   const expected = [
     '# Errors',
     '',
