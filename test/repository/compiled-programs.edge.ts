@@ -21,7 +21,6 @@ const documents = [
   'docs/stores.md',
   'docs/testing.md',
   'docs/tutorial.md',
-  'docs/unique.md',
 ]
 
 /** The folder as a reader has it at each moment: a file that the document changes begins another one. */

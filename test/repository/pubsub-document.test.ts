@@ -40,8 +40,7 @@ async function setUp(t: Test) {
   // Inside of the repository, so that `glyn-node/proto/…` is found as in an installation.
   const cwd = directoryOf(t)
   cpSync(join(root, 'config'), join(cwd, 'config'), { recursive: true })
-  const [rates = ''] = snippets('ts config/queries/rates.ts')
-  writeFileSync(join(cwd, 'config', 'queries', 'rates.ts'), rates)
+  cpSync(join(root, 'examples', 'queries', 'exchange-rates.ts'), join(cwd, 'config', 'queries', 'rates.ts'))
   mkdirSync(join(cwd, 'data'))
   const node = await createNode({
     topic: 'bank_events',

@@ -1,4 +1,4 @@
-// The store of examples/store passes the conformance kit, and docs/custom-store.md shows what the kit says.
+// The store of examples/store passes the conformance kit, and one with a mistake is told what to do.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,6 @@ import { sharedStoreClaims } from '../../src/testing/shared-store/check-shared-s
 import { plainly } from '../support/plainly.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const document = readFileSync(join(root, 'docs', 'custom-store.md'), 'utf8')
 const examples = join(root, 'examples', 'store')
 const files = new Map(readdirSync(examples).map(name => [name, readFileSync(join(examples, name), 'utf8')]))
 
@@ -60,7 +59,7 @@ t.test('so it does claim by claim, under a test runner', async t => {
   )
 })
 
-t.test('the mistake that the document shows is told as it says', async t => {
+t.test('a store that ignores the expected sequence is told how to correct that', async t => {
   const folder = setUp(t)
   const store = files.get('file-store.ts') ?? ''
   const fence = "if (sequence !== append.expectedSequence) return { type: 'conflict', sequence }"
@@ -75,8 +74,12 @@ t.test('the mistake that the document shows is told as it says', async t => {
      await checkClaim(claim, { create: name => fileStore(name + '.db') })`,
   )
   const { stderr, status } = run(folder, ['one.ts'])
-  const [, wanted = ''] = document.match(/^```\n(✗ [\s\S]*?)^```$/m) ?? []
-  t.not(wanted, '')
+  const wanted = `✗ an append that expects another sequence than the last is a conflict, and writes nothing
+  done:     append at expectedSequence 2 to an aggregate at 3 (too low: the sequence 3 exists)
+  expected: number 0 is {"type":"conflict","sequence":3}
+  came:     number 0 is {"type":"appended","index":2}
+  to do:    compare expectedSequence with the last sequence in the same transaction that writes; when they differ, write nothing and return the last sequence
+`
   t.ok(stderr.includes(wanted), stderr.slice(0, 3000))
   t.equal(status, 1)
 })
