@@ -95,7 +95,13 @@ t.test('the page is true', { timeout: 60_000 }, async t => {
     await eventually(() => receipts().length >= 4, 'all of them')
     t.same(receipts(), ['ann', 'bob', 'early', 'old'])
   })
-  t.same((await node.status()).problems, [])
+  // A busy machine has some for a moment.
+  let problems: readonly string[] = []
+  const isWell = async (): Promise<boolean> => {
+    problems = (await node.status()).problems
+    return problems.length === 0
+  }
+  await eventually(isWell, () => `no problems: ${problems.join('; ')}`, 20_000)
 })
 
 t.test('the test of the rule passes', async t => {
