@@ -146,10 +146,9 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     reader.close()
     if (read !== events) throw new Error(`${path}: ${read} events were read, and ${events} are there`)
     const readMicros = ((cpuMs() - before) * 1000) / events
-    const [longest] = store
-      .aggregates({ limit: 100 })
-      .filter(({ type }) => !isSystemType(type))
-      .toSorted((a, b) => b.sequence - a.sequence)
+    const types = new Set(store.eventKinds().map(({ aggregateType }) => aggregateType))
+    const type = [...types].find(one => !isSystemType(one)) ?? ''
+    const [longest] = store.aggregates({ type, limit: 100 }).toSorted((a, b) => b.sequence - a.sequence)
     if (longest === undefined) throw new Error(`${path}: there are no aggregates`)
     const whole = { fromSequence: 1, throughIndex: Number.MAX_SAFE_INTEGER, limit: 1e9 }
     const partition = partitionOf(longest, partitionsOf(name))

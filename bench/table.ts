@@ -73,10 +73,11 @@ export function formatReport(report: BenchReport): string {
   } = report
   const heading =
     `${machine.date}: ${machine.cores} × ${machine.processor}, ${machine.system}, Node ${machine.node}, ` +
-    `${machine.fsyncsPerSecond} fsyncs/s, load before the run ${machine.load.toFixed(1)}\n` +
-    `accepted commands, durable (fsync on), ${settings.accounts} accounts, ${settings.durationMs / 1000} s each` +
-    (settings.rounds === 1 ? '' : `, the median of ${settings.rounds} rounds`) +
+    `${machine.fsyncsPerSecond} fsyncs/s, load before the run ${machine.load.toFixed(1)}` +
     (settings.isQuick ? ' (--quick: too short to quote)' : '')
+  const method =
+    `accepted commands, durable (fsync on), ${settings.accounts} accounts, ${settings.durationMs / 1000} s each` +
+    (settings.rounds === 1 ? '' : `, the median of ${settings.rounds} rounds`)
   const rates = new Table({
     ...plain,
     head: ['', 'in flight', 'per second', 'p50 ms', 'p99 ms'],
@@ -99,16 +100,14 @@ export function formatReport(report: BenchReport): string {
     colAligns: ['left', 'right', 'right', 'right', 'right', 'left'],
   })
   for (const { name, value, values, goal } of ratios) {
-    const verdict = value === null ? 'not measured' : value >= goal ? 'reached' : 'missed'
-    const found = value === null ? [] : [value, Math.min(...values), Math.max(...values)]
-    const shown = found.length === 0 ? ['–', '–', '–'] : found.map(number => number.toFixed(2))
-    goals.push([name, ...shown, goal.toString(), verdict])
+    if (value === null) continue
+    const shown = [value, Math.min(...values), Math.max(...values)].map(number => number.toFixed(2))
+    goals.push([name, ...shown, goal.toString(), value >= goal ? 'reached' : 'missed'])
   }
   const stalls = failover === null ? [] : [formatStalls(failover)]
   const rebuilds = rebuild === null ? [] : [formatRebuild(rebuild)]
   return [
-    heading,
-    rates.toString(),
+    ...(rates.length === 0 ? [heading] : [heading, method, rates.toString()]),
     ...stalls,
     ...(visibility === null ? [] : [formatVisibility(visibility)]),
     ...rebuilds,
@@ -121,7 +120,7 @@ export function formatReport(report: BenchReport): string {
     ...(growth === null ? [] : [formatGrowth(growth)]),
     ...(joining === null ? [] : [formatJoining(joining)]),
     ...(threads === null ? [] : [formatThreads(threads)]),
-    goals.toString(),
+    ...(goals.length === 0 ? [] : [goals.toString()]),
     ...notes.map(note => `note: ${note}`),
   ].join('\n')
 }
