@@ -1,8 +1,12 @@
 // What a long history costs, in rows and in blocks: room, a start, a rebuild, an old aggregate, an export. Small events, invoices, and what
-// the orders of the example write. Processor time, because long runs share the machine with others.
-import { cpSync } from 'node:fs'
+// the orders of the example write. Processor time, but for starts and rebuilds.
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import type { EventSource } from '../src/backup/event-source.ts'
+import { exportToStream } from '../src/backup/run-export.ts'
+import { openStoppedSource } from '../src/backup/stopped-source.ts'
 import { createControlClient } from '../src/client/control-client.ts'
 import { partitionOf } from '../src/core/partition-of.ts'
 import { isSystemType } from '../src/core/system-types.ts'
@@ -22,7 +26,9 @@ export interface HistoryCosts {
   readonly bytesPerEvent: number
   /** Of a node, until it is ready. */
   readonly startMs: number
-  /** By a read model that wants all of them. */
+  /** Of a query that writes a row for each event, from when its thread runs. */
+  readonly rebuildMs: number
+  /** What the store takes of that. */
   readonly readMicros: number
   /** The longest of a hundred aggregates, from its first event. */
   readonly aggregateMs: number
@@ -47,10 +53,22 @@ const eventsPerOrder = 10
 const orderPartitions = 4
 const inFlight = 64
 /** Small ones show as much. */
-const invoicesMax = 50_000
+const invoicesMax = 250_000
 const ordersMax = 2500
-/** Entries that are read as an export does: all of them cost the same. */
-const exportedMax = 4_000_000
+/** Events of an export: all of them cost the same. */
+const exportedMax = 1_000_000
+const lookMs = 20
+const aggregateTypes = ['bank_account', 'invoice', 'order', 'stock']
+const countsQuery = `
+export default {
+  name: 'counts',
+  init: db => db.exec('create table if not exists counts (id text primary key, events integer not null)'),
+  handle(id, events, { db }) {
+    const count = db.prepare('insert into counts values (?, 1) on conflict do update set events = events + 1')
+    for (const _ of events) count.run(id)
+  },
+}
+`
 
 const print = (line: string): void => void process.stderr.write(`  ${line}\n`)
 const partitionsOf = (name: string): number => (name === nodeName ? partitions : orderPartitions)
@@ -121,14 +139,41 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     return { events: rows.events, rows, blocks, packMicros: (packMs * 1000) / rows.events }
   }
 
+  async function startAndRebuild(home: string, name: string) {
+    const config = mkdtempSync(join(folder, 'config-'))
+    for (const kind of ['aggregates', 'queries']) mkdirSync(join(config, kind))
+    for (const type of aggregateTypes)
+      writeFileSync(
+        join(config, 'aggregates', `${type}.mjs`),
+        `export default { type: '${type}', emptyState: {}, handle: () => [], apply: state => state }`,
+      )
+    const readModels = join(home, name, 'queries')
+    rmSync(readModels, { recursive: true, force: true })
+    let startedAt = performance.now()
+    const node = await startChildNode(home, name, cleanUp, [], partitionsOf(name), config)
+    const startMs = performance.now() - startedAt
+    print(`${join(home, name)}: a read model …`)
+    const client = createControlClient({ socketPath: node.control })
+    writeFileSync(join(config, 'queries', 'counts.mjs'), countsQuery)
+    for (let hasBegun = false; ; await setTimeout(lookMs)) {
+      const [query] = await client.queries.list()
+      if (query?.lastError) throw new Error(`${query.name}: ${query.lastError.message}`)
+      if (query?.state !== 'running') continue
+      if (!hasBegun) startedAt = performance.now()
+      hasBegun = true
+      if (query.lag === 0) break
+    }
+    const rebuildMs = performance.now() - startedAt
+    await client.close()
+    await node.signal('SIGTERM')
+    return { startMs, rebuildMs }
+  }
+
   /** The directory of a node that is stopped. */
   async function look(home: string, name: string): Promise<HistoryCosts & { readonly events: number }> {
     const path = join(home, name, 'glyn.db')
     print(`${path}: a start …`)
-    const startedAt = performance.now()
-    const node = await startChildNode(home, name, cleanUp, [], partitionsOf(name))
-    const startMs = performance.now() - startedAt
-    await node.signal('SIGTERM')
+    const { startMs, rebuildMs } = await startAndRebuild(home, name)
     const store = await openSqliteStore({ path })
     const recovered = store.recover()
     const { events, bytes, freeBytes } = store.statistics()
@@ -156,22 +201,34 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     const { length } = store.readAggregate(longest, { partition, ...whole })
     const aggregateMs = cpuMs() - before
     if (length !== longest.sequence) throw new Error(`${path}: ${length} events of ${longest.id} were read`)
-    print(`${path}: entries, as an export reads them …`)
-    before = cpuMs()
-    let entries = 0
-    for (const { partition, lastIndex } of recovered) {
-      for (let next = 1; next <= lastIndex && entries < exportedMax; ) {
-        const page = store.log(partition).entries(next, lastIndex, 1024 * 1024)
-        entries += page.length
-        next = (page.at(-1)?.index ?? lastIndex) + 1
-      }
-    }
-    const exportMicros = ((cpuMs() - before) * 1000) / entries
     await store.close()
+    print(`${path}: an export …`)
+    const exportMicros = await exportSome(join(home, name))
     const bytesPerEvent = (bytes - freeBytes) / events
-    return { events, bytesPerEvent, startMs, readMicros, aggregateMs, exportMicros }
+    return { events, bytesPerEvent, startMs, rebuildMs, readMicros, aggregateMs, exportMicros }
   }
 })
+
+/** Microseconds for each event. */
+async function exportSome(directory: string): Promise<number> {
+  const source = openStoppedSource(directory)
+  const some: EventSource = {
+    ...source,
+    async *events(options) {
+      let count = 0
+      for await (const event of source.events(options)) {
+        if (count === exportedMax) return
+        count += 1
+        yield event
+      }
+    },
+  }
+  const before = cpuMs()
+  const options = { format: 'ndjson', from: '', types: null, signal: new AbortController().signal } as const
+  const { events } = await exportToStream(some, async () => {}, options)
+  source.close()
+  return ((cpuMs() - before) * 1000) / events
+}
 
 function placeOf(type: string, id: string) {
   const aggregate = { type, id }

@@ -162,21 +162,28 @@ function formatHistory({ histories }: HistoryResult): string {
       'in',
       'bytes per event',
       'start, ms',
+      'rebuild, s',
       'read, µs',
       'one aggregate, ms',
       'export, µs',
     ],
-    colAligns: ['left', 'right', 'left', 'right', 'right', 'right', 'right', 'right'],
+    colAligns: ['left', 'right', 'left', 'right', 'right', 'right', 'right', 'right', 'right'],
   })
   for (const { name, events, rows, blocks, packMicros } of histories) {
     for (const [where, costs] of [
       ['rows', rows],
       [packMicros === null ? 'blocks' : `blocks, packed in ${packMicros.toFixed(0)} µs each`, blocks],
     ] as const) {
-      const { bytesPerEvent, startMs, readMicros, aggregateMs, exportMicros } = costs
+      const { bytesPerEvent, startMs, rebuildMs, readMicros, aggregateMs, exportMicros } = costs
       table.push([
         ...(where === 'rows' ? [name, events.toLocaleString('en')] : ['', '']),
-        ...[where, bytesPerEvent.toFixed(0), startMs.toFixed(0), readMicros.toFixed(1)],
+        ...[
+          where,
+          bytesPerEvent.toFixed(0),
+          startMs.toFixed(0),
+          (rebuildMs / 1000).toFixed(2),
+          readMicros.toFixed(1),
+        ],
         ...[aggregateMs.toFixed(1), exportMicros.toFixed(1)],
       ])
     }
