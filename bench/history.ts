@@ -158,10 +158,10 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     for (let hasBegun = false; ; await setTimeout(lookMs)) {
       const [query] = await client.queries.list()
       if (query?.lastError) throw new Error(`${query.name}: ${query.lastError.message}`)
-      if (query?.state !== 'running') continue
+      if (query === undefined || query.state === 'loading') continue
       if (!hasBegun) startedAt = performance.now()
       hasBegun = true
-      if (query.lag === 0) break
+      if (query.state === 'running' && query.lag === 0) break
     }
     const rebuildMs = performance.now() - startedAt
     await client.close()
