@@ -87,7 +87,8 @@ export async function collectPages(
 ): Promise<readonly StoredEvent[]> {
   const found: StoredEvent[] = []
   for (;;) {
-    const fromSequence = range.fromSequence + found.length
+    // The first ones may be removed.
+    const fromSequence = (found.at(-1)?.sequence ?? range.fromSequence - 1) + 1
     const page = await read({ fromSequence, limit: range.limit - found.length })
     found.push(...page.events)
     if (!page.isCut || found.length >= range.limit) return found

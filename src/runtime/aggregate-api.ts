@@ -26,6 +26,8 @@ import { GlynError } from '../core/errors.ts'
 import { checkAggregateKey } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { copyState } from '../core/own-state.ts'
+import type { StoredEvent } from '../core/record.ts'
+import { type Removed, removedEventType } from '../core/system-types.ts'
 import type { CallCounts } from '../diagnosis/call-counts.ts'
 import { type AggregateBinding, applyStored, findBinding } from '../partition/aggregate-code.ts'
 import { NotNext } from '../partition/journal.ts'
@@ -106,9 +108,15 @@ export function createAggregateApi(init: {
       }
       const { events, isCut } = range.limit === 0 ? noEvents : await read(range)
       for (const event of events) {
-        if ('timeMs' in place && event.timeMs > place.timeMs) return loaded
-        const state = applyStored(definition, loaded.state, event)
         const { sequence, partition, index } = event
+        const isBeyond = 'timeMs' in place ? event.timeMs > place.timeMs : sequence > last
+        // That the books are closed changes no state: the next event sets what was there before.
+        const isClosing = isCarriedWord(event)
+        if (sequence > loaded.sequence + 1 && (isBeyond || (isClosing && sequence === last)))
+          throw removedBefore(event, isClosing ? sequence + 1 : sequence)
+        if (isBeyond) return loaded
+        const state =
+          isClosing && sequence === last ? loaded.state : applyStored(definition, loaded.state, event)
         loaded = { aggregate, sequence, state, position: { partition, index } }
       }
       if (isCut || events.length === replayPageEvents) continue
@@ -189,6 +197,16 @@ export function createAggregateApi(init: {
     },
   }
 }
+
+const isCarriedWord = ({ type, data }: StoredEvent): boolean =>
+  type === removedEventType && (JSON.parse(data) as Removed).reason === 'carried'
+
+/** `first`: the sequence of the first state that can be told. */
+const removedBefore = ({ aggregateType, aggregateId, timeMs }: StoredEvent, first: number): GlynError =>
+  new GlynError(
+    'INVALID_ARGUMENT',
+    `at names a state of ${aggregateType}/${aggregateId} whose events are removed; allowed: from ${first} on, or from ${new Date(timeMs).toISOString()}`,
+  )
 
 async function sendAfter(
   command: CommandEnvelope,

@@ -157,7 +157,7 @@ async function* readPages(
     })
     yield events
     if (events.length < limit) return
-    fromSequence += events.length
+    fromSequence = (events.at(-1)?.sequence ?? 0) + 1
     rest -= events.length
   }
 }

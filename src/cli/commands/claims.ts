@@ -6,6 +6,7 @@ import { executeRetrying } from '../../client/retrying.ts'
 import { claimCommand, takenIn } from '../../core/claims.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
+import { removedEventType } from '../../core/system-types.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
@@ -83,8 +84,12 @@ async function claimAll(client: ControlClient, type: string, signal: AbortSignal
     ids = []
   }
   const events = client.subscribe({ from: 'start', until: 'now', filter: { aggregateTypes: [type] }, signal })
-  for await (const { aggregate, sequence } of events) {
-    if (sequence === 1) ids.push(aggregate.id)
+  // Not by their first events: those are gone where the books were closed.
+  const seen = new Set<string>()
+  for await (const { aggregate, type: eventType } of events) {
+    if (eventType === removedEventType || seen.has(aggregate.id)) continue
+    seen.add(aggregate.id)
+    ids.push(aggregate.id)
     if (ids.length === atOnce) await claimThese()
   }
   await claimThese()

@@ -116,7 +116,7 @@ async function readAggregate(reading: Reading, type: string, id: string): Promis
   for (;;) {
     const events = await read(next, pageEvents)
     for (const event of events) await print(io, flags, event)
-    next += events.length
+    next = (events.at(-1)?.sequence ?? next - 1) + 1
     if (events.length < pageEvents) break
   }
   if (next === 1) throw new GlynError('ENTITY_NOT_FOUND', `${type} ${JSON.stringify(id)} has no events`)

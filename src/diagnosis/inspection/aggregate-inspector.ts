@@ -91,9 +91,13 @@ export function createAggregateInspector(init: InspectorInit): AggregateInspecto
     return last
   }
 
-  async function countBytes(partition: number, aggregate: AggregateKey, through: number): Promise<number> {
+  async function countBytes(
+    partition: number,
+    aggregate: AggregateKey,
+    { first, through }: Readonly<Record<'first' | 'through', number>>,
+  ): Promise<number> {
     let bytes = 0
-    for (let from = 1; from <= through; from += pageEvents) {
+    for (let from = first; from <= through; from += pageEvents) {
       const limit = Math.min(pageEvents, through - from + 1)
       const page = await readElsewhere(store, () => read(partition, aggregate, from, limit))
       for (const { data, metadata } of page) bytes += Buffer.byteLength(data) + Buffer.byteLength(metadata)
@@ -114,6 +118,7 @@ export function createAggregateInspector(init: InspectorInit): AggregateInspecto
       const [first] = await readElsewhere(store, () => read(partition, aggregate, 1, 1))
       const last = await readElsewhere(store, () => lastEvent(partition, aggregate))
       const sequence = last?.sequence ?? 0
+      const firstSequence = first?.sequence ?? 1
       const found = store.latestSnapshot(aggregate)
       const described = found === undefined ? null : describe(found)
       const { aggregate: _, state: __, ...snapshot } = described ?? noSnapshot
@@ -122,8 +127,11 @@ export function createAggregateInspector(init: InspectorInit): AggregateInspecto
         position: { partition, index },
         leader: { peerId: init.self, name: init.name },
         sequence,
-        events: sequence,
-        bytes: sequence > countedEventsMax ? null : await countBytes(partition, aggregate, sequence),
+        events: sequence - firstSequence + 1,
+        bytes:
+          sequence > countedEventsMax
+            ? null
+            : await countBytes(partition, aggregate, { first: firstSequence, through: sequence }),
         firstTime: timeOf(first),
         lastTime: timeOf(last),
         snapshot: described === null ? null : snapshot,

@@ -17,6 +17,7 @@ import { type ClaimsInit, claimAggregate } from '../../partition/claims.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { Router } from '../../registry/router.ts'
+import { beginnings } from '../../store/removed-events.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { nextTurn, retrying, withHardDeadline } from '../../time/waiting.ts'
 
@@ -194,6 +195,8 @@ export function createClaimRules(init: {
 
   async function reserveAll(type: string, look: Look): Promise<Conflicts> {
     const pairs: Pair[] = []
+    /** One whose books were closed begins several times. */
+    const counted = new Set<string>()
     let count = 0
     look.reserved = 0
     for (const partition of init.dataPartitions()) {
@@ -203,15 +206,18 @@ export function createClaimRules(init: {
         const { events, throughIndex } = await feed.read(partition, range, { signal })
         if (throughIndex <= afterIndex)
           throw new GlynError('UNAVAILABLE', `partition ${partition} cannot be read now`)
-        const begun = events.filter(({ aggregateType, sequence }) => aggregateType === type && sequence === 1)
+        const begun = beginnings(events).filter(({ aggregateType }) => aggregateType === type)
         for (let from = 0; from < begun.length; from += atOnce) {
           const some = begun.slice(from, from + atOnce).map(({ aggregateId: id }) => ({ type, id }))
           const taken = await Promise.all(some.map(reserve))
-          for (const [place, { id }] of some.entries())
+          for (const [place, { id }] of some.entries()) {
+            if (counted.has(id)) continue
             for (const { aggregate } of taken[place] ?? []) {
+              counted.add(id)
               count += 1
               if (count <= pairsMax) pairs.push([{ type, id }, aggregate])
             }
+          }
           look.reserved += some.length
         }
         afterIndex = throughIndex

@@ -109,7 +109,9 @@ async function findBeginning(sources: StorySources, of: string): Promise<Beginni
 async function loadEvent(sources: StorySources, id: string): Promise<readonly EventEnvelope[]> {
   const place = parseEventId(id)
   if (place === null) return []
-  const events = await sources.events(place.aggregate, { from: place.sequence, limit: 1 })
+  const found = await sources.events(place.aggregate, { from: place.sequence, limit: 1 })
+  // In place of one that is removed comes the first that is left.
+  const events = found.filter(({ sequence }) => sequence === place.sequence)
   return place.part === undefined ? events : events.filter(event => event.id === id)
 }
 

@@ -1,0 +1,99 @@
+// An aggregate whose first events are gone begins with another sequence than 1: all that reads it has to know.
+import { join } from 'node:path'
+import t from 'tap'
+import type { NodeApi } from '../../src/api/node-api.ts'
+import type { AnyAggregate } from '../../src/core/aggregate.ts'
+import { createNode } from '../../src/runtime/create-node.ts'
+import { directoryOf } from '../support/directory-of.ts'
+import { startQueryNode } from '../support/query-node.ts'
+import { eventually } from './memory-cluster.ts'
+import { accountKeptFor } from './shop.ts'
+
+t.jobs = 3
+
+/** `Many`: so many deposits of 1. */
+function accountOf(keepFor: string): AnyAggregate {
+  const account: AnyAggregate = accountKeptFor(keepFor)
+  return {
+    ...account,
+    handle: (state, command, context) =>
+      command.type === 'Many'
+        ? Array.from({ length: (command.data as { amount: number }).amount }, () => ({
+            type: 'Deposited',
+            data: { amount: 1 },
+          }))
+        : account.handle(state, command, context),
+  }
+}
+
+const isClosed = (node: NodeApi): Promise<void> =>
+  eventually(async () => (await node.loadEvents('account', 'a'))[0]?.sequence !== 1, 'its past is removed')
+
+t.test('each event that is left is read once, however many pages they take', async t => {
+  const { node, cli, url } = await startQueryNode(t, {}, { aggregates: [accountOf('0s')], partitions: 1 })
+  const run = (type: string, amount = 0) => node.execute('account', 'a', { type, data: { amount } })
+  await run('Many', 10)
+  await run('CloseYear')
+  for (const amount of [600, 600]) await run('Many', amount)
+  await isClosed(node)
+
+  const left = Array.from({ length: 1202 }, (_, place) => 11 + place).join()
+  const inLines = (text: string): string =>
+    text
+      .trim()
+      .split('\n')
+      .map(line => (JSON.parse(line) as { sequence: number }).sequence)
+      .join()
+  const loaded = await node.loadEvents('account', 'a', { limit: 5000 })
+  t.ok(loaded.map(({ sequence }) => sequence).join() === left, 'loadEvents')
+  const response = await fetch(`${url}/v1/aggregates/account/a/events?limit=5000`)
+  t.ok(inLines(await response.text()) === left, 'HTTP')
+  t.ok(inLines((await cli(['events', 'account', 'a', '--json'])).out) === left, 'the command line')
+  const bytes = loaded.reduce(
+    (sum, { data, metadata }) => sum + JSON.stringify([data, metadata]).length - 3,
+    0,
+  )
+  t.match(await node.aggregateStats('account', 'a'), { sequence: 1212, events: 1202, bytes })
+  await t.rejects(node.story('account/a/2'), { code: 'ENTITY_NOT_FOUND' }, 'none stands in for another one')
+})
+
+t.test('an earlier state is told where its events are left, and refused where they are not', async t => {
+  const { node } = await startQueryNode(t, {}, { aggregates: [accountOf('0s')], partitions: 1 })
+  const run = (type: string, amount = 0) => node.execute('account', 'a', { type, data: { amount } })
+  const at = (place: number | string) => node.loadAggregate('account', 'a', { at: place })
+  const backup = node.backup()[Symbol.asyncIterator]()
+  await backup.next()
+  await run('Many', 2)
+  await run('CloseYear')
+  await run('Many', 2)
+  t.match(await at(3), { sequence: 3, state: { balance: 2 } }, 'the account was never empty')
+  await backup.return?.()
+  await isClosed(node)
+  for (const place of [1, 2, 3, '2020-01-01T00:00Z'])
+    await t.rejects(at(place), {
+      code: 'INVALID_ARGUMENT',
+      message: /events are removed; allowed: from 4 on/,
+    })
+  t.match(await at(4), { sequence: 4, state: { balance: 2 } })
+  t.match(await at(5), { sequence: 5, state: { balance: 3 } })
+})
+
+t.test('what it holds is reserved when its type gets unique values', async t => {
+  const dataDirectory = join(directoryOf(t), 'data')
+  const claiming: AnyAggregate = { ...accountOf('0s'), claims: ({ balance }) => [`balance:${balance}`] }
+  const before = await createNode({
+    topic: 'test',
+    dataDirectory,
+    aggregates: [accountOf('0s')],
+    partitions: 1,
+  })
+  await before.execute('account', 'a', { type: 'Deposit', data: { amount: 7 } })
+  await before.execute('account', 'a', { type: 'CloseYear', data: {} })
+  await isClosed(before)
+  await before.close()
+
+  const options = { dataDirectory, aggregates: [claiming], partitions: 1 }
+  const { node, cli } = await startQueryNode(t, {}, options)
+  t.match(await node.execute('account', 'b', { type: 'Deposit', data: { amount: 7 } }), { code: 'claimed' })
+  t.match(JSON.parse((await cli(['claims', 'account', '--json'])).out), { aggregates: 1 })
+})
