@@ -65,10 +65,8 @@ import { claimsSubject } from './parts/claim-registers.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { findPlainReasons } from './plain-reasons.ts'
 import { createProcessesApi, createRefusedCounts } from './refused-commands.ts'
-import { createDeleteAggregate } from './removal/delete-aggregate.ts'
-import { type Copy, createHolders, placesOfQueries } from './removal/holders.ts'
-import { createRules } from './removal/retention-rules.ts'
-import { keptByStore, startSweeper } from './removal/sweeper.ts'
+import { type Copy, placesOfQueries } from './removal/holders.ts'
+import { startRemovals } from './removal/start-removals.ts'
 import type { StoreGate } from './store-gate.ts'
 import { createStoryApi } from './story/story-of-node.ts'
 import { createSubscribers, subscribersTimeoutMs } from './subscribers.ts'
@@ -172,8 +170,8 @@ export function createNodeApi(init: {
     consumers,
   }
 
-  const holders = createHolders({
-    ...{ self: mesh.peerId, rpc, parts, consumersApi: consumers },
+  const { deleteAggregate, heldUp } = startRemovals({
+    ...{ ...init, self: mesh.peerId, store: isShared ? null : store, consumersApi: consumers },
     here: {
       queries: partition => placesOfQueries(queries.host, partition),
       copies: () => copies,
@@ -181,14 +179,6 @@ export function createNodeApi(init: {
     },
     consumers: async () => Object.values((await list.load({})).byName),
   })
-  const deleteAggregate = createDeleteAggregate({ rpc, clock, parts, holders })
-  const rules = createRules({
-    parts,
-    holders,
-    aggregates,
-    compresses: !isShared && store.compresses === true,
-  })
-  const heldUp = isShared ? () => keptByStore(rules(), clock) : startSweeper({ ...init, store, rules })
 
   const questions = createTimings()
   async function timed<Answer>(name: string, asked: Promise<Answer>): Promise<Answer> {

@@ -6,20 +6,31 @@ import type { Clock } from '../../src/core/clock.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { peerIdOf } from '../../src/core/replica-id.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import { end, send } from '../../src/reaction/actions.ts'
 import { type AnyHandler, defineHandler } from '../../src/reaction/define-handler.ts'
-import { createHolders, type QueryPlace } from '../../src/runtime/removal/holders.ts'
+import { type AnyProcess, defineProcess } from '../../src/reaction/define-process.ts'
+import { remove } from '../../src/runtime/removal/delete-aggregate.ts'
+import type { QueryPlace } from '../../src/runtime/removal/holders.ts'
 import { type RetentionState, retentionKey } from '../../src/runtime/removal/retention-aggregate.ts'
-import { createRules } from '../../src/runtime/removal/retention-rules.ts'
-import { startSweeper } from '../../src/runtime/removal/sweeper.ts'
+import { type Removals, startRemovals } from '../../src/runtime/removal/start-removals.ts'
 import { createMemoryCluster, eventually, type MemoryNode } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
 /** The sweepers of these tests live so many times as fast as their nodes. */
 const haste = 100
+const roundMsMin = 1000
 const yearMs = 365 * 86_400_000
 
-async function startShop(t: Test, aggregates: readonly AnyAggregate[], handlers: readonly AnyHandler[] = []) {
+async function startShop(
+  t: Test,
+  aggregates: readonly AnyAggregate[],
+  {
+    handlers = [],
+    processes = [],
+    compresses = false,
+  }: { handlers?: readonly AnyHandler[]; processes?: readonly AnyProcess[]; compresses?: boolean } = {},
+) {
   const cluster = createMemoryCluster({ partitions: 1, replicas: 3 })
   const closed = new AbortController()
   t.teardown(() => {
@@ -30,19 +41,32 @@ async function startShop(t: Test, aggregates: readonly AnyAggregate[], handlers:
     wallOffMs: 0,
     skippedMs: 0,
     rounds: 0,
+    files: new Map(aggregates.map(definition => [definition.type, { definition }])),
     queries: new Map<string, readonly QueryPlace[]>(),
     archive: null as { readonly token: string } | null,
   }
   const wallTime = (): number => systemClock.wallTime() + world.wallOffMs
-  const heldUp = new Map<string, ReturnType<typeof startSweeper>>()
+  const removals = new Map<string, Removals>()
 
   async function start(name: string): Promise<MemoryNode> {
     const node = await cluster.start(name, {
       ...{ aggregates, handlers, releaseLevel: 4, clock: { ...systemClock, wallTime } },
+      processes: processes.map(definition => ({ definition, file: null })),
     })
     const { parts, store } = node
-    const holders = createHolders({
-      ...{ self: name, rpc: parts.rpc, parts, consumers: async () => [] },
+    const clock: Clock = {
+      ...{ ...systemClock, wallTime },
+      now: () => systemClock.now() * haste + world.skippedMs,
+      after(delayMs, action) {
+        if (delayMs >= roundMsMin && parts.engine.status(1)?.canServe === true) world.rounds += 1
+        return systemClock.after(Math.min(20, delayMs / haste), action)
+      },
+    }
+    const started = startRemovals({
+      ...{ self: name, rpc: parts.rpc, parts, clock, log: silentLog, closed: closed.signal },
+      store: { ...store, compresses },
+      aggregates: world.files,
+      consumers: async () => [],
       consumersApi: { list: async () => [], parked: async () => [] },
       here: {
         queries: async () => world.queries.get(name) ?? [],
@@ -50,21 +74,7 @@ async function startShop(t: Test, aggregates: readonly AnyAggregate[], handlers:
         archive: () => world.archive,
       },
     })
-    const bindings = new Map(aggregates.map(definition => [definition.type, { definition }]))
-    const rules = createRules({ parts, holders, aggregates: bindings, compresses: false })
-    const clock: Clock = {
-      ...{ ...systemClock, wallTime },
-      now: () => systemClock.now() * haste + world.skippedMs,
-      after: (delayMs, action) => systemClock.after(Math.min(20, delayMs / haste), action),
-    }
-    const counted = (): ReturnType<typeof rules> => {
-      if (parts.engine.status(1)?.canServe === true) world.rounds += 1
-      return rules()
-    }
-    heldUp.set(
-      name,
-      startSweeper({ clock, log: silentLog, parts, store, rules: counted, closed: closed.signal }),
-    )
+    removals.set(name, started)
     return node
   }
   for (const name of ['a', 'b', 'c']) await start(name)
@@ -73,8 +83,8 @@ async function startShop(t: Test, aggregates: readonly AnyAggregate[], handlers:
   const leader = (): MemoryNode | undefined =>
     cluster.nodes.find(({ parts }) => parts.engine.status(1)?.canServe)
   const some = (): MemoryNode => cluster.nodes[0] as MemoryNode
-  return {
-    ...{ cluster, world, start, leader },
+  const shop = {
+    ...{ cluster, world, start, leader, removals },
     send(type: string, id: string, command: string, commandId = command) {
       const { router, host, remote, partitionOf } = some().parts
       const envelope = {
@@ -92,7 +102,7 @@ async function startShop(t: Test, aggregates: readonly AnyAggregate[], handlers:
       const all = cluster.nodes.map(({ store }) => store.readAggregate({ type, id }, range))
       return [...new Set(all.map(events => events.map(event => event.type).join(' ')))]
     },
-    holders: (): string => JSON.stringify(heldUp.get(leader()?.peerId ?? '')?.() ?? []),
+    holders: (): string => JSON.stringify(removals.get(leader()?.peerId ?? '')?.heldUp() ?? []),
     /** Whatever would go has gone by then. */
     async someRounds(): Promise<void> {
       const until = world.rounds + 5
@@ -104,7 +114,7 @@ async function startShop(t: Test, aggregates: readonly AnyAggregate[], handlers:
         const { engine } = (leader() ?? some()).parts
         const { term = 0, canServe = false, id, configuration } = engine.status(1) ?? {}
         if (canServe && term > before) return true
-        const other = configuration?.voters.find(voter => voter !== id && heldUp.has(peerIdOf(voter)))
+        const other = configuration?.voters.find(voter => voter !== id && removals.has(peerIdOf(voter)))
         if (canServe && other !== undefined) engine.group(1)?.transferLeadership(other)
         return false
       }, 'another node leads')
@@ -113,7 +123,18 @@ async function startShop(t: Test, aggregates: readonly AnyAggregate[], handlers:
       await eventually(() => leader() !== undefined, 'somebody leads')
       return (await leader()?.parts.host.load(1, retentionKey(1)))?.state as RetentionState
     },
+    async pass(days: number): Promise<void> {
+      const before = (await shop.retention()).ageMs
+      await shop.someRounds()
+      world.skippedMs += days * 86_400_000
+      await eventually(
+        async () => (await shop.retention()).ageMs >= before + days * 86_400_000,
+        'it is older',
+      )
+      await shop.someRounds()
+    },
   }
+  return shop
 }
 
 const gone = 'glyn.Removed'
@@ -128,7 +149,7 @@ t.test('with a new leader at each end, nothing goes that a handler has not handl
       handled.add(id)
     },
   })
-  const shop = await startShop(t, [orderKeptFor('0s')], [mail])
+  const shop = await startShop(t, [orderKeptFor('0s')], { handlers: [mail] })
   t.teardown(() => free.resolve())
   const ids = ['o1', 'o2', 'o3', 'o4']
   for (const id of ids) {
@@ -182,19 +203,12 @@ t.test('clocks that are a year ahead end nothing; the time that leaders have led
   const both = () => [shop.typesOf('order', 'o1'), shop.typesOf('account', 'a')]
   t.same(both(), kept)
 
-  const pass = async (days: number): Promise<void> => {
-    const before = (await shop.retention()).ageMs
-    await shop.someRounds()
-    world.skippedMs += days * 86_400_000
-    await eventually(async () => (await shop.retention()).ageMs >= before + days * 86_400_000, 'it is older')
-    await shop.someRounds()
-  }
-  await pass(60)
+  await shop.pass(60)
   await shop.send('order', 'later', 'Delivered')
   await shop.changeLeader()
-  await pass(29)
+  await shop.pass(29)
   t.same(both(), kept, 'after 89 days')
-  await pass(2)
+  await shop.pass(2)
   await eventually(() => both().join() === `${gone},${gone} Carried`, 'after 91 days')
   t.same(shop.typesOf('order', 'later'), ['Delivered'], 'what has ended later stays')
 
@@ -206,4 +220,87 @@ t.test('clocks that are a year ahead end nothing; the time that leaders have led
   await parts.removalMarks.tell(1, shop.leader()?.parts.engine.status(1)?.commitIndex ?? 0)
   t.same(both(), [[gone], [`${gone} Carried`]], 'new replicas have what is left')
   t.match(await shop.send('account', 'a', 'Deposit', 'next'), { sequence: 4 })
+})
+
+t.test('a query of another node that needs the events is named by the leader', async t => {
+  const shop = await startShop(t, [orderKeptFor('0s')])
+  const follower = shop.cluster.nodes.find(node => node !== shop.leader()) as MemoryNode
+  const query = {
+    name: 'sales',
+    form: 'definition',
+    filter: {},
+    index: 1e9,
+    standing: '',
+    parked: [],
+  } as const
+  shop.world.queries.set(follower.peerId, [{ ...query, needsEnded: true }])
+  await shop.send('order', 'o1', 'Delivered')
+  await shop.someRounds()
+  t.match(shop.holders(), /query sales needs them.*needsEnded: false/)
+  t.same(shop.typesOf('order', 'o1'), ['Delivered'])
+})
+
+t.test('where old events are compressed, finished instances go after 30 days', async t => {
+  const paying = defineProcess({
+    ...({ name: 'paying', startFrom: 'beginning', emptyState: {} } as const),
+    correlate: ({ aggregate }) => aggregate.id,
+    react: () => [end()],
+  })
+  const shop = await startShop(t, [orderKeptFor('90d')], { processes: [paying], compresses: true })
+  const steps = (): string => shop.typesOf('glyn.process.paying', 'o1').join()
+  await shop.send('order', 'o1', 'Delivered')
+  await eventually(() => steps() === 'Reacted', 'it has ended')
+  await shop.someRounds()
+  await shop.pass(29)
+  t.equal(steps(), 'Reacted')
+  await shop.pass(2)
+  await shop.someRounds()
+  t.equal(steps(), gone)
+})
+
+t.test('an event that waits in an instance stays, also before people are told of it', async t => {
+  const billing = defineProcess({
+    ...({ name: 'billing', startFrom: 'beginning', emptyState: {}, attempts: 1 } as const),
+    correlate: () => 'all',
+    react(_, { type }) {
+      if (type === 'Delivered') throw new Error('no price')
+      // Tried again for most of a minute: only then it is the turn of the list.
+      return [send('unknown', 'u', { type: 'Bill', data: {} })]
+    },
+  })
+  const shop = await startShop(t, [orderKeptFor('0s')], { processes: [billing] })
+  await shop.send('order', 'other', 'Placed')
+  await shop.send('order', 'o1', 'Delivered')
+  await eventually(() => shop.typesOf('glyn.process.billing', 'all').join() === 'Reacted Reacted', 'it waits')
+  await shop.someRounds()
+  t.same(shop.typesOf('order', 'o1'), ['Delivered'])
+  t.match(shop.holders(), /process billing has not handled all events of order\/o1: they wait in all/)
+  const [follower] = [...shop.removals].filter(([name]) => name !== shop.leader()?.peerId)
+  const deletion = await follower?.[1]?.deleteAggregate({ type: 'order', id: 'o1' }, { timeoutMs: 5000 })
+  t.match(deletion, { isDeleted: false })
+})
+
+t.test('an end that comes first is not taken for the deletion', async t => {
+  const shop = await startShop(t, [orderKeptFor('90d')])
+  await shop.send('order', 'o1', 'Delivered')
+  const { host } = (shop.leader() as MemoryNode).parts
+  const last = { aggregate: { type: 'order', id: 'o1' }, partition: 1, sequence: 1 }
+  t.equal(await remove(host, last, { reason: 'ended' }), true)
+  t.equal(await remove(host, last, {}), false)
+})
+
+t.test('rules that went and came back within one term are followed at once', async t => {
+  const definition = orderKeptFor('90d')
+  const shop = await startShop(t, [definition])
+  await shop.send('order', 'o1', 'Delivered')
+  await shop.someRounds()
+  for (let day = 0; day < 10; day += 1) await shop.pass(1)
+  shop.world.files.clear()
+  await shop.someRounds()
+  shop.world.files.set('order', { definition })
+  await shop.someRounds()
+  const { ageMs } = await shop.retention()
+  shop.world.skippedMs += 86_400_000
+  await shop.someRounds()
+  t.ok((await shop.retention()).ageMs >= ageMs + 86_400_000, 'the age of the partition is written down')
 })

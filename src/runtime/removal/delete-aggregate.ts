@@ -80,6 +80,7 @@ export function createDeleteAggregate(init: {
     const partition = partitionOf(aggregate)
     const untilMs = clock.now() + timeoutMs
     for (;;) {
+      const beganMs = clock.now()
       const attempt = await router.route({
         partition,
         timeoutMs: Math.max(1, untilMs - clock.now()),
@@ -90,7 +91,9 @@ export function createDeleteAggregate(init: {
             await rpc.request(peerId, method, encodeJson(aggregate), { timeoutMs: attemptMs }),
           ),
       })
-      if (attempt.isDeleted || clock.now() + askAgainMs >= untilMs) return { aggregate, ...attempt }
+      // An attempt that runs out of time names nobody: there has to be time for one like the last, and some to spare.
+      const nextEndsMs = clock.now() + 2 * askAgainMs + (clock.now() - beganMs)
+      if (attempt.isDeleted || nextEndsMs >= untilMs) return { aggregate, ...attempt }
       await pause(clock, askAgainMs, signal)
       signal?.throwIfAborted()
     }
@@ -107,7 +110,8 @@ export async function remove(
     await host.execute(partition, {
       aggregate,
       command: { type: 'Remove', data: order },
-      commandId: `${removeIdPrefix}${sequence}`,
+      // An end that comes first is not the outcome of a deletion.
+      commandId: `${removeIdPrefix}${sequence}${order.reason === undefined ? '' : `/${order.reason}`}`,
       expectedSequence: sequence,
       metadata: {},
     })

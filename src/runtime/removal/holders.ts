@@ -4,8 +4,10 @@ import type { ArchiveState } from '../../api/archive-status.ts'
 import type { ConsumersApi } from '../../api/consumers-api.ts'
 import { checkMember } from '../../cluster/cluster-state.ts'
 import type { AggregateKey } from '../../core/command.ts'
+import { hasCode } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import type { Positions } from '../../core/position.ts'
+import type { EventPlace } from '../../core/record.ts'
 import { parseToken } from '../../core/token.ts'
 import type { NotReached } from '../../erasure/forgetting.ts'
 import { decodeJson, encodeJson, type Rpc } from '../../mesh/rpc.ts'
@@ -70,6 +72,8 @@ export type Answers = readonly { readonly node: string; readonly answer: MemberA
 export type Purpose = 'delete' | 'end' | 'release'
 
 export interface Holders {
+  /** Of this member, as answers have it. */
+  ownName(): string
   /** All members. */
   ask(partition: number): Promise<Answers>
   /** For each of these, which are of one type and partition: who holds it up. Throws what calls to leaders throw. */
@@ -99,6 +103,8 @@ type Check = (last: LastEvent) => readonly string[]
 export function createHolders(init: HoldersInit): Holders {
   const { self, rpc, parts, here } = init
   const { router, host, remote, state, reactions } = parts
+
+  const ownName = (): string => state().nodes.get(self)?.name ?? self
 
   const answerHere = async (partition: number): Promise<MemberAnswer> => ({
     queries: await here.queries(partition),
@@ -181,26 +187,42 @@ export function createHolders(init: HoldersInit): Holders {
     }
   }
 
-  /** A timer with `again()` asks its process once more, with the event that set it. */
-  async function timersOf({ aggregate, partition, index }: LastEvent): Promise<readonly string[]> {
+  /** The instances that were told of the events that are to go, and the last sequence of those. */
+  async function toldOf({ aggregate, partition, index }: LastEvent, purpose: Purpose) {
     const instances = new Map<string, { readonly name: string; readonly key: AggregateKey }>()
+    // The word stays, and so does what closed the books.
+    const throughIndex = purpose === 'release' ? index - 1 : index
     let through = 0
     for (let isAll = false; !isAll; ) {
       const page = await host.loadEvents(partition, aggregate, {
         fromSequence: through + 1,
         limit: pageEvents,
       })
-      const rows = page.filter(row => row.index <= index)
+      const rows = page.filter(row => row.index <= throughIndex)
       for (const row of parts.upcaster.upcast(rows))
         for (const { name, stored, id } of reactions.instancesOf(toEventEnvelope(row)))
           instances.set(`${stored}/${id}`, { name, key: { type: instanceType(stored), id } })
       through = rows.at(-1)?.sequence ?? through
       isAll = rows.length < pageEvents
     }
-    for (const { name, key } of instances.values()) {
-      const { timers } = await load<InstanceState>(key)
+    return { instances: [...instances.values()], through }
+  }
+
+  /**
+   * What waits in an instance is on the list of its process only some time later, and no longer once those before it are dealt with. And a timer with
+   * `again()` asks its process once more, with the event that set it.
+   */
+  async function neededByInstances(last: LastEvent, purpose: Purpose): Promise<readonly string[]> {
+    const { aggregate } = last
+    const { instances, through } = await toldOf(last, purpose)
+    const goes = (place: EventPlace): boolean =>
+      isSame(place.aggregate, aggregate) && place.sequence <= through
+    for (const { name, key } of instances) {
+      const { timers, waiting = [] } = await load<InstanceState>(key)
+      if (waiting.some(one => one.type === 'event' && goes(one)))
+        return [`process ${name} has not handled all events of ${nameOf(aggregate)}: they wait in ${key.id}`]
       for (const [timer, { again }] of Object.entries(timers))
-        if (again !== undefined && isSame(again.aggregate, aggregate) && again.sequence <= through)
+        if (purpose !== 'delete' && again !== undefined && goes(again))
           return [
             `process ${name} needs an event of ${nameOf(aggregate)} for the timer ${timer} of ${key.id}`,
           ]
@@ -228,8 +250,8 @@ export function createHolders(init: HoldersInit): Holders {
       ...(await consumersInOrder(consumers.filter(({ order }) => order !== undefined))),
       ...(await Promise.all(processes.map(listedBy))),
     ]
-    const own = state().nodes.get(self)?.name ?? self
-    const mayHaveTimers = purpose !== 'delete' && process === undefined && processes.length > 0
+    const own = ownName()
+    const isTold = process === undefined && processes.length > 0
     return await Promise.all(
       lasts.map(async (last, at) => {
         const texts = [...(behind[at] ?? []), ...checks.flatMap(check => check(last))]
@@ -237,13 +259,16 @@ export function createHolders(init: HoldersInit): Holders {
           ...linesOf(answers, last, { purpose, reads }),
           ...texts.map(text => ({ node: own, text })),
         ]
-        if (lines.length > 0 || !mayHaveTimers) return byText(lines)
-        return (await timersOf(last)).map(text => ({ text, nodes: [own] }))
+        if (lines.length > 0 || !isTold) return byText(lines)
+        const needed = await neededByInstances(last, purpose).catch((error: unknown) => [
+          whyUnloaded(last.aggregate, error),
+        ])
+        return needed.map(text => ({ text, nodes: [own] }))
       }),
     )
   }
 
-  return { ask, whoHolds }
+  return { ownName, ask, whoHolds }
 }
 
 const archivedOf = (archive: ReturnType<HoldersHere['archive']>, partition: number): number | null =>
@@ -318,6 +343,12 @@ export async function placesOfQueries(
       }
     }),
   )
+}
+
+/** One that cannot be loaded holds up no other. Throws all other errors. */
+export function whyUnloaded(aggregate: AggregateKey, error: unknown): string {
+  if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'AGGREGATE_FAILED', 'KEY_UNAVAILABLE')) throw error
+  return `${nameOf(aggregate)}: ${error.message}`
 }
 
 export const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`

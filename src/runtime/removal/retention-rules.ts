@@ -4,7 +4,6 @@
 // it has ended. When everybody is past that word, `glyn.Released` lets the replicas remove them. So no backup, export or archive has a hole without it.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { durationMs } from '../../core/delay.ts'
-import { hasCode } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import {
@@ -28,7 +27,7 @@ import {
 } from '../../reaction/process-aggregate.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import { remove } from './delete-aggregate.ts'
-import { type Answers, type Holders, nameOf } from './holders.ts'
+import { type Answers, byText, type Holders, whyUnloaded } from './holders.ts'
 import { retentionKey } from './retention-aggregate.ts'
 
 /** Of instances of processes that say nothing, where their room is given back. */
@@ -72,15 +71,34 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
   const { holders, aggregates } = init
   const { host, reactions, removalMarks } = init.parts
 
-  /** Null while a query needs these events: the node that runs it says so. */
-  async function askFor({ aggregateType: type, partition }: StoredEvent): Promise<Answers | null> {
-    const answers = await holders.ask(partition)
-    const queries = answers.flatMap(({ answer }) => (typeof answer === 'string' ? [] : answer.queries))
-    const isNeeded = queries.some(
-      ({ needsEnded, filter }) => needsEnded && readsType(filter, { type, id: '' }),
-    )
-    return isNeeded && !type.startsWith(processPrefix) ? null : answers
-  }
+  /** While a query needs these events, nothing else is looked at: all of them stay. */
+  const unlessNeeded =
+    (
+      act: (partition: number, events: readonly StoredEvent[], answers: Answers) => Promise<readonly Held[]>,
+    ): Rule['act'] =>
+    async (partition, events) => {
+      const type = events[0]?.aggregateType
+      if (type === undefined) return []
+      const answers = await holders.ask(partition)
+      const needing = answers.flatMap(({ node, answer }) =>
+        (typeof answer === 'string' || type.startsWith(processPrefix) ? [] : answer.queries)
+          .filter(({ needsEnded, filter }) => needsEnded && readsType(filter, { type, id: '' }))
+          .map(({ name }) => ({ node, name })),
+      )
+      if (needing.length === 0) return await act(partition, events, answers)
+      // This node tells of its own queries anyway. Another one may lack the file of the aggregate, and know of no end.
+      const own = new Set(needing.flatMap(({ node, name }) => (node === holders.ownName() ? name : [])))
+      const lines = needing.flatMap(({ node, name }) =>
+        own.has(name)
+          ? []
+          : {
+              node,
+              text: `query ${name} needs them when it is built again, until it says needsEnded: false`,
+            },
+      )
+      const by = byText(lines)
+      return events.map(event => ({ event, by }))
+    }
 
   const lastOfAggregate: FindEnd = async end => {
     const { partition, index, sequence } = end
@@ -104,17 +122,12 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     return last === undefined ? null : { aggregate, partition, index: last.index, sequence }
   }
 
-  const ending =
-    (findEnd: FindEnd): Rule['act'] =>
-    async (_, events) => {
-      const answers = events[0] && (await askFor(events[0]))
-      if (!answers) return events.map(event => ({ event, by: [] }))
+  const ending = (findEnd: FindEnd): Rule['act'] =>
+    unlessNeeded(async (_, events, answers) => {
       const held: Held[] = []
-      /** One that cannot be loaded holds up no other. */
       const orHeld = <Result>(event: StoredEvent, action: Promise<Result>): Promise<Result | null> =>
         action.catch((error: unknown) => {
-          if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'AGGREGATE_FAILED', 'KEY_UNAVAILABLE')) throw error
-          held.push({ event, by: [{ text: `${nameOf(keyOf(event))}: ${error.message}`, nodes: [] }] })
+          held.push({ event, by: [{ text: whyUnloaded(keyOf(event), error), nodes: [] }] })
           return null
         })
       const found = await Promise.all(
@@ -133,11 +146,9 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
         }),
       )
       return held.sort((a, b) => a.event.index - b.event.index)
-    }
+    })
 
-  const releasing: Rule['act'] = async (partition, events) => {
-    const answers = events[0] && (await askFor(events[0]))
-    if (!answers) return events.map(event => ({ event, by: [] }))
+  const releasing = unlessNeeded(async (partition, events, answers) => {
     const lasts = events.map(event => ({ aggregate: keyOf(event), partition, index: event.index }))
     const holds = await holders.whoHolds(lasts, { answers, purpose: 'release' })
     const all = events.map((event, at) => ({ event, by: holds[at] ?? [] }))
@@ -158,7 +169,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
       if (outcome.type === 'accepted') await removalMarks.tell(partition, outcome.position.index)
     }
     return all.filter(({ by }) => by.length > 0)
-  }
+  })
 
   const release = (
     { type, owner }: { readonly type: string; readonly owner: string },

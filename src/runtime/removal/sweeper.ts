@@ -70,7 +70,6 @@ interface Leadership {
   /** Undefined: it is loaded anew. */
   state: RetentionState | undefined
   readonly scans: Map<string, Scan>
-  writes: number
 }
 
 /** Until `closed`. Returns who holds up what, of each owner what has waited longest. */
@@ -170,7 +169,7 @@ export function startSweeper(init: {
     const before =
       own?.state ?? ((await host.load(partition, retentionKey(partition))).state as RetentionState)
     const began = { ageMs: before.ageMs, atMs: clock.now() }
-    const led: Leadership = own ?? { term, began, state: before, scans: new Map(), writes: 0 }
+    const led: Leadership = own ?? { term, began, state: before, scans: new Map() }
     led.state = before
     leaderships.set(partition, led)
     const ageNow = (): number => Math.floor(led.began.ageMs + clock.now() - led.began.atMs)
@@ -200,11 +199,11 @@ export function startSweeper(init: {
     }
     if ((!isAgeDue && Object.keys(news).length === 0) || termOf(partition) !== term) return
     led.state = undefined
-    led.writes += 1
     await host.execute(partition, {
       aggregate: retentionKey(partition),
       command: { type: lookedType, data: { ageMs: ageNow(), rules: news } satisfies Looked },
-      commandId: `${ownIdPrefix}looked/${term}/${led.writes}`,
+      // Not counted here: this node may begin anew within a term, and an id that was used writes nothing.
+      commandId: `${ownIdPrefix}looked/${term}/${engine.status(partition)?.commitIndex}`,
       metadata: {},
     })
   }
