@@ -191,8 +191,10 @@ export function createCommandExecutor(init: {
     } catch (error) {
       // Events that fit no entry together are refused like one that is too large by itself.
       const rejection = envelope.keepsOutcome === true ? refusalOf(error) : undefined
-      if (rejection === undefined) throw error
-      return { type: 'rejected', rejection }
+      if (rejection !== undefined) return { type: 'rejected', rejection }
+      // The end of another one may only be proposed: the answer waits for its commit.
+      if (hasCode(error, 'AGGREGATE_ENDED')) return { type: 'failed', error }
+      throw error
     }
   }
 

@@ -1,5 +1,7 @@
 // An aggregate whose events are gone: what it says to commands of before, and to new ones.
 import t from 'tap'
+import { defineAggregate } from '../../src/core/aggregate.ts'
+import type { Command } from '../../src/core/command.ts'
 import { hasCode } from '../../src/core/errors.ts'
 import type { Outcome } from '../../src/core/outcome.ts'
 import { removedEventType, removeIdPrefix } from '../../src/core/system-types.ts'
@@ -91,4 +93,28 @@ t.test('what was decided on the events of before is refused, and so are events f
   ])
   t.match(forged, [{ type: 'failed' }], 'nobody removes events by appending some')
   t.ok(forged[0]?.type === 'failed' && hasCode(forged[0].error, 'INVALID_ARGUMENT'))
+})
+
+t.test('nobody is told that another one of the group has ended before that is committed', async t => {
+  const seat = defineAggregate({
+    ...({ type: 'counter', grouped: true, emptyState: {} } as const),
+    handle(_, { type }: Command<'Take' | 'TakeBoth', object>, { group }) {
+      if (type === 'TakeBoth') group.execute('counter', key.id, { type: 'Take', data: {} })
+      return { type: 'Taken', data: {} }
+    },
+    apply: state => state,
+  })
+  const solo = await startSingleHost({ aggregate: seat })
+  t.teardown(() => solo.stop())
+  const takeBoth = () => codeOf(solo.execute('a/next', { type: 'TakeBoth', data: {} }))
+  await takeBoth()
+  solo.store.hold()
+  const told: string[] = []
+  const removal = solo.execute(key.id, { type: 'Remove', data: {} }, { commandId: `${removeIdPrefix}1` })
+  const refusal = takeBoth().then(code => told.push(code))
+  await new Promise(resolve => setImmediate(resolve))
+  t.same(told, [], 'a leader that is deposed meanwhile would have been wrong')
+  solo.store.release()
+  await Promise.all([removal, refusal])
+  t.same(told, ['AGGREGATE_ENDED'])
 })

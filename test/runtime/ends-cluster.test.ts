@@ -304,3 +304,18 @@ t.test('rules that went and came back within one term are followed at once', asy
   await shop.someRounds()
   t.ok((await shop.retention()).ageMs >= ageMs + 86_400_000, 'the age of the partition is written down')
 })
+
+t.test('what was held up when keepFor grew from nothing goes after the new time', async t => {
+  const shop = await startShop(t, [orderKeptFor('0s')])
+  const query = { name: 'sales', form: 'definition', filter: {}, needsEnded: false, parked: [] } as const
+  shop.world.queries.set('a', [{ ...query, index: 0, standing: 'it is paused' }])
+  await shop.send('order', 'o1', 'Delivered')
+  await eventually(() => /query sales/.test(shop.holders()), 'the query is named')
+  shop.world.files.set('order', { definition: orderKeptFor('1d') })
+  await shop.someRounds()
+  shop.world.queries.clear()
+  await shop.someRounds()
+  t.same(shop.typesOf('order', 'o1'), ['Delivered'])
+  shop.world.skippedMs += 86_400_000
+  await eventually(() => shop.typesOf('order', 'o1').join() === gone, 'it has gone')
+})

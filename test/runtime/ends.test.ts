@@ -7,6 +7,7 @@ import { after, again, end, send } from '../../src/reaction/actions.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
+import { placesOfQueries } from '../../src/runtime/removal/holders.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { gather } from '../support/gather.ts'
 import { startQueryNode } from '../support/query-node.ts'
@@ -77,6 +78,19 @@ t.test('what has ended goes when no query needs it, and what has gone on stays',
     (await node.loadEvents('order', 'done')).map(({ data }) => data),
     [{ through: 3 }],
     'it can be deleted, too',
+  )
+})
+
+t.test('a query needs what has ended unless it says otherwise', async t => {
+  const said = { silent: undefined, needs: true, spares: false }
+  const host = {
+    status: () =>
+      Object.keys(said).map(name => ({ name, positions: {}, building: null, parked: 0, held: 0 })),
+    reads: () => Object.entries(said).map(([name, needsEnded]) => ({ name, needsEnded })),
+  } as never
+  t.same(
+    (await placesOfQueries(host, 1)).map(({ needsEnded }) => needsEnded),
+    [true, true, false],
   )
 })
 

@@ -153,8 +153,12 @@ export function startSweeper(init: {
     const due = keepMs === 0 ? head : (progress.seen.findLast(([, atMs]) => ageMs - atMs >= keepMs)?.[0] ?? 0)
     const hasActed = await work(partition, rule, scan, due)
     scan.covered = Math.max(scan.covered, scan.scanned, lastSeen)
+    // Of a rule that kept nothing until now, what is held was never seen.
+    const holdsUnseen = scan.held.some(({ event }) => event.index > lastSeen)
     const isSeen =
-      ageMs - lastSeenMs >= stepMsOf(rule) && keepMs > 0 && (await hasUnseen(partition, rule, scan, head))
+      ageMs - lastSeenMs >= stepMsOf(rule) &&
+      keepMs > 0 &&
+      (holdsUnseen || (await hasUnseen(partition, rule, scan, head)))
     // Nothing that is meant lies in between.
     if (scan.scanned >= lastSeen) scan.scanned = scan.covered
     const through = (scan.held[0]?.event.index ?? scan.scanned + 1) - 1
