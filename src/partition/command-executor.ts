@@ -167,7 +167,8 @@ export function createCommandExecutor(init: {
     envelope: CommandEnvelope,
     { decided, taking, others, timeMs }: Deciding & { readonly decided: Accepting },
   ): Proposal | DecidedOrFailed {
-    if (actor.definition.claims !== undefined) {
+    // One that has ended holds nothing, whatever `claims` says of the empty state.
+    if (actor.definition.claims !== undefined && !envelope.commandId.startsWith(removeIdPrefix)) {
       const refused = refuseTaken(leadership, actor, decided.state, taking)
       if (refused !== undefined) return refused
     }

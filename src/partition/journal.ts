@@ -43,6 +43,8 @@ export interface LoadedState {
   readonly sequence: number
   /** How far the partition was. */
   readonly index: number
+  /** It has ended, or was deleted. */
+  readonly hasEnded?: true
 }
 
 /** One partition, while this node leads it. */

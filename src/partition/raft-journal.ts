@@ -219,7 +219,9 @@ function leadPartition(
     async read(actor) {
       await barrier.pass()
       if (actor.isStale) throw new Conflict(actor)
-      return { state: actor.committedState, sequence: actor.committedSequence, index: commitIndex }
+      const { committedState: state, committedSequence: sequence, removedSequence } = actor
+      const loaded = { state, sequence, index: commitIndex }
+      return sequence > 0 && sequence === removedSequence ? { ...loaded, hasEnded: true } : loaded
     },
     recent: recent.between,
     async readStream(aggregate, range) {

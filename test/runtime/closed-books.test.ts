@@ -7,9 +7,9 @@ import { createNode } from '../../src/runtime/create-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { startQueryNode } from '../support/query-node.ts'
 import { eventually } from './memory-cluster.ts'
-import { accountKeptFor } from './shop.ts'
+import { accountKeptFor, orderKeptFor } from './shop.ts'
 
-t.jobs = 3
+t.jobs = 4
 
 /** `Many`: so many deposits of 1. */
 function accountOf(keepFor: string): AnyAggregate {
@@ -96,4 +96,31 @@ t.test('what it holds is reserved when its type gets unique values', async t => 
   const { node, cli } = await startQueryNode(t, {}, options)
   t.match(await node.execute('account', 'b', { type: 'Deposit', data: { amount: 7 } }), { code: 'claimed' })
   t.match(JSON.parse((await cli(['claims', 'account', '--json'])).out), { aggregates: 1 })
+})
+
+t.test('one that is deleted holds nothing, whatever `claims` says of an empty state', async t => {
+  const dataDirectory = join(directoryOf(t), 'data')
+  const claiming: AnyAggregate = { ...accountOf('1d'), claims: ({ balance }) => [`balance:${balance}`] }
+  const options = { topic: 'test', dataDirectory, aggregates: [claiming, orderKeptFor('1d')], partitions: 1 }
+  const deposit = (node: NodeApi, id: string) =>
+    node.execute('account', id, { type: 'Deposit', data: { amount: 7 } })
+  const before = await createNode(options)
+  await deposit(before, 'a')
+  // A node that starts looks at some places of the log: from the middle on, this account comes first.
+  await Promise.all(
+    Array.from({ length: 30 }, () => before.execute('order', 'o', { type: 'Placed', data: {} })),
+  )
+  t.match(await before.deleteAggregate('account', 'a'), { isDeleted: true })
+  await before.close()
+  const node = await createNode(options)
+  t.teardown(() => node.close())
+  t.match(await deposit(node, 'b'), { type: 'accepted' })
+
+  await node.execute('account', 'empty', { type: 'Deposit', data: { amount: 0 } })
+  await node.deleteAggregate('account', 'b')
+  t.match(
+    await node.loadEvents('account', 'b'),
+    [{ type: 'glyn.Removed' }],
+    'nor does its deletion take anything',
+  )
 })

@@ -146,10 +146,16 @@ export function createClaimRules(init: {
     return [...found.values()]
   }
 
+  /** As its leader sees it: one that has ended holds nothing. */
+  async function heldNow(definition: AnyAggregate, key: AggregateKey): Promise<readonly string[]> {
+    const { hasEnded, ...loaded } = await load(key)
+    return hasEnded === true ? [] : heldBy(definition, { id: key.id, ...loaded })
+  }
+
   async function isReserved(definition: AnyAggregate, key: AggregateKey): Promise<boolean> {
     let held: readonly string[]
     try {
-      held = heldBy(definition, { id: key.id, ...(await load(key)) })
+      held = await heldNow(definition, key)
     } catch (error) {
       // It says nothing, and whoever loads it is told.
       if (hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) return true
@@ -260,7 +266,7 @@ export function createClaimRules(init: {
     const [one = [], other = []] = await Promise.all(
       pair.map(async key => {
         const definition = init.aggregates.get(key.type)?.definition
-        return definition === undefined ? [] : heldBy(definition, { id: key.id, ...(await load(key)) })
+        return definition === undefined ? [] : await heldNow(definition, key)
       }),
     )
     return one.some(claim => isAmong(other, claim))

@@ -107,7 +107,7 @@ export async function remove(
   order: RemoveOrder,
 ): Promise<boolean> {
   try {
-    await host.execute(partition, {
+    const outcome = await host.execute(partition, {
       aggregate,
       command: { type: 'Remove', data: order },
       // An end that comes first is not the outcome of a deletion.
@@ -115,7 +115,7 @@ export async function remove(
       expectedSequence: sequence,
       metadata: {},
     })
-    return true
+    return outcome.type === 'accepted'
   } catch (error) {
     if (hasCode(error, 'SEQUENCE_CONFLICT')) return false
     throw error
