@@ -1,4 +1,5 @@
 // Given events, when a command, then events or a rejection: an aggregate is tested by what it says, without a node.
+
 import { AssertionError } from 'node:assert'
 import { type AnyAggregate, checkAggregate, type Rejection } from '../core/aggregate.ts'
 import type { CodeOf, CommandOf, EventOf, StateOf } from '../core/aggregate-types.ts'
@@ -19,6 +20,7 @@ import type { DomainEvent } from '../core/event.ts'
 import { NotJson, toJson } from '../core/json.ts'
 import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent } from '../core/record.ts'
+import { carriedIn } from '../core/retention.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
 import { currentVersion } from '../core/upcast.ts'
 import { compare, type From, throughJson } from './compare.ts'
@@ -157,18 +159,17 @@ function createWhen<Definition extends AnyAggregate>(
 ): When<Definition> {
   const { before, command, happened } = turn
   const after = happened.type === 'accepted' ? deepFreeze(happened.state) : before.state
-  const count = happened.type === 'accepted' ? happened.events.length : 0
   const changes = happened.type === 'accepted' ? (happened.others ?? []) : []
   const others = new Map(before.others)
   for (const { aggregate: key, definition, events, state } of changes) {
     const name = `${key.type}/${key.id}`
-    const sequence = (others.get(name)?.sequence ?? 0) + events.length
+    const sequence = sequenceAfter(definition, others.get(name)?.sequence ?? 0, events)
     others.set(name, { definition, state: deepFreeze(state), sequence })
   }
   const on = createGiven(aggregate, {
     definition: aggregate,
     state: after,
-    sequence: before.sequence + count,
+    sequence: sequenceAfter(aggregate, before.sequence, happened.type === 'accepted' ? happened.events : []),
     others,
   })
   const when: When<Definition> = {
@@ -217,6 +218,10 @@ function createWhen<Definition extends AnyAggregate>(
   }
   return when
 }
+
+/** A node says with an event of its own that the books are closed. */
+const sequenceAfter = (definition: AnyAggregate, before: number, events: readonly RecordedEvent[]): number =>
+  before + events.length + (before > 0 && carriedIn(definition, events) !== undefined ? 1 : 0)
 
 function happen(
   present: Present,

@@ -1,9 +1,11 @@
 // given/when/then says yes to what an aggregate does, and no, in words, to everything else.
+
 import { AssertionError } from 'node:assert'
 import t from 'tap'
 import { z } from 'zod'
 import { type Command, type CommandContext, defineAggregate, reject } from '../../src/index.ts'
 import { given } from '../../src/testing/given.ts'
+import { accountKeptFor } from '../runtime/shop.ts'
 import { bankAccount } from '../support/bank.ts'
 
 const opened = { type: 'AccountOpened', data: {} } as const
@@ -255,4 +257,18 @@ t.test('an aggregate that takes a text again is refused only where its type says
   })
   const { claims: _claims, ...without } = patient
   t.throws(() => defineAggregate({ ...without, claimsOnce: true }), { message: /because of `claimsOnce`/ })
+})
+
+t.test('books that are closed take one more sequence, as on a node', async t => {
+  const seen: number[] = []
+  const account = accountKeptFor('1d')
+  const handle: typeof account.handle = (state, command, context) => {
+    seen.push(context?.sequence ?? 0)
+    return account.handle(state, command, context)
+  }
+  given({ ...account, handle }, [{ type: 'Deposited', data: { amount: 1 } }])
+    .when({ type: 'CloseYear', data: {} })
+    .thenState({ balance: 1 })
+    .when({ type: 'Deposit', data: {} })
+  t.equal(seen.at(-1), 3)
 })
