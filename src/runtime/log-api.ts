@@ -17,7 +17,7 @@ import type { OrderSource } from './ordered-pages.ts'
 import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { upcastingFeed } from './parts/upcast-events.ts'
-import type { Copy } from './removal/holders.ts'
+import { backupFrom, type Copy } from './removal/holders.ts'
 import { subscribeToFeed } from './subscription.ts'
 
 export type LogApi = Pick<NodeApi, 'subscribe' | 'heads' | 'backup'>
@@ -115,8 +115,7 @@ export function createLogApi(init: {
     heads: async ({ signal } = {}) =>
       formatToken(await readHeads(parts.logCopy, parts.dataPartitions(), untilClosed(signal))),
     async *backup({ signal } = {}) {
-      // It ends there, or later.
-      const copy = { name: 'a backup', filter: {}, ends: new Map(parts.feed.heads()) }
+      const copy = backupFrom(parts.feed.heads())
       init.copies?.add(copy)
       try {
         yield* writeBackup({

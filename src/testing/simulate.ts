@@ -1,4 +1,5 @@
 // The door of the simulator: one seed, everything else may be left out.
+
 import { copyLimits } from '../cluster/copying.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
@@ -19,6 +20,7 @@ import {
   totals,
   witness,
 } from './default-setup.ts'
+import { billing, book, current, daybook, endAndCarry, keeper, porter, ticket } from './ending-setup.ts'
 import type { SimulatedClient } from './simulator/client.ts'
 import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'
@@ -74,6 +76,11 @@ export interface SimulateOptions {
   readonly restores?: boolean
   /** A query that sees all events in one order runs, too: with `order: 'cluster'`. In some seeds when left out. */
   readonly ordered?: boolean
+  /**
+   * Tickets end, books are closed, and instances of a process go, beside the counters. In some seeds when left out, and nothing else is given. Your own
+   * `ends`, `carry` and `keepFor` count without it: what is kept for 10 s or less has to go in the end.
+   */
+  readonly ends?: boolean
   /** While clients work, wall clocks jump by seconds, hours and years. In some seeds with `ordered` when left out. */
   readonly clockJumps?: boolean
   /**
@@ -117,13 +124,19 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
       counter,
       ...(plan.reacts ? [tally] : []),
       ...(plan.claims ? [member] : []),
+      ...(plan.ends ? [ticket, book, daybook] : []),
     ],
-    queries:
-      options.queries ??
-      (options.aggregates === undefined ? [totals, ...(plan.ordered ? [newest] : [])] : []),
+    queries: options.queries ?? (options.aggregates === undefined ? queriesOf(plan) : []),
+    agreeing: plan.ends && options.queries === undefined ? [current.name] : [],
     // A cluster without a history knows no former names.
-    handlers: options.handlers?.map(withoutFormerName) ?? (plan.reacts ? [witness, clerk] : []),
-    processes: options.processes?.map(withoutFormerName) ?? (plan.reacts ? [echo] : []),
+    handlers: options.handlers?.map(withoutFormerName) ?? [
+      ...(plan.reacts ? [witness, clerk] : []),
+      ...(plan.ends ? [porter, keeper] : []),
+    ],
+    processes: options.processes?.map(withoutFormerName) ?? [
+      ...(plan.reacts ? [echo] : []),
+      ...(plan.ends ? [billing] : []),
+    ],
     workload: options.workload ?? workloadOf(plan),
     invariants: options.invariants ?? [],
     onLine: options.onLine,
@@ -134,9 +147,16 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   return { seed, plan, ...report, ...after, restored: backup.entries.length }
 }
 
-const workloadOf = ({ claims, ordered }: SimulationPlan): SimulationInit['workload'] => {
-  if (claims) return takeNames
-  return ordered ? addEverywhere : addLookAndAsk
+function queriesOf({ ordered, ends }: SimulationPlan): readonly AnyQuery[] {
+  const others = ordered ? [newest] : []
+  if (!ends) return [totals, ...others]
+  return [{ ...totals, needsEnded: false }, ...others, ordered ? { ...current, order: 'cluster' } : current]
+}
+
+function workloadOf({ claims, ordered, ends }: SimulationPlan): SimulationInit['workload'] {
+  const adding = ordered ? addEverywhere : addLookAndAsk
+  const others = claims ? takeNames : adding
+  return ends ? client => (client.dice.chance(0.7) ? endAndCarry(client) : others(client)) : others
 }
 
 /** Where a cluster is restored, this is enough to see whether it is as it was. */
@@ -239,14 +259,20 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
       .pick([copyLimits, { groupsMax: 1, entriesMax: 0 }, { groupsMax: 2, entriesMax: 20 }]),
     slowDisk: options.slowDisk ?? (isFree && dice.apart('slow disk').chance(0.02)),
     ordered: options.ordered ?? (options.aggregates === undefined && dice.apart('order').chance(0.25)),
+    ends:
+      options.aggregates === undefined &&
+      (options.ends ?? (isUpToSeed(options) && dice.apart('what goes').chance(0.1))),
     restores: options.restores ?? (options.aggregates === undefined && dice.chance(0.3)),
   }
   return { ...plan, ...drawForOrder(options, { ...plan, isFree }, dice.apart('what disturbs the order')) }
 }
 
+const isUpToSeed = (options: SimulateOptions): boolean =>
+  Object.keys(options).every(name => name === 'seed' || name === 'onLine')
+
 function drawForOrder(
   options: SimulateOptions,
-  plan: Pick<SimulationPlan, 'ordered' | 'reacts' | 'claims'> & { readonly isFree: boolean },
+  plan: Pick<SimulationPlan, 'ordered' | 'reacts' | 'claims' | 'ends'> & { readonly isFree: boolean },
   dice: Dice,
 ): Pick<SimulationPlan, 'clockJumps' | 'upgrades' | 'standstill' | 'restorePoints'> {
   const { aggregates, handlers, processes, workload, invariants } = options
@@ -259,7 +285,7 @@ function drawForOrder(
     upgrades: draw('upgrades'),
     standstill: draw('standstill'),
     // Reactions and unique values need them.
-    restorePoints: !isOurs || plan.reacts || plan.claims || dice.chance(0.3),
+    restorePoints: !isOurs || plan.reacts || plan.claims || plan.ends || dice.chance(0.3),
   }
 }
 

@@ -24,6 +24,7 @@ export interface PlantedBug {
     | 'growth'
     | 'restores'
     | 'ordered'
+    | 'ends'
     | 'clockJumps'
     | 'upgrades'
     | 'standstill'
@@ -49,6 +50,12 @@ const formingWorld: PlantedBug['world'] = {
 const claimingWorld: PlantedBug['world'] = {
   ...{ nodes: 3, partitions: 3, clients: 8, seconds: 10, reacts: false, claims: true },
   faults: ['pause', 'crash', 'partition', 'slow-link'],
+}
+
+/** Events go, while members are away or behind, and clocks jump. */
+const endingWorld: PlantedBug['world'] = {
+  ...{ nodes: 3, expect: null, partitions: 1, clients: 2, seconds: 6, reacts: false, claims: false },
+  ...{ ends: true, ordered: false, restores: false, clockJumps: true },
 }
 
 /** Two nodes come to one at the same time, and nothing breaks. */
@@ -1089,6 +1096,63 @@ export const plantedBugs: readonly PlantedBug[] = [
         file: 'src/partition/claims.ts',
         find: 'claims.every(claim => reserved.claims.includes(claim))',
         replace: 'claims.length > 0',
+      },
+    ],
+  },
+  {
+    name: 'ends-by-the-calendar',
+    what: 'the age of a partition goes by the wall clock of its leader',
+    seedsMax: 20,
+    world: endingWorld,
+    changes: [
+      {
+        file: 'src/runtime/removal/sweeper.ts',
+        find: 'atMs: clock.now() }',
+        replace: 'atMs: clock.wallTime() }',
+      },
+      {
+        file: 'src/runtime/removal/sweeper.ts',
+        find: 'led.began.ageMs + clock.now()',
+        replace: 'led.began.ageMs + clock.wallTime()',
+      },
+    ],
+  },
+  {
+    name: 'ends-without-absent-members',
+    what: 'a member that does not answer counts as through with all events',
+    seedsMax: 400,
+    world: endingWorld,
+    changes: [
+      {
+        file: 'src/runtime/removal/holders.ts',
+        find: 'const lines = answers.flatMap(',
+        replace: "const lines = answers.filter(one => typeof one.answer !== 'string').flatMap(",
+      },
+    ],
+  },
+  {
+    name: 'removed-command-is-new',
+    what: 'a leader takes the ids of the events that are left for all that there were',
+    seedsMax: 20,
+    world: endingWorld,
+    changes: [
+      {
+        file: 'src/partition/local-history.ts',
+        find: ' && actor.removedSequence === 0) return none',
+        replace: ') return none',
+      },
+    ],
+  },
+  {
+    name: 'held-end-is-forgotten',
+    what: 'a leader notes that it is through with ends that are held up, and the next one passes over them',
+    seedsMax: 50,
+    world: endingWorld,
+    changes: [
+      {
+        file: 'src/runtime/removal/sweeper.ts',
+        find: '(scan.held[0]?.event.index ?? scan.scanned + 1) - 1',
+        replace: 'scan.scanned',
       },
     ],
   },

@@ -18,6 +18,19 @@ export const worlds = {
       restores: dice.chance(0.3),
     }
   },
+  /** Aggregates end, books are closed and instances go, while leaders change and clocks jump. */
+  ends(seed: number): SimulateOptions {
+    const dice = createDice(seed).apart('world')
+    return {
+      ...{ seed, clients: 2, seconds: 5, expect: null, growth: [], slowDisk: false, standstill: false },
+      ...{ ends: true, reacts: false, claims: false },
+      nodes: dice.pick([3, 3, 4]),
+      partitions: dice.pick([1, 2]),
+      clockJumps: dice.chance(0.5),
+      upgrades: dice.chance(0.15),
+      restores: dice.chance(0.25),
+    }
+  },
 } as const
 
 export type WorldName = keyof typeof worlds

@@ -48,6 +48,9 @@ export interface Copy {
   readonly ends: Positions
 }
 
+/** One that begins now ends at these heads, or later. */
+export const backupFrom = (heads: Positions): Copy => ({ name: 'a backup', filter: {}, ends: new Map(heads) })
+
 /** Of one member. */
 export interface HoldersHere {
   queries(partition: number): Promise<readonly QueryPlace[]>

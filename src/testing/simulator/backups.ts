@@ -1,10 +1,12 @@
 // Backups that are made while things break, and the cluster that begins with one of them: everything that held before has to hold on.
+
 import { fillStore } from '../../backup/restore-backup.ts'
 import { readToEnd } from '../../backup/save-backup.ts'
 import { writeBackup } from '../../backup/write-backup.ts'
 import { isGlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/token.ts'
 import type { LogCopy } from '../../runtime/parts/log-copy.ts'
+import { backupFrom } from '../../runtime/removal/holders.ts'
 import { pause } from '../../time/waiting.ts'
 import type { Canon } from './canon.ts'
 import type { Ledger } from './ledger.ts'
@@ -48,11 +50,13 @@ export function startBackups(init: {
   async function take(node: SimulatedNode): Promise<void> {
     const before = [...ledger.accepted()]
     const bytes: Buffer[] = []
-    const summary = await node.call(running =>
-      readToEnd(bytesOf(running, init.isWithoutPoint ? dice : undefined), 'the backup', {
+    const summary = await node.call(running => {
+      const copy = backupFrom(running.parts.feed.heads())
+      running.copies.add(copy)
+      return readToEnd(bytesOf(running, init.isWithoutPoint ? dice : undefined), 'the backup', {
         onBytes: async part => void bytes.push(part),
-      }),
-    )
+      }).finally(() => running.copies.delete(copy))
+    })
     const positions = parseToken(summary.token)
     for (const { commandId, position } of before) {
       if (position.index > (positions.get(position.partition) ?? 0))
@@ -67,6 +71,7 @@ export function startBackups(init: {
       bytes,
       positions,
       entries: canon.committedThrough(positions),
+      released: new Map(canon.released),
       wasAsked: (aggregate, commandId) =>
         ledger.wasAsked(aggregate, commandId) || reactions.wasDecided(aggregate, commandId),
       handled: reactions.handledCounts(),

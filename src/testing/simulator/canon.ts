@@ -8,7 +8,13 @@ import { copyState } from '../../core/own-state.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { Positions } from '../../core/position.ts'
 import { type CommandRecord, type StoredEvent, toStoredEvents } from '../../core/record.ts'
-import { isSystemType } from '../../core/system-types.ts'
+import {
+  isSystemType,
+  type Released,
+  releasedEventType,
+  removedEventType,
+  removeIdPrefix,
+} from '../../core/system-types.ts'
 import { renamedTypes, upcastRow } from '../../core/upcast.ts'
 import { type Configuration, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
@@ -40,6 +46,17 @@ export interface AggregateHistory {
   readonly commands: Map<string, number>
 }
 
+/** Events of one aggregate may leave the replicas from now on. */
+export interface Release {
+  readonly history: AggregateHistory
+  /** The event that says so. */
+  readonly by: StoredEvent
+  /** Those that were not gone before. */
+  readonly rows: readonly StoredEvent[]
+  /** The first event that stays. */
+  readonly word: StoredEvent | undefined
+}
+
 export interface CanonInit {
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   /** True for a command that some client, or a process, has sent to this aggregate. */
@@ -47,6 +64,9 @@ export interface CanonInit {
   readonly violated: (text: string, about: About) => void
   /** Where the cluster was restored from a backup: the entries after these have voters of their own. */
   readonly restoredThrough?: Positions | undefined
+  /** By aggregate: events through this sequence were released before that backup was complete, and it may lack them. */
+  readonly releasedBefore?: ReadonlyMap<string, number> | undefined
+  readonly onRelease?: (release: Release) => void
   /** A command has been committed. `isWhole`: with all that it has changed. */
   readonly onCommand: (history: AggregateHistory, rows: readonly StoredEvent[], isWhole: boolean) => void
 }
@@ -63,6 +83,8 @@ export class Canon {
     { readonly index: number; readonly configuration: Configuration }[]
   >()
   readonly #aggregates = new Map<string, AggregateHistory>()
+  /** By aggregate: the last sequence that is released. */
+  readonly released = new Map<string, number>()
 
   /** What filters have to know. */
   readonly renamed: RenamedTypes
@@ -109,6 +131,20 @@ export class Canon {
   aggregate(key: AggregateKey): AggregateHistory | undefined {
     return this.#aggregates.get(nameOf(key))
   }
+
+  releasedThrough(key: AggregateKey): number {
+    return this.released.get(nameOf(key)) ?? 0
+  }
+
+  staysForEver(type: string): boolean {
+    const { ends, carry } = this.#init.aggregates.get(type) ?? {}
+    return ends === undefined && carry === undefined
+  }
+
+  /** Readers and replicas may lack it. */
+  mayBeGone = ({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): boolean =>
+    sequence <=
+    Math.max(this.releasedThrough({ type, id }), this.#init.releasedBefore?.get(nameOf({ type, id })) ?? 0)
 
   /** A replica was told that these entries are committed, in a term that it has reached. */
   committed(
@@ -170,7 +206,10 @@ export class Canon {
     const about = { partition, aggregate: name }
     const definition = this.#init.aggregates.get(key.type)
     const isOwn = isSystemType(key.type)
-    if (definition === undefined || !(isOwn || this.#init.wasAsked(key, commandId))) {
+    if (
+      definition === undefined ||
+      !(isOwn || commandId.startsWith(removeIdPrefix) || this.#init.wasAsked(key, commandId))
+    ) {
       this.#init.violated(`entry ${index} holds command ${commandId} of ${name}, which nobody sent`, about)
       return
     }
@@ -202,6 +241,21 @@ export class Canon {
       history.states.push(applyEvent(definition, copyState(history.states.at(-1), true), event))
     }
     this.#init.onCommand(history, rows, !isWithNext(payload))
+    for (const row of rows) if (isOwn && row.type === releasedEventType) this.#release(row)
+  }
+
+  #release(by: StoredEvent): void {
+    const { type, through } = JSON.parse(by.data) as Released
+    for (const [id, sequence] of through) {
+      const history = this.aggregate({ type, id })
+      if (history === undefined) {
+        this.#init.violated(`entry ${by.index} releases events of ${type}/${id}, which has none`, by)
+        continue
+      }
+      const rows = history.events.slice(0, sequence).filter(row => !this.mayBeGone(row))
+      this.#init.onRelease?.({ history, by, rows, word: history.events[sequence] })
+      this.released.set(nameOf(history.key), Math.max(sequence, this.releasedThrough(history.key)))
+    }
   }
 }
 
@@ -210,6 +264,10 @@ function addTo(all: Map<number, StoredEvent[]>, partition: number, rows: readonl
   if (known === undefined) all.set(partition, [...rows])
   else known.push(...rows)
 }
+
+/** Nothing came after the word that its events count no more. */
+export const hasEnded = (history: AggregateHistory | undefined): boolean =>
+  history?.events.at(-1)?.type === removedEventType
 
 const newHistory = (key: AggregateKey, partition: number, definition: AnyAggregate): AggregateHistory => ({
   key,

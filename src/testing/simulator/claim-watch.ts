@@ -1,7 +1,7 @@
 // Who holds which claim, by what is committed: one at a time, and whoever was told that a claim is taken was told the truth.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { claimsOf } from '../../core/claims.ts'
-import { type AggregateHistory, nameOf } from './canon.ts'
+import { type AggregateHistory, hasEnded, nameOf } from './canon.ts'
 
 interface Holding {
   readonly by: string
@@ -22,11 +22,12 @@ export class ClaimWatch {
   }
 
   /** What is wrong now, in words; null when nothing is. */
-  committed(definition: AnyAggregate, { key, states }: AggregateHistory): string | null {
+  committed(definition: AnyAggregate, history: AggregateHistory): string | null {
+    const { key, states } = history
     if (definition.claims === undefined) return null
     const by = nameOf(key)
     const before = this.#claims.get(by) ?? []
-    const after = claimsOf(definition, states.at(-1), key.id)
+    const after = hasEnded(history) ? [] : claimsOf(definition, states.at(-1), key.id)
     this.#claims.set(by, after)
     this.#commits += 1
     for (const claim of before) {

@@ -47,7 +47,8 @@ export interface SimulatedClient {
   /**
    * Sends a command, again and again with the same id and through other nodes, until there is an answer. With `attempts`
    * it gives up after so many and throws OUTCOME_UNKNOWN; the simulator finds out what became of it in the end. `retry`: it was
-   * given up before; `expectedSequence`, `unless`: throws SEQUENCE_CONFLICT where something has happened. All as in `execute` of a node.
+   * given up before; `expectedSequence`, `unless`: throws SEQUENCE_CONFLICT where something has happened. Throws AGGREGATE_ENDED and
+   * OUTCOME_REMOVED where events are removed. All as in `execute` of a node.
    */
   execute<Definition extends AnyAggregate>(
     aggregate: Definition,
@@ -100,7 +101,7 @@ const pauseMsMax = 200
 export interface ClientHandle extends SimulatedClient {
   /** Finds out what became of every command that was given up. */
   settle(): Promise<void>
-  /** The workload threw: a violation, unless it is about a command that was given up. */
+  /** The workload threw: a violation, unless it is about a command that was given up, or about events that are removed. */
   complain(error: unknown): void
 }
 
@@ -155,6 +156,7 @@ export function createClient(init: ClientInit): ClientHandle {
         try {
           return await attempt(dice.pick(nodes), dice.between(timeoutMsMin, timeoutMsMax), isRetry)
         } catch (error) {
+          if (isForEver(error)) throw error
           if (!isPassing(error)) {
             init.violated(`${what} failed for good: ${String(error)}`, {})
             throw error
@@ -176,6 +178,7 @@ export function createClient(init: ClientInit): ClientHandle {
     const asked = ledger.sends(envelope, node.peerId)
     const outcome = await ask(node, timeoutMs, running => running.execute(envelope, { timeoutMs })).catch(
       (error: unknown): Outcome => {
+        if (isForEver(error)) ledger.refusedForEver(envelope, error.code)
         if (!hasCode(error, 'SEQUENCE_CONFLICT')) throw error
         // An answer as well.
         const { code, message, details } = error
@@ -212,6 +215,7 @@ export function createClient(init: ClientInit): ClientHandle {
       }
       return outcome
     } catch (error) {
+      if (isForEver(error)) unsettled.delete(envelope)
       story.tell(`${what} has no answer: ${String(error)}`, { aggregate: name })
       throw error
     }
@@ -227,10 +231,15 @@ export function createClient(init: ClientInit): ClientHandle {
     },
     async settle() {
       for (const envelope of unsettled)
-        await execute(envelope, { attemptsMax: Number.POSITIVE_INFINITY, retry: true })
+        await execute(envelope, { attemptsMax: Number.POSITIVE_INFINITY, retry: true }).catch(
+          (error: unknown) => {
+            if (!isForEver(error)) throw error
+          },
+        )
     },
     complain(error) {
-      if (!hasCode(error, 'OUTCOME_UNKNOWN')) init.violated(`the workload failed: ${String(error)}`, {})
+      if (!hasCode(error, 'OUTCOME_UNKNOWN') && !isForEver(error))
+        init.violated(`the workload failed: ${String(error)}`, {})
     },
     execute: async (
       named: string | AnyAggregate,
@@ -283,6 +292,9 @@ function inWords(outcome: Outcome): string {
   if (events.length === 0) return `accepted without events at sequence ${sequence}`
   return `accepted as sequence ${sequence} in entry ${position.index}${replayed ? ', once more' : ''}`
 }
+
+/** Answers as well, which the ledger judges. */
+const isForEver = (error: unknown): error is GlynError => hasCode(error, 'AGGREGATE_ENDED', 'OUTCOME_REMOVED')
 
 /** Another node, or the same a little later, may say more. What an aggregate or a query throws here, the simulator made it throw. */
 const isPassing = (error: unknown): boolean =>

@@ -176,10 +176,13 @@ export function whatDiffers(init: ConvergenceInit): { readonly text: string; rea
       const handled = handledBy(database)
       const parked = parkedBy(database)
       for (let partition = 1; partition <= partitions; partition += 1) {
-        const due = dueTo(query, canon, canon.current(partition)).length
+        const all = dueTo(query, canon, canon.current(partition))
+        const due = all.length
         const counted = handled.get(partition) ?? 0
         const aside = parked.get(partition) ?? 0
-        if (counted + aside === due) continue
+        const lacking = due - counted - aside
+        // It counts what was removed only when a later event comes.
+        if (lacking === 0 || (lacking > 0 && lacking <= all.filter(canon.mayBeGone).length)) continue
         const text = `query ${query.name} on ${node.peerId} has handled ${counted} and parked ${aside} events of ${due}`
         return { text, about: { partition } }
       }
@@ -219,9 +222,11 @@ function whatStoreDiffers(
       limit: Number.MAX_SAFE_INTEGER,
     }
     const rows = disk.durable.readAggregate(key, range)
+    const gone = (rows[0]?.sequence ?? 1) - 1
     if (
-      rows.length !== events.length ||
-      rows.some((row, place) => row.sequence !== place + 1 || row.data !== events[place]?.data)
+      gone + rows.length !== events.length ||
+      !events.slice(0, gone).every(canon.mayBeGone) ||
+      rows.some((row, place) => row.sequence !== gone + place + 1 || row.data !== events[gone + place]?.data)
     ) {
       return {
         text: `${peerId} holds ${rows.length} events of ${nameOf(key)}, not the ${events.length} that are committed`,

@@ -34,6 +34,18 @@ export function differenceOf(due: StoredEvent | undefined, event: EventEnvelope)
     : `got ${event.id} of entry ${event.position.index} when ${id} of entry ${due.index} was due`
 }
 
+/** Where the event should be among those that are due: at `from`, or behind some that are removed. */
+function placeAmong(canon: Canon, due: readonly StoredEvent[], from: number, event: EventEnvelope): number {
+  let place = from
+  for (
+    let one = due[place];
+    one !== undefined && canon.mayBeGone(one) && eventIdOf(one) !== event.id;
+    one = due[place]
+  )
+    place += 1
+  return place
+}
+
 /** `order`: all events in one order, from the start, or from places that somebody has got elsewhere. */
 export type ReaderKind = 'feed' | 'order' | 'order from the middle'
 
@@ -68,15 +80,15 @@ export class FeedReader {
 
   reads(event: EventEnvelope): void {
     const { partition } = event.position
-    const count = this.#read.get(partition) ?? 0
-    const due =
-      this.#dueInOrder === undefined
-        ? this.#init.canon.events(partition)[count]
-        : this.#dueInOrder()[this.#all]
+    const { canon } = this.#init
+    const ofPartition = placeAmong(canon, canon.events(partition), this.#read.get(partition) ?? 0, event)
+    const inOrder = this.#dueInOrder?.()
+    const ofAll = placeAmong(canon, inOrder ?? [], this.#all, event)
+    const due = inOrder === undefined ? canon.events(partition)[ofPartition] : inOrder[ofAll]
     const difference = differenceOf(due, event)
     if (difference !== null) this.#init.violated(`${this.#name} ${difference}`, { partition })
-    this.#read.set(partition, count + 1)
-    this.#all += 1
+    this.#read.set(partition, ofPartition + 1)
+    this.#all = ofAll + 1
   }
 
   /** How many events it has not seen yet. */
@@ -109,7 +121,7 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
       )
       if (dueInOrder !== undefined)
         database.exec(
-          'create table if not exists simulated_digest (one integer primary key, digest text not null)',
+          'create table if not exists simulated_digest (one integer primary key, digest text not null, handled integer not null)',
         )
       query.init?.(database)
     },
@@ -117,20 +129,23 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
       const { db } = context
       if (init.mayThrow())
         throw new Error('the simulator lets the query throw before it has handled anything')
-      if (dueInOrder !== undefined) addToDigest(db, events)
       query.handle(aggregateId, events, context)
       const read = db.prepare('select handled from simulated where partition = ? and line = ?').pluck()
       const write = db.prepare('insert or replace into simulated values (?, ?, ?)')
-      const all = Number(db.prepare('select coalesce(sum(handled), 0) from simulated').pluck().get())
-      for (const [place, event] of events.entries()) {
-        const early = dueInOrder && differenceOf(dueInOrder()[all + place], event)
-        if (typeof early === 'string')
+      for (const event of events) {
+        const early = dueInOrder === undefined ? null : takeInOrder(db, event, { ...init, due: dueInOrder() })
+        if (early !== null)
           init.violated(`query ${query.name} on ${on} is not in the order of the cluster: ${early}`, {
             partition: event.position.partition,
           })
         const { partition } = event.position
         const line = lineOf(query, event)
-        const handled = Number(read.get(partition, line) ?? 0)
+        const handled = placeAmong(
+          canon,
+          dueIn(partition, line),
+          Number(read.get(partition, line) ?? 0),
+          event,
+        )
         const difference = differenceOf(dueIn(partition, line)[handled], event)
         if (difference !== null) init.violated(`query ${query.name} on ${on} ${difference}`, { partition })
         write.run(partition, line, handled + 1)
@@ -145,16 +160,24 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
 export const hasOneOrder = ({ order, onError }: AnyQuery): boolean =>
   order === 'cluster' && onError !== 'park'
 
-/** Of every byte that a watched query with one order has handled, in that order. */
+/** Of every byte that a watched query with one order has handled, in that order; but for types whose events may be removed. */
 export const digestOf = (database: Database): string =>
   String(database.prepare('select digest from simulated_digest').pluck().get() ?? 'nothing')
 
-function addToDigest(database: Database, events: readonly EventEnvelope[]): void {
-  const digest = events.reduce(
-    (before, event) => createHash('sha256').update(before).update(JSON.stringify(event)).digest('hex'),
-    digestOf(database),
-  )
-  database.prepare('insert or replace into simulated_digest values (1, ?)').run(digest)
+/** Null when it is the one that is due. */
+function takeInOrder(
+  database: Database,
+  event: EventEnvelope,
+  { canon, due }: { readonly canon: Canon; readonly due: readonly StoredEvent[] },
+): string | null {
+  const handled = Number(database.prepare('select handled from simulated_digest').pluck().get() ?? 0)
+  const place = placeAmong(canon, due, handled, event)
+  const before = digestOf(database)
+  const digest = canon.staysForEver(event.aggregate.type)
+    ? createHash('sha256').update(before).update(JSON.stringify(event)).digest('hex')
+    : before
+  database.prepare('insert or replace into simulated_digest values (1, ?, ?)').run(digest, place + 1)
+  return differenceOf(due[place], event)
 }
 
 /** The committed events that are due to a query, by what keeps its order. Each of them is looked at once. */
@@ -195,7 +218,7 @@ export const dueTo = (
   events: readonly StoredEvent[],
 ): readonly StoredEvent[] => events.filter(event => passesSinceRenamed(filter, event, renamed))
 
-/** Events handled by partition, as the database of a watched query says. */
+/** Events handled by partition, or passed over because they were removed, as the database of a watched query says. */
 export const handledBy = (database: Database): ReadonlyMap<number, number> =>
   new Map(
     database.prepare('select partition, sum(handled) from simulated group by partition').raw().all() as [

@@ -1,5 +1,6 @@
 // What clients were told, measured against what is committed: acknowledged is durable on a majority and stays, one outcome
 // per command id, and every answer fits the order in which people could see things happen (linearizability).
+
 import { isDeepStrictEqual } from 'node:util'
 import type { AnyAggregate, Rejection } from '../../core/aggregate.ts'
 import { claimed, claimedTwice, newClaims } from '../../core/claims.ts'
@@ -10,12 +11,13 @@ import type { Accepted, Outcome, Rejected } from '../../core/outcome.ts'
 import { groupOf } from '../../core/partition-of.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { peerIdOf, storageIdOf } from '../../core/replica-id.ts'
+import { removedEventType } from '../../core/system-types.ts'
 import type { LoadedState } from '../../partition/aggregate-host.ts'
 import { refuseOtherSequence, retriesKey } from '../../partition/outcomes.ts'
 import type { Configuration } from '../../raft/configuration.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { type AggregateHistory, type Canon, nameOf, sameBytes } from './canon.ts'
+import { type AggregateHistory, type Canon, hasEnded, nameOf, sameBytes } from './canon.ts'
 import { ClaimWatch } from './claim-watch.ts'
 import type { About } from './story.ts'
 
@@ -150,6 +152,34 @@ export class Ledger {
     else this.#acceptedWithEvents(envelope, asked, outcome)
   }
 
+  /** A command was told that the aggregate has ended, or that what it once led to is removed. */
+  refusedForEver({ aggregate, commandId }: CommandEnvelope, code: string): void {
+    const history = this.#historyOf(aggregate)
+    const own = history?.events.find(event => event.commandId === commandId)
+    const isOfGroup = ({ key }: AggregateHistory): boolean =>
+      this.#isGrouped(aggregate) && this.#isGrouped(key) && groupOf(key.id) === groupOf(aggregate.id)
+    const isRight =
+      code === 'OUTCOME_REMOVED'
+        ? own !== undefined && this.#init.canon.mayBeGone(own)
+        : own === undefined &&
+          (hasEnded(history) || [...this.#init.canon.aggregates()].filter(isOfGroup).some(hasEnded))
+    if (isRight) return
+    const fate = own === undefined ? 'it is not committed' : `it has led to event ${own.sequence}`
+    this.#violated(
+      aggregate,
+      `command ${commandId} of ${nameOf(aggregate)} was answered with ${code}, which is not so: ${fate}`,
+    )
+  }
+
+  /** As a client has sent it; undefined where none has. */
+  sentAs(
+    aggregate: AggregateKey,
+    commandId: string,
+  ): (ToDecide & { readonly commandId: string }) | undefined {
+    const [text] = this.#sent.get(keyOf(aggregate, commandId))?.commands ?? []
+    return text === undefined ? undefined : { ...(JSON.parse(text) as ToDecide), commandId }
+  }
+
   loaded(asked: Asked, loaded: LoadedState): void {
     const { aggregate } = asked
     const history = this.#historyOf(aggregate)
@@ -192,7 +222,9 @@ export class Ledger {
     }
     const history = this.#historyOf(aggregate)
     const first = canonical.record.firstSequence
-    const rows = history?.events.slice(first - 1, first - 1 + canonical.record.events.length) ?? []
+    const all = history?.events.slice(first - 1, first - 1 + canonical.record.events.length) ?? []
+    // That the books are closed is none of the events that `handle` has yielded.
+    const rows = all.filter(({ type }) => type !== removedEventType)
     const isSame =
       rows.length === outcome.events.length &&
       rows.every((row, place) => {

@@ -39,6 +39,8 @@ export interface OrderPhases {
   standStill(visit: () => void): Promise<void>
   /** Each node has handled the same bytes in the same order, and so does a read model that is built now. */
   rebuild(): Promise<void>
+  /** A read model of these queries that is built now has the rows that those of the nodes have, in the table of its name. */
+  rebuildRows(names: readonly string[]): Promise<void>
   /** This place is of the order of another cluster. */
   refusePlace(place: string): Promise<void>
 }
@@ -120,6 +122,40 @@ export function createOrderPhases(init: {
           violated(`handler ${key} waits for a cut for more than ${goOnMsMax} ms`)
   }
 
+  async function rebuild(
+    isMeant: (query: AnyQuery) => boolean,
+    contentOf: (database: Database, name: string) => string,
+  ): Promise<void> {
+    const built = new Map<string, Database>()
+    const queries = init
+      .queriesOf('a rebuild')
+      .filter(isMeant)
+      .map(query => ({
+        ...query,
+        init(database: Database) {
+          built.set(query.name, database)
+          query.init?.(database)
+        },
+      }))
+    if (queries.length === 0) return
+    let host: QueryHost | undefined
+    await perform('the start of a rebuild', async ({ parts, clock }) => {
+      const source = eventSource(parts, null)
+      host = createQueryHost({ queries, dataDirectory: null, source, clock, log: silentLog })
+      await host.start()
+    })
+    await comesTo('the nodes and a rebuild agree', () => {
+      for (const { name } of queries)
+        for (const node of fleet.present()) {
+          const [live, again] = [node.database(name), built.get(name)].map(one => one && contentOf(one, name))
+          if (live !== again)
+            return `query ${name} has ${live} on ${node.peerId}, and ${again} in the rebuild`
+        }
+      return null
+    })
+    if (!isViolated()) await perform('the end of a rebuild', async () => await host?.close())
+  }
+
   return {
     async upgrade() {
       await pass(dice.between(100, 600))
@@ -156,36 +192,8 @@ export function createOrderPhases(init: {
       story.tell('its replicas hear each other again', { partition: still })
     },
 
-    async rebuild() {
-      const built = new Map<string, Database>()
-      const queries = init
-        .queriesOf('a rebuild')
-        .filter(hasOneOrder)
-        .map(query => ({
-          ...query,
-          init(database: Database) {
-            built.set(query.name, database)
-            query.init?.(database)
-          },
-        }))
-      if (queries.length === 0) return
-      let host: QueryHost | undefined
-      await perform('the start of a rebuild', async ({ parts, clock }) => {
-        const source = eventSource(parts, null)
-        host = createQueryHost({ queries, dataDirectory: null, source, clock, log: silentLog })
-        await host.start()
-      })
-      await comesTo('the nodes and a rebuild have handled the same bytes', () => {
-        for (const { name } of queries)
-          for (const node of fleet.present()) {
-            const [live, again] = [node.database(name), built.get(name)].map(one => one && digestOf(one))
-            if (live !== again)
-              return `query ${name} has ${live} on ${node.peerId}, and ${again} in the rebuild`
-          }
-        return null
-      })
-      if (!isViolated()) await perform('the end of a rebuild', async () => await host?.close())
-    },
+    rebuild: () => rebuild(hasOneOrder, digestOf),
+    rebuildRows: names => rebuild(({ name }) => names.includes(name), rowsOf),
 
     refusePlace: from =>
       perform('to go on at a place from before the restore', async ({ parts, clock }) => {
@@ -199,3 +207,6 @@ export function createOrderPhases(init: {
       }),
   }
 }
+
+const rowsOf = (database: Database, table: string): string =>
+  JSON.stringify(database.prepare(`select * from ${table} order by 1`).raw().all())

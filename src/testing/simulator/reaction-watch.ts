@@ -5,7 +5,7 @@ import type { EventEnvelope } from '../../core/event.ts'
 import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
 import { groupOf } from '../../core/partition-of.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { isSystemType } from '../../core/system-types.ts'
+import { isSystemType, removedEventType } from '../../core/system-types.ts'
 import { keptOutcomeType } from '../../partition/outcomes.ts'
 import { type AnyHandler, normalizeHandler } from '../../reaction/define-handler.ts'
 import type { AnyProcess } from '../../reaction/define-process.ts'
@@ -22,7 +22,7 @@ import type { PutAside } from '../../reaction/process-waiting.ts'
 import { type RefusedCommand, refusedType } from '../../reaction/refused-commands.ts'
 import { idempotencyKeyOf } from '../../reaction/restores.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
-import { type Canon, nameOf } from './canon.ts'
+import { type Canon, hasEnded, nameOf } from './canon.ts'
 import type { About } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
 
@@ -139,7 +139,7 @@ export class ReactionWatch {
   committed(rows: readonly StoredEvent[]): void {
     for (const row of rows) {
       const process = processOf(row.aggregateType)
-      if (process !== undefined && row.type === unlistedType) continue
+      if (process !== undefined && (row.type === unlistedType || row.type === removedEventType)) continue
       if (process !== undefined) this.#step(process, row)
       else if (row.aggregateType === keptOutcomeType) {
         // Others are those of retries by clients.
@@ -187,6 +187,36 @@ export class ReactionWatch {
     })
   }
 
+  /** Who still needs this event, or this step of an instance, in words; null when nobody does. */
+  whoLacks(stored: StoredEvent): string | null {
+    const { aggregateType: type, aggregateId: id, partition } = stored
+    if (processOf(type) !== undefined) {
+      const [open] =
+        [...this.#decided].find(
+          ([, one]) =>
+            one.outcome === 'none' &&
+            !this.#isRefusedForEver(one) &&
+            instanceType(one.process) === type &&
+            one.instance === id,
+        ) ?? []
+      return open === undefined ? null : `command ${open} has no outcome`
+    }
+    for (const row of this.#init.canon().toCurrent(stored)) {
+      const event = eventIdOf(row)
+      for (const handler of this.#init.handlers.filter(one => this.#wants(one, row))) {
+        const { due, count } = this.#handledBy(handler, partition, { type, id })
+        if (count !== null && count <= (due.get(event) ?? 0))
+          return `handler ${handler.name} has not handled ${event}`
+      }
+      for (const { name } of this.#init.processes) {
+        const untold = this.#untold.get(`${name} ${event}`)
+        if (untold !== undefined && !this.#hasEnded(name, untold.instance))
+          return `process ${name} was not told of ${event}`
+      }
+    }
+    return null
+  }
+
   /** The first thing that is not done yet, or null. */
   missing(): string | null {
     for (const [key, { process, instance }] of this.#untold) {
@@ -194,7 +224,8 @@ export class ReactionWatch {
     }
     for (const [id, command] of this.#decided) {
       const { outcome, isRejectionTold, isListed, process, instance, sequence } = command
-      if (outcome === 'none') return `command ${id} of process ${process} has no outcome`
+      if (outcome === 'none' && !this.#isRefusedForEver(command))
+        return `command ${id} of process ${process} has no outcome`
       if (outcome !== 'rejected') continue
       if (!isRejectionTold && !this.#hasEnded(process, instance, sequence))
         return `process ${process} was not told that command ${id} is rejected`
@@ -292,7 +323,7 @@ export class ReactionWatch {
       this.#untold.delete(toldKey)
     } else if (input.type === 'rejection') {
       const decided = this.#decided.get(input.commandId)
-      if (decided?.outcome !== 'rejected')
+      if (decided === undefined || !this.#isRejected(decided))
         complain(`it was told that ${input.commandId} is rejected, which is ${decided?.outcome}`)
       else if (decided.isRejectionTold) complain(`it was told twice that ${input.commandId} is rejected`)
       else decided.isRejectionTold = true
@@ -334,7 +365,7 @@ export class ReactionWatch {
     const { entry } = JSON.parse(row.data) as RefusedCommand
     if (this.#asides.has(`${row.aggregateId} ${entry}`)) return
     const decided = this.#decided.get(outputAgainId(entry, row.aggregateId, 1))
-    if (decided?.outcome !== 'rejected')
+    if (decided === undefined || !this.#isRejected(decided))
       this.#init.violated(
         `${entry} of process ${row.aggregateId} is listed, which is ${decided?.outcome}`,
         row,
@@ -351,11 +382,20 @@ export class ReactionWatch {
     this.commands += 1
   }
 
+  /** Of a command to an aggregate that has ended no outcome is kept. */
+  #isRefusedForEver({ outcome, aggregate }: DecidedCommand): boolean {
+    return outcome === 'none' && hasEnded(this.#init.canon().aggregate(aggregate))
+  }
+
+  #isRejected(decided: DecidedCommand): boolean {
+    return decided.outcome === 'rejected' || this.#isRefusedForEver(decided)
+  }
+
   /** It has, or has started again after the step `sequence`. */
   #hasEnded(process: string, id: string, sequence = Number.POSITIVE_INFINITY): boolean {
-    const states = this.#init.canon().aggregate({ type: instanceType(process), id })?.states
-    const state = states?.at(-1) as InstanceState | undefined
-    return state?.ended === true || sequence < (state?.restartedBy ?? 0)
+    const history = this.#init.canon().aggregate({ type: instanceType(process), id })
+    const state = history?.states.at(-1) as InstanceState | undefined
+    return hasEnded(history) || state?.ended === true || sequence < (state?.restartedBy ?? 0)
   }
 }
 

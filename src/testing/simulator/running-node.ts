@@ -15,6 +15,7 @@ import type { StatusSources } from '../../diagnosis/status-sources.ts'
 import type { LoadedState } from '../../partition/aggregate-host.ts'
 import type { QueryHost } from '../../query/query-host.ts'
 import type { NodeParts } from '../../runtime/parts/node-parts.ts'
+import type { Copy } from '../../runtime/removal/holders.ts'
 
 export interface RunningNode {
   /** What it says of the promises, by itself: as `status` of a real node does. */
@@ -23,6 +24,8 @@ export interface RunningNode {
   readonly clock: Clock
   readonly settings: ClusterSettings
   readonly queries: QueryHost
+  /** Backups that are being made through it. */
+  readonly copies: Set<Copy>
   execute(envelope: CommandEnvelope, options: { readonly timeoutMs: number }): Promise<Outcome>
   load(
     aggregate: { readonly type: string; readonly id: string },
@@ -32,7 +35,7 @@ export interface RunningNode {
 
 /** The calls of a client, as `createNode` answers them. */
 export function createRunningNode(
-  init: Pick<RunningNode, 'parts' | 'clock' | 'settings' | 'queries'>,
+  init: Pick<RunningNode, 'parts' | 'clock' | 'settings' | 'queries' | 'copies'>,
 ): RunningNode {
   const { router, host, remote, partitionOf } = init.parts
   const { parts, clock, queries } = init

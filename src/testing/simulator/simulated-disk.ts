@@ -1,8 +1,11 @@
 // A disk on virtual time: what is written becomes durable after a while, in order, several batches with one fsync. A crash
 // loses what was not durable; a disk can be slow, full, or fail for good.
+
 import type { PaceLimits } from '../../cluster/disk-pace.ts'
 import { GlynError } from '../../core/errors.ts'
+import { removedEventType } from '../../core/system-types.ts'
 import { createMemoryStore } from '../../store/memory/memory-store.ts'
+import { removalsOf } from '../../store/removed-events.ts'
 import { writeInstead } from '../../store/sent-blocks.ts'
 import type { LocalStore, StoreBatch } from '../../store/store.ts'
 import { createSyncCounter } from '../../store/sync-times.ts'
@@ -190,11 +193,14 @@ export function copyOf(store: LocalStore): LocalStore {
   void copy.write({ partitions, snapshots, settings: Object.fromEntries(store.settings()) })
   const range = { afterIndex: 0, throughIndex: Number.MAX_SAFE_INTEGER, limit: Number.MAX_SAFE_INTEGER }
   for (const { partition } of partitions) {
-    const { events } = store.readPartition(partition, { ...range, filter: { eventTypes: ['glyn.Removed'] } })
-    const removals = events.map(({ aggregateType: type, aggregateId: id, sequence }) => ({
-      ...{ aggregate: { type, id }, throughSequence: sequence - 1 },
-    }))
-    void copy.removeEvents(partition, removals)
+    const { events } = store.readPartition(partition, {
+      ...range,
+      filter: { eventTypes: [removedEventType] },
+    })
+    void copy.removeEvents(
+      partition,
+      events.flatMap(word => removalsOf(word, store)),
+    )
   }
   return copy
 }

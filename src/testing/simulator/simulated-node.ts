@@ -1,5 +1,6 @@
 // One machine of the simulation: a disk that stays, and the processes that come and go on it. It starts and stops as a real
 // node does, from the same parts; only the mesh, the disk, the clock and the dice are simulated.
+
 import type { Database } from 'better-sqlite3'
 import { type ClusterSettings, levelForCuts } from '../../cluster/cluster-state.ts'
 import type { CopyLimits } from '../../cluster/copying.ts'
@@ -20,6 +21,8 @@ import { formCluster, joinCluster, settle, waitsForOthers, waitUntil } from '../
 import { eventSource } from '../../runtime/node-queries.ts'
 import { assembleNode } from '../../runtime/parts/assemble-node.ts'
 import type { NodeParts } from '../../runtime/parts/node-parts.ts'
+import { placesOfQueries } from '../../runtime/removal/holders.ts'
+import { startRemovals } from '../../runtime/removal/start-removals.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { RaftWatch, WatchedReplica } from './raft-watch.ts'
 import { createRunningNode, type RunningNode } from './running-node.ts'
@@ -43,6 +46,8 @@ export interface SimulatedWorld {
   readonly queriesOf: (peerId: string) => readonly AnyQuery[]
   readonly handlersOf: (peerId: string) => readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
+  /** Some of these say that events are to go. */
+  readonly removes: boolean
   readonly settings: Omit<ClusterSettings, 'clusterId'>
   readonly timing: RaftTiming
   /** Clocks run so much faster or slower, at most. */
@@ -201,6 +206,12 @@ export function createSimulatedNode(
     // Nobody refuses what is too old after a standstill: the promises must hold without that.
     const rpc = createRpc({ mesh, clock })
     let settings = readClusterSettings(store)
+    const aggregates = new Map(
+      world.aggregates.map(definition => [
+        definition.type,
+        { definition: withoutSubject(definition), definitionId: 'simulated' },
+      ]),
+    )
     const assembled = assembleNode({
       mesh,
       rpc,
@@ -215,12 +226,7 @@ export function createSimulatedNode(
       replacing,
       release,
       role,
-      aggregates: new Map(
-        world.aggregates.map(definition => [
-          definition.type,
-          { definition: withoutSubject(definition), definitionId: 'simulated' },
-        ]),
-      ),
+      aggregates,
       handlers: world.handlersOf(peerId),
       processes: world.processes.map(definition => ({ definition, file: null })),
       actorsMax: world.actorsMax,
@@ -237,7 +243,9 @@ export function createSimulatedNode(
     })
     parts = assembled
     let queries: QueryHost | undefined
+    const closed = new AbortController()
     closeAll = async () => {
+      closed.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping'))
       await queries?.close()
       await assembled.stop()
       await mesh.stop()
@@ -270,7 +278,34 @@ export function createSimulatedNode(
       history: readHistory(store, found.clusterId),
     })
     await queries.start()
-    running = createRunningNode({ parts: assembled, clock, settings: found, queries })
+    const started = createRunningNode({
+      parts: assembled,
+      clock,
+      settings: found,
+      queries,
+      copies: new Set(),
+    })
+    running = started
+    if (world.removes)
+      startRemovals({
+        ...{
+          self: peerId,
+          rpc,
+          clock,
+          log: silentLog,
+          parts: assembled,
+          aggregates,
+          store,
+          closed: closed.signal,
+        },
+        here: {
+          queries: partition => placesOfQueries(started.queries, partition),
+          copies: () => started.copies,
+          archive: () => null,
+        },
+        consumers: async () => [],
+        consumersApi: { list: async () => [], parked: async () => [] },
+      })
     state = 'ready'
     story.tell(`${peerId} is ready`)
   }

@@ -49,6 +49,8 @@ export interface SimulationPlan {
   readonly caughtUpEntriesMax: number
   /** The query that the simulator brings along for the order of all events runs too. */
   readonly ordered: boolean
+  /** The aggregates and the process that the simulator brings along for ends run too. */
+  readonly ends: boolean
   /** Wall clocks jump by seconds, hours and years, while clients work. */
   readonly clockJumps: boolean
   /** The nodes begin with a release that knows no order of all events, and are upgraded before things break. */
@@ -66,6 +68,8 @@ export interface SimulationInit {
   readonly dice: Dice
   readonly aggregates: readonly AnyAggregate[]
   readonly queries: readonly AnyQuery[]
+  /** Names of queries whose rows are the same after a rebuild, whatever was removed. */
+  readonly agreeing: readonly string[]
   readonly handlers: readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
   /** Called by every client again and again while things break. */
@@ -95,6 +99,8 @@ export interface SimulationReport {
   /** Commands of processes that had their outcome. */
   readonly reacted: number
   readonly timersFired: number
+  /** Events that were removed because of `ends`, `carry` and `keepFor`. */
+  readonly removed: number
   /** Commands that were restored from a backup into another cluster; 0 without one. */
   readonly restored: number
 }

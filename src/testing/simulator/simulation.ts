@@ -1,5 +1,6 @@
 // One seed: a cluster is formed, then anything may break while clients use it and everything is checked; then all is healed,
 // and within a stated time the cluster must be whole again and everyone answered.
+
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { CommandContext } from '../../core/command.ts'
@@ -14,6 +15,7 @@ import { processAggregate } from '../../reaction/process-aggregate.ts'
 import { refusedAggregate } from '../../reaction/refused-commands.ts'
 import { restoredAggregate } from '../../reaction/restores.ts'
 import { secretAggregate } from '../../runtime/parts/claim-registers.ts'
+import { retentionAggregate } from '../../runtime/removal/retention-aggregate.ts'
 import { type Backups, restoreTo, startBackups } from './backups.ts'
 import { type AggregateHistory, Canon } from './canon.ts'
 import { createCauseWatch } from './cause-watch.ts'
@@ -21,6 +23,8 @@ import { type ClientHandle, createClient } from './client.ts'
 import { startClockJumps } from './clock-jumps.ts'
 import { type ConvergenceInit, whatDiffers, whatIsMissing } from './convergence.ts'
 import { createCutWatch } from './cut-watch.ts'
+import { seeEndsThrough } from './end-phases.ts'
+import { createEndWatch } from './end-watch.ts'
 import { FeedReader, watchQuery } from './event-watch.ts'
 import { startFeedReader } from './feed-reader.ts'
 import { createFleet, type Fleet } from './fleet.ts'
@@ -67,6 +71,8 @@ export async function runSimulation(
   const canon: Canon = new Canon({
     aggregates,
     restoredThrough: restored?.positions,
+    releasedBefore: restored?.released,
+    onRelease: release => ends.released(release),
     wasAsked: (aggregate, commandId) =>
       restored?.wasAsked(aggregate, commandId) === true ||
       ledger.wasAsked(aggregate, commandId) ||
@@ -77,6 +83,7 @@ export async function runSimulation(
       ledger.committed(history, rows)
       cuts.committed(rows)
       causes.committed(rows)
+      ends.committed(history, rows)
       if (isWhole) checkInvariants(history)
     },
   })
@@ -109,6 +116,11 @@ export async function runSimulation(
     afterOf: ledger.afterOf,
     violated,
   })
+  const ends = createEndWatch({
+    ...{ aggregates: init.aggregates, queries: init.queries, processes: init.processes, reactions, violated },
+    ...{ canon: () => canon, nodes: () => present(), now: time.now, clockDriftMax: plan.clockDriftMax },
+    isRestored: ({ partition, index }) => index <= (restored?.positions.get(partition) ?? 0),
+  })
   const isOrdered = plan.ordered || init.queries.some(({ order }) => order !== undefined)
   const cuts = createCutWatch({
     ...{ canon: () => canon, now: time.now, violated, isAskedFor: isOrdered },
@@ -128,9 +140,12 @@ export async function runSimulation(
       }),
     ),
     queriesOf: peerId =>
-      init.queries.map(query => watchQuery(query, { canon, violated, mayThrow, on: peerId })),
+      init.queries.map(query =>
+        ends.watch(watchQuery(query, { canon, violated, mayThrow, on: peerId }), peerId),
+      ),
     handlersOf: peerId => reactions.handlers(peerId),
     processes: reactions.processes(),
+    removes: ends.hasRules,
     settings: {
       topic: 'simulation',
       scope: 'simulation',
@@ -319,7 +334,16 @@ export async function runSimulation(
     )
     await phases.fireLateTimers()
     if (!isViolated()) await phases.handleParked()
+    if (ends.hasRules && !isViolated())
+      await seeEndsThrough({
+        ...{ dice: dice.apart('ends'), story, fleet, canon, ledger, ends, phases, isViolated },
+        client: clientOf(2 * plan.clients + visitors),
+      })
     if (!isViolated()) await orderPhases.rebuild()
+    if (!isViolated()) await orderPhases.rebuildRows(init.agreeing)
+    // What is kept for long may have gone meanwhile.
+    if (ends.hasRules && !isViolated())
+      await converge(convergenceMsMax, 'the cluster stays whole', () => null)
     if (!isViolated()) {
       const differs = whatDiffers(converging())
       if (differs !== null) violated(differs.text, differs.about)
@@ -345,6 +369,7 @@ export async function runSimulation(
     accepted: ledger.acceptedCount,
     reacted: reactions.commands,
     timersFired: reactions.fired,
+    removed: [...canon.released.values()].reduce((a, b) => a + b, 0),
     backup: backups?.taken() ?? null,
   }
 }
@@ -359,6 +384,7 @@ const ownAggregates = (processes: readonly AnyProcess[]): readonly AnyAggregate[
   secretAggregate,
   restoredAggregate,
   cutsAggregate,
+  retentionAggregate,
   ...processes.map(process => processAggregate(process)),
 ]
 

@@ -9,6 +9,8 @@ export interface TakenBackup {
   readonly positions: Positions
   /** What is in it, in the order in which it was committed. */
   readonly entries: readonly CommittedEntry[]
+  /** By aggregate: it may lack the events through this sequence. */
+  readonly released: ReadonlyMap<string, number>
   readonly wasAsked: (aggregate: AggregateKey, commandId: string) => boolean
   /** Events that each handler had handled, by handler and partition. */
   readonly handled: ReadonlyMap<string, number>

@@ -1,0 +1,111 @@
+// What the simulator brings along in seeds whose history does not stay: tickets that end, books that are closed, and who reads them.
+import { defineAggregate, reject } from '../core/aggregate.ts'
+import type { Command } from '../core/command.ts'
+import type { DomainEvent } from '../core/event.ts'
+import { removedEventType } from '../core/system-types.ts'
+import { defineQuery } from '../query/define-query.ts'
+import { after, again, end, send } from '../reaction/actions.ts'
+import { defineHandler } from '../reaction/define-handler.ts'
+import { defineProcess } from '../reaction/define-process.ts'
+import type { SimulatedClient } from './simulator/client.ts'
+
+/** It is over when it is closed, unless somebody opens it again in time. */
+export const ticket = defineAggregate<
+  { readonly isClosed: boolean },
+  Command<'Note' | 'Close' | 'Reopen', object>,
+  DomainEvent<'Noted' | 'Closed' | 'Reopened', object>
+>({
+  type: 'ticket',
+  emptyState: { isClosed: false },
+  snapshotEvery: 3,
+  handle({ isClosed }, { type }) {
+    if (type === 'Reopen') return isClosed ? { type: 'Reopened', data: {} } : []
+    if (isClosed) return reject('closed', 'it is closed')
+    return { type: type === 'Close' ? 'Closed' : 'Noted', data: {} }
+  },
+  apply: (_state, { type }) => ({ isClosed: type === 'Closed' }),
+  ends: { events: ['Closed'], keepFor: '2s' },
+})
+
+type BookEvent = DomainEvent<'Booked' | 'Carried', { readonly total: number }>
+
+/** Without snapshots, a new leader knows the ids of removed commands only from its store. */
+export const book = defineAggregate<{ readonly total: number }, Command<'Book' | 'Carry', object>, BookEvent>(
+  {
+    type: 'book',
+    emptyState: { total: 0 },
+    handle: ({ total }, { type }) =>
+      type === 'Carry'
+        ? { type: 'Carried', data: { total } }
+        : { type: 'Booked', data: { total: total + 1 } },
+    apply({ total }, { type, data }) {
+      if (type === 'Booked' && data.total !== total + 1)
+        throw new Error(`the total is ${total}, the event says ${data.total}`)
+      return { total: data.total }
+    },
+    carry: { events: ['Carried'], keepFor: '2s' },
+  },
+)
+
+/** The same with snapshots. */
+export const daybook = { ...book, type: 'daybook', snapshotEvery: 4 }
+
+const filter = { aggregateTypes: [ticket.type, book.type, daybook.type] }
+
+/** The events that still count: the same whenever it is built. */
+export const current = defineQuery({
+  ...{ name: 'current', filter, needsEnded: false },
+  init: db =>
+    void db.exec('create table if not exists current (event text primary key, aggregate text not null)'),
+  handle(_id, events, { db }) {
+    for (const { id, type, aggregate } of events) {
+      const name = `${aggregate.type}/${aggregate.id}`
+      if (type === removedEventType) db.prepare('delete from current where aggregate = ?').run(name)
+      else db.prepare('insert into current values (?, ?)').run(id, name)
+    }
+  },
+})
+
+export const porter = defineHandler({ name: 'porter', filter, startFrom: 'beginning', handle() {} })
+
+export const keeper = defineHandler({
+  ...({ name: 'keeper', filter, startFrom: 'beginning', onError: 'park', attempts: 2 } as const),
+  handle() {},
+})
+
+/** Its commands go to a book, and may come again when that has been closed. Its timer needs the event that set it. */
+export const billing = defineProcess<object>({
+  ...({ name: 'billing', startFrom: 'beginning', emptyState: {}, keepFor: '1s' } as const),
+  filter: { aggregateTypes: [ticket.type], eventTypes: ['Noted', 'Closed'] },
+  correlate: ({ aggregate }) => aggregate.id,
+  react(_state, { type }, timer) {
+    const bill = send(book.type, 'a', { type: 'Book', data: {} })
+    if (type === 'Closed') return [bill, end()]
+    return timer === undefined ? [after('1s', again(), { name: 'bill' })] : [bill]
+  },
+})
+
+const tickets = 24
+/** Commands that all clients know by their ids, and send again and again. */
+const recurring = 30
+
+function commandOf(number: number): readonly [type: string, id: string, command: string] {
+  if (number % 3 > 0) {
+    const command = number % 5 < 2 ? 'Close' : 'Note'
+    return [ticket.type, `t${number % tickets}`, number % 31 === 0 ? 'Reopen' : command]
+  }
+  return [
+    number % 2 === 0 ? book.type : daybook.type,
+    number % 5 < 3 ? 'a' : 'b',
+    number % 7 < 2 ? 'Carry' : 'Book',
+  ]
+}
+
+export async function endAndCarry(client: SimulatedClient): Promise<void> {
+  const { dice } = client
+  const isRetry = dice.chance(0.3)
+  const number = dice.integer(1, isRetry ? recurring : 100_000)
+  const [type, id, command] = commandOf(number)
+  const options = isRetry ? { commandId: `recurring-${number}`, retry: true } : {}
+  await client.execute(type, id, { type: command, data: {} }, { ...options, attempts: dice.pick([1, 2, 10]) })
+}

@@ -1,0 +1,197 @@
+// Events that go, measured against what is committed: none before its time, none that somebody has not handled, and in the end all that are due.
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { durationMs } from '../../core/delay.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { forgottenEventType, type Removed, removedEventType } from '../../core/system-types.ts'
+import { currentTypes } from '../../core/upcast.ts'
+import type { AnyQuery } from '../../query/define-query.ts'
+import type { AnyProcess } from '../../reaction/define-process.ts'
+import { readsType } from '../../reaction/not-through.ts'
+import {
+  type InstanceState,
+  instanceType,
+  processOf,
+  type Reacted,
+} from '../../reaction/process-aggregate.ts'
+import { type AggregateHistory, type Canon, nameOf, type Release } from './canon.ts'
+import { dueTo } from './event-watch.ts'
+import type { ReactionWatch } from './reaction-watch.ts'
+import type { SimulatedNode } from './simulated-node.ts'
+import type { About } from './story.ts'
+
+/** What is kept longer is not waited for. */
+const keepMsAwaited = 10_000
+
+type Reason = NonNullable<Removed['reason']>
+
+export interface EndWatch {
+  /** Something is meant to go. */
+  readonly hasRules: boolean
+  /** The same query, of which it is noted what it has handled on this node. */
+  watch(query: AnyQuery, on: string): AnyQuery
+  /** The rows of one command were committed. */
+  committed(history: AggregateHistory, rows: readonly StoredEvent[]): void
+  released(release: Release): void
+  /** The first thing that is due to go and is still there, or null. */
+  whatStays(): string | null
+}
+
+export function createEndWatch(init: {
+  readonly canon: () => Canon
+  readonly aggregates: readonly AnyAggregate[]
+  readonly queries: readonly AnyQuery[]
+  readonly processes: readonly AnyProcess[]
+  readonly reactions: Pick<ReactionWatch, 'whoLacks'>
+  /** Those that belong to the cluster. */
+  readonly nodes: () => readonly SimulatedNode[]
+  readonly now: () => number
+  /** Clocks run so much faster, at most. */
+  readonly clockDriftMax: number
+  /** It was committed in the cluster that this one was restored from, which has answered for it. */
+  readonly isRestored: (row: StoredEvent) => boolean
+  readonly violated: (text: string, about: About) => void
+}): EndWatch {
+  const { now } = init
+  const definitions = new Map(init.aggregates.map(definition => [definition.type, definition]))
+  const keepFor = new Map<string, string | undefined>([
+    ...init.aggregates.flatMap(({ type, ends, carry }) => [
+      [`ended/${type}`, ends?.keepFor] as const,
+      [`carried/${type}`, carry?.keepFor] as const,
+    ]),
+    ...init.processes.map(({ name, keepFor }) => [`ended/${instanceType(name)}`, keepFor] as const),
+  ])
+  const committedMs = new WeakMap<StoredEvent, number>()
+  /** By node and query: since when it runs, and all that it has ever handled. A crash may take some of that back. */
+  const readers = new Map<string, { readonly sinceMs: number; readonly handled: Set<string> }>()
+
+  /** NaN: for ever. */
+  function keepMsOf(type: string, reason: Reason): number {
+    const needs = ({ needsEnded = true, filter = {} }: AnyQuery): boolean =>
+      needsEnded && readsType(filter, { type, id: '' })
+    const isNeeded = processOf(type) === undefined && init.queries.some(needs)
+    return isNeeded ? Number.NaN : durationMs(keepFor.get(`${reason}/${type}`))
+  }
+
+  /** The event with which these have come to an end; undefined where they have not. */
+  function endOf({ key, events, states }: AggregateHistory, count: number): StoredEvent | undefined {
+    const before = events.slice(0, count)
+    if (processOf(key.type) !== undefined) {
+      const { ended, waiting = [] } = states[count] as InstanceState
+      const isEnd = ({ data }: StoredEvent): boolean => (JSON.parse(data) as Reacted).ended === true
+      return ended && waiting.length === 0 ? before.find(isEnd) : undefined
+    }
+    const definition = definitions.get(key.type)
+    const last = before.findLast(({ type }) => type !== forgottenEventType)
+    const isEnd = ({ index, type }: StoredEvent): boolean =>
+      index === last?.index &&
+      definition !== undefined &&
+      currentTypes(definition, type).some(name => definition.ends?.events.includes(name))
+    return before.find(isEnd)
+  }
+
+  function whyTooEarly(since: StoredEvent, reason: Reason): string | null {
+    const keepMs = keepMsOf(since.aggregateType, reason)
+    if (Number.isNaN(keepMs)) return 'they are to stay for ever, or a query needs them'
+    const keptMs = now() - (committedMs.get(since) ?? 0)
+    // Ages are whole milliseconds.
+    if (init.isRestored(since) || keptMs * (1 + init.clockDriftMax) + 1 >= keepMs) return null
+    return `only ${Math.floor(keptMs)} of ${keepMs} ms have passed`
+  }
+
+  /** Queries that have begun after `sinceMs` are built from what is left. */
+  function whoLacks(row: StoredEvent, sinceMs: number): string | null {
+    const canon = init.canon()
+    const isRemoved = (peerId: string): boolean =>
+      init.nodes().some(({ parts }) => parts?.state().nodes.get(peerId)?.state === 'removed')
+    for (const { peerId } of processOf(row.aggregateType) === undefined ? init.nodes() : [])
+      for (const query of init.queries) {
+        const reader = readers.get(`${peerId} ${query.name}`)
+        if (reader === undefined || reader.sinceMs >= sinceMs) continue
+        const lacked = dueTo(query, canon, canon.toCurrent(row)).find(
+          one => !reader.handled.has(eventIdOf(one)),
+        )
+        if (lacked !== undefined && !isRemoved(peerId))
+          return `query ${query.name} on ${peerId} has not handled ${eventIdOf(lacked)}`
+      }
+    return init.reactions.whoLacks(row) ?? whoseTimerNeeds(row)
+  }
+
+  function whoseTimerNeeds({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): string | null {
+    for (const { key, states } of init.canon().aggregates()) {
+      if (processOf(key.type) === undefined) continue
+      for (const [name, { again }] of Object.entries((states.at(-1) as InstanceState).timers))
+        if (again?.sequence === sequence && nameOf(again.aggregate) === nameOf({ type, id }))
+          return `the timer ${name} of ${nameOf(key)} needs ${type}/${id}/${sequence}`
+    }
+    return null
+  }
+
+  function complain({ key, partition }: AggregateHistory, what: string, why: string | null): void {
+    if (why !== null) init.violated(`${what}, though ${why}`, { partition, aggregate: nameOf(key) })
+  }
+
+  function whatStaysOf(history: AggregateHistory): string | null {
+    const { key, partition, events } = history
+    const isAwaited = (reason: Reason): boolean => keepMsOf(key.type, reason) <= keepMsAwaited
+    const through = init.canon().releasedThrough(key)
+    const isDue =
+      (isAwaited('ended') && endOf(history, events.length) !== undefined) ||
+      events.slice(through + 1).some(row => {
+        const reason = reasonOf(row)
+        return reason !== undefined && isAwaited(reason)
+      })
+    if (isDue && events.every(row => whoseTimerNeeds(row) === null))
+      return `the time of events of ${nameOf(key)} is over, and they are not released`
+    const range = { partition, fromSequence: 1, throughIndex: init.canon().log(partition).length, limit: 1 }
+    const keeping = (through === 0 ? [] : init.nodes()).find(
+      ({ parts, disk }) =>
+        parts?.isLocal(partition) === true &&
+        disk.durable.readAggregate(key, range)[0]?.sequence !== through + 1,
+    )
+    return keeping === undefined ? null : `${keeping.peerId} does not begin ${nameOf(key)} at ${through + 1}`
+  }
+
+  return {
+    hasRules: [...keepFor.values()].some(text => !Number.isNaN(durationMs(text))),
+    watch(query, on) {
+      const name = `${on} ${query.name}`
+      return {
+        ...query,
+        init(database) {
+          if (!readers.has(name)) readers.set(name, { sinceMs: now(), handled: new Set() })
+          query.init?.(database)
+        },
+        handle(aggregateId, events, context) {
+          query.handle(aggregateId, events, context)
+          for (const { id } of events) readers.get(name)?.handled.add(id)
+        },
+      }
+    },
+    committed(history, rows) {
+      for (const row of rows) committedMs.set(row, now())
+      const [word] = rows
+      if (word === undefined || reasonOf(word) !== 'ended' || init.isRestored(word)) return
+      const end = endOf(history, word.sequence - 1)
+      const why = end === undefined ? 'its last command is no end' : whyTooEarly(end, 'ended')
+      complain(history, `${nameOf(history.key)} is ended`, why)
+    },
+    released({ history, by, rows, word }) {
+      if (init.isRestored(by)) return
+      const what = `events of ${nameOf(history.key)} are released`
+      const reason = word && reasonOf(word)
+      if (word === undefined || reason === undefined) return complain(history, what, 'no word follows them')
+      if (reason === 'carried') complain(history, what, whyTooEarly(word, reason))
+      for (const row of rows) complain(history, what, whoLacks(row, committedMs.get(word) ?? 0))
+    },
+    whatStays() {
+      for (const history of init.canon().aggregates()) {
+        const stays = whatStaysOf(history)
+        if (stays !== null) return stays
+      }
+      return null
+    },
+  }
+}
+
+const reasonOf = ({ type, data }: StoredEvent): Reason | undefined =>
+  type === removedEventType ? (JSON.parse(data) as Removed).reason : undefined
