@@ -17,6 +17,8 @@ import { createMemoryCluster, eventually, type MemoryNode } from './memory-clust
 import { settle } from './settle.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
+t.jobs = 5
+
 /** The sweepers of these tests live so many times as fast as their nodes. */
 const haste = 100
 const roundMsMin = 1000

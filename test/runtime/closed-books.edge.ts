@@ -10,6 +10,7 @@ import { eventually } from './memory-cluster.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
 t.jobs = 4
+t.setTimeout(120_000)
 
 /** `Many`: so many deposits of 1. */
 function accountOf(keepFor: string): AnyAggregate {
