@@ -1,9 +1,9 @@
 // One order of all events for those who ask for it: see `core/event-order.ts`. The first one turns it on, for good; nobody else pays for it.
 import { levelForCuts } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
-import type { Clock } from '../../core/clock.ts'
+import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { cutsAggregate, cutsPartition } from '../../core/event-order.ts'
+import { cutsAggregate, cutsPartition, toCut } from '../../core/event-order.ts'
 import { hash32 } from '../../core/hash.ts'
 import type { Positions } from '../../core/position.ts'
 import type { StoredEvent } from '../../core/record.ts'
@@ -21,6 +21,8 @@ const awaitedMethod = 'order.awaited'
 const tellMs = 1000
 const timeoutMs = 5000
 const lookMs = 10
+/** So long a replica here has to hear by itself that what a cut names is committed. */
+const hearMs = 250
 /** Read at once. */
 const cutsMax = 200
 
@@ -63,6 +65,9 @@ export function createEventOrder(
   let stopListening: (() => void) | undefined
   let beginning: Promise<string> | undefined
   let toldAtMs = Number.NEGATIVE_INFINITY
+  /** How far the cuts reach that were read last. */
+  const named = new Map<number, number>()
+  let cancelLearning: Cancel | undefined
 
   controller.onChange(() => {
     if (listOf() === undefined) return
@@ -109,6 +114,23 @@ export function createEventOrder(
         .catch((error: unknown) => log.debug({ leader, error: String(error) }, 'order of events: not told'))
   }
 
+  /** A replica that has lost its leader may not hear of the last commit. Readers of the order would wait for it, and not ask another one. */
+  function learnHeads(cuts: readonly StoredEvent[]): void {
+    for (const cut of cuts)
+      for (const [partition, index] of toCut(cut).reaches)
+        named.set(partition, Math.max(index, named.get(partition) ?? 0))
+    if (named.size === 0 || cancelLearning !== undefined) return
+    const due = [...named]
+    named.clear()
+    cancelLearning = clock.after(hearMs, () => {
+      cancelLearning = undefined
+      const heads = feed.heads()
+      for (const [partition, index] of due)
+        if (index > (heads.get(partition) ?? 0)) feed.updateHead(partition, index)
+      learnHeads([])
+    })
+  }
+
   async function readCuts(
     afterIndex: number,
     { signal, limit = cutsMax }: { readonly signal: AbortSignal; readonly limit?: number },
@@ -123,6 +145,7 @@ export function createEventOrder(
       const events = page.events.filter(
         ({ aggregateType, aggregateId }) => aggregateType === cutsAggregate.type && aggregateId === list,
       )
+      learnHeads(events)
       if (events.length > 0 || page.throughIndex <= throughIndex)
         return { events, throughIndex: page.throughIndex }
       throughIndex = page.throughIndex
@@ -151,6 +174,7 @@ export function createEventOrder(
     },
     stop() {
       stopListening?.()
+      cancelLearning?.()
       waits.stop()
       writer.stop()
     },
