@@ -132,6 +132,9 @@ function whatPartitionMisses(
     if (status === undefined || status.commitIndex !== committed) {
       return `${peerIdOf(id)} is at ${status?.commitIndex ?? 'nothing'} of ${committed}`
     }
+    // A write that began while its disk was slow may still be under way.
+    if (status.durableIndex < committed)
+      return `${peerIdOf(id)} has written ${status.durableIndex} of ${committed}`
   }
   for (const { peerId, parts } of nodes) {
     const believed = parts?.table.leaderOf(partition).leader ?? null
