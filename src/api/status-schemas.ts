@@ -120,7 +120,7 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         left: z
           .object({ entries: count(), heldUpBy: z.string().nullable(), problem: z.string().nullable() })
           .optional()
-          .describe('With `keepLocal`: old entries of this node whose events rest there only.'),
+          .describe('With `--keep-local`: old entries of this node whose events rest there only.'),
         increments: count().nullable().describe('Pieces that were seen there.'),
         keys: z
           .object({ location: z.string(), problem: z.string().nullable() })

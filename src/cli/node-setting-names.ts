@@ -16,6 +16,8 @@ export const nodeSettingNames = [
   'compress-after',
   'archive',
   'keys-to',
+  'keep-local',
+  'archive-alone',
   'zone',
   'role',
   'http',

@@ -141,6 +141,11 @@ const settings = {
   },
   archive: { schema: z.string().refine(isArchiveLocation).optional(), allowed: archiveLocations },
   'keys-to': { schema: z.string().refine(isArchiveLocation).optional(), allowed: archiveLocations },
+  'keep-local': {
+    schema: duration.refine(ms => ms > 0).optional(),
+    allowed: 'a time above 0 with its unit, such as 12h, 30d',
+  },
+  'archive-alone': { schema: boolean.default(false), allowed: 'true, false' },
   'answer-mb-max': {
     schema: wholeNumber(1, answerMbHighest).optional(),
     allowed: `a whole number from 1 to ${answerMbHighest}`,

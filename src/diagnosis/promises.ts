@@ -323,7 +323,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
   {
     name: 'old-events',
     holds: 'Events that rest in the archive only are whole there, and can be read',
-    promisedIn: ['moving.md'],
+    promisedIn: ['moving.md', 'operations.md'],
     kind: 'backup',
     severity: 'warning',
     toldWithinMs: clusterLookMs,

@@ -59,6 +59,15 @@ function fetchingLog(store: Pick<LocalStore, 'log' | 'fetch'>, partition: number
         throw error
       }
     },
+    hash(index) {
+      try {
+        return log.hash(index)
+      } catch (error) {
+        // Only an old append that comes once more is compared there.
+        if (error instanceof HistoryElsewhere) return undefined
+        throw error
+      }
+    },
   }
 }
 

@@ -65,7 +65,7 @@ export interface Led {
   readonly checkpointer: Checkpointer
 }
 
-/** The handler, process or consumer that is furthest behind in a partition: all others are done with everything up to there. */
+/** The handler or process that is furthest behind in a partition: all others are done with everything up to there. */
 export interface LastReader {
   /** `handler mail`; null when there is none, or all have seen everything. */
   readonly name: string | null
@@ -392,15 +392,8 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     lastReader() {
       if (begun === undefined || cursors.size < opened.size) return undefined
       let last: LastReader = { name: null, position: commitIndex }
-      // Not those in other partitions: see `consumerKey`.
-      const consumers = Object.entries(begun.checkpointer.places()).filter(([key]) =>
-        /^consumer\/[^/]+\/\d+$/.test(key),
-      )
-      const all = [
-        ...[...cursors].map(([key, cursor]) => [key, cursor.status().position] as const),
-        ...consumers,
-      ]
-      for (const [key, position] of all) {
+      for (const [key, cursor] of cursors) {
+        const { position } = cursor.status()
         const [kind, name] = key.split('/')
         if (position < last.position) last = { name: `${kind} ${name?.replace(/@\d+$/, '')}`, position }
       }

@@ -229,7 +229,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       return position === undefined || commitIndex === undefined ? undefined : { position, commitIndex }
     },
     lastReader(partition) {
-      // Consumers have places, also where nothing reacts.
+      // So that there is an answer, also where nothing reacts.
       need()
       return led.get(partition)?.lastReader()
     },

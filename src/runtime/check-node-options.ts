@@ -22,6 +22,8 @@ const nodeOptions: OptionNames<NodeOptions> = {
   compressAfter: true,
   archive: true,
   keysTo: true,
+  keepLocalMs: true,
+  archiveAlone: true,
   zone: true,
   role: true,
   name: true,

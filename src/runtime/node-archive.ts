@@ -1,18 +1,19 @@
 // The archive of a node: a place outside of the cluster that its history is copied to.
-import type { ArchiveState } from '../api/archive-status.ts'
-import { archiveEveryMs, createArchiver } from '../backup/archive/archiver.ts'
+import { type Archiver, archiveEveryMs, createArchiver } from '../backup/archive/archiver.ts'
 import { createKeyCopies } from '../backup/archive/key-copies.ts'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
 import { openObjectStore } from '../backup/archive/open-object-store.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { formatDuration } from '../core/format.ts'
 import type { Log } from '../core/log.ts'
 import { readSeenArchive, rememberArchive } from '../platform/node-settings.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
+import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
 const firstMs = 1000
@@ -47,6 +48,53 @@ export async function openKeyPlace(
   return place
 }
 
+/** Throws INVALID_ARGUMENT where no old events could ever leave this node, and somebody believes that they do. */
+export function checkKeepLocal(
+  { keepLocalMs, archiveAlone = false, archive, compressAfter, dataDirectory }: CompleteNodeOptions,
+  shared: Pick<SharedStore, 'location'> | undefined,
+): void {
+  const refuse = (text: string): never => {
+    throw new GlynError('INVALID_ARGUMENT', text)
+  }
+  if (typeof archiveAlone !== 'boolean')
+    refuse(`archiveAlone is ${JSON.stringify(archiveAlone)}; allowed: true, false`)
+  if (keepLocalMs === undefined) {
+    if (archiveAlone)
+      refuse(
+        'archiveAlone is true, and all events stay on this node; allowed: with keepLocalMs (--keep-local 30d), or left out',
+      )
+    return
+  }
+  if (!Number.isSafeInteger(keepLocalMs) || keepLocalMs <= 0)
+    refuse(
+      `keepLocalMs is ${typeof keepLocalMs === 'string' ? JSON.stringify(keepLocalMs) : keepLocalMs}; allowed: a whole number of milliseconds above 0, such as 30 * 86_400_000, or left out`,
+    )
+  const is = `keepLocalMs (--keep-local) is ${formatDuration(keepLocalMs)}`
+  if (shared !== undefined)
+    refuse(`${is}, and the events rest in ${shared.location}, not on the nodes; allowed: left out`)
+  if (dataDirectory === null)
+    refuse(`${is}, and the events rest in memory; allowed: with a data directory, or left out`)
+  if (archive === undefined)
+    refuse(
+      `${is}, and there is no archive to leave old events to; allowed: with archive (--archive file:///mnt/archive), or left out`,
+    )
+  if (compressAfter === undefined)
+    refuse(
+      `${is}, and only compressed events can leave; allowed: with compressAfter (--compress-after 1000000), or left out`,
+    )
+}
+
+/** Throws INVALID_ARGUMENT for a node that could not read a part of its own history: it would lead partitions whose old aggregates it cannot load. */
+export function checkNothingLeft(store: LocalStore, settings: ClusterSettings | undefined): void {
+  const partitions = Array.from({ length: settings?.partitions ?? 0 }, (_, place) => place + 1)
+  if (partitions.every(partition => store.archivable?.lastArchived(partition) === undefined)) return
+  const location = readSeenArchive(store) ?? '<its place>'
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `archive is missing, and old events of ${store.location} rest in an archive only; allowed: --archive ${location}, or a copy of it. For a node with all events, replace this one with an empty one without --keep-local`,
+  )
+}
+
 /** Until the node closes. */
 export function startArchive(init: {
   readonly archive: ObjectStore
@@ -60,7 +108,8 @@ export function startArchive(init: {
   readonly settings: ClusterSettings
   readonly isServing: () => boolean
   readonly closed: AbortSignal
-}): () => ArchiveState {
+  readonly everyMs?: number | undefined
+}): Pick<Archiver, 'state' | 'goOnFrom'> {
   const { archive, keysTo, clock, log, store, parts, closed } = init
   const archiver = createArchiver({
     ...{ store: archive, clock, log, copy: parts.logCopy, restorePoints: parts.restorePoints, closed },
@@ -78,8 +127,8 @@ export function startArchive(init: {
   // Whoever has just started a node wants to see that it works.
   const ends = [
     clock.after(firstMs, () => void archiver.work()),
-    repeat(clock, archiveEveryMs, archiver.work),
+    repeat(clock, init.everyMs ?? archiveEveryMs, archiver.work),
   ]
   closed.addEventListener('abort', () => ends.forEach(end => void end()), { once: true })
-  return archiver.state
+  return archiver
 }

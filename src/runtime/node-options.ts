@@ -68,6 +68,14 @@ export interface NodeOptions {
   readonly archive?: string
   /** Another place than the archive, for the newest copy of the keys of encrypted data; older copies are deleted. The same for all members. */
   readonly keysTo?: string
+  /**
+   * Compressed events that are older rest in the archive only, and no longer on this node; whoever reads them gets them from there. They leave
+   * when this node has read them back there, everybody has handled them, and another voter keeps them. Needs `archive` and `compressAfter`.
+   * Left out: all stay. Each node decides for itself; once some have left, it starts only with an archive.
+   */
+  readonly keepLocalMs?: number
+  /** With `keepLocalMs`: no other voter has to keep old events. The archive may then have the only copy. */
+  readonly archiveAlone?: boolean
   /** What fails at once with this node, such as a room or a data centre: voters of a partition are in different ones where possible. */
   readonly zone?: string
   /** `query` holds no replicas and answers queries only. */

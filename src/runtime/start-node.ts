@@ -40,11 +40,12 @@ import { createNodeApi } from './create-node-api.ts'
 import { formCluster, joinCluster, settle, waitsForOthers, waitUntil } from './enter-cluster.ts'
 import { attachNode, type GlynStore } from './glyn-store.ts'
 import { learnHeads } from './learn-heads.ts'
-import { openArchive, openKeyPlace, startArchive } from './node-archive.ts'
+import { createLeavingBounds } from './leaving-bounds.ts'
+import { checkKeepLocal, checkNothingLeft, openArchive, openKeyPlace, startArchive } from './node-archive.ts'
 import { createNodeEnding } from './node-ending.ts'
 import type { CompleteNodeOptions, NodeOptions } from './node-options.ts'
 import { startQueries } from './node-queries.ts'
-import { connectOldHistory, createCopies, startOldHistory, withOldHistory } from './old-history.ts'
+import { connectOldHistory, type HistoryPace, startOldHistory } from './old-history.ts'
 import { assembleNode } from './parts/assemble-node.ts'
 import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
@@ -57,10 +58,11 @@ import { replicatedStoreOfNode, sharedStoreOfNode } from './store-of-node.ts'
 import { tellAgain } from './tell-again.ts'
 import { watchCode } from './watch-code.ts'
 
-/** Does what `createNode` says. */
-export async function startNode(given: NodeOptions): Promise<GlynNode> {
+/** Does what `createNode` says. `pace`: for tests. */
+export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Promise<GlynNode> {
   const { options: chosen, shared, wrapper } = chooseStore(given)
   checkOptions(chosen)
+  checkKeepLocal(chosen, shared)
   const options = { ...chosen, bootstrap: chosen.bootstrap.map(parseContactAddress) }
   const { log, onProgress } = options
   const clock = systemClock
@@ -85,11 +87,12 @@ export async function startNode(given: NodeOptions): Promise<GlynNode> {
     const { compressAfter } = options
     const directory = await openDataDirectory(options.dataDirectory, log, {
       onTaken: ending.fail,
-      ...(compressAfter === undefined ? {} : { packing: { newestEvents: compressAfter } }),
+      ...(compressAfter === undefined ? {} : { packing: { ...pace.blocks, newestEvents: compressAfter } }),
     })
     ending.onClose(() => directory.close())
     ending.onClose(keepReserve(directory.path, { clock, log }))
     const { store } = directory
+    if (archive === undefined) checkNothingLeft(store, readClusterSettings(store))
     // In a shared store, a new node finds snapshots of others, whose rules it does not know.
     const hasOlder = shared === undefined || readClusterSettings(store) !== undefined
     await nameLinkedCode(loaded, store, { hasOlder })
@@ -212,17 +215,26 @@ export async function startNode(given: NodeOptions): Promise<GlynNode> {
     ending.onClose(() => closed.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping')))
     log.info({ peerId: mesh.peerId, clusterId, addresses: mesh.addresses() }, 'node: ready')
     const copying = { clock, log, store, parts, settings, isServing: ending.isServing, closed: closed.signal }
-    const boundOf = createCopies({
-      ...{ self: mesh.peerId, rpc: parts.rpc, parts, store, queries, leaves: false, isArchiveEnough: false },
+    const { keepLocalMs } = options
+    const boundOf = createLeavingBounds({
+      ...{ self: mesh.peerId, rpc: parts.rpc, parts, store, queries, newestEntries: pace.newestEntries },
+      clock,
+      consumers: () => api.consumers.list(),
+      leaves: keepLocalMs !== undefined,
+      isArchiveEnough: options.archiveAlone === true,
       isConnected: peerId => mesh.isConnected(peerId),
     })
     const archiveState =
       archive === undefined || oldHistory === undefined
         ? () => null
-        : withOldHistory(
-            startArchive({ ...{ archive, keysTo, keys: directory.keys }, ...copying }),
-            startOldHistory(oldHistory, { archive, ...copying, boundOf, cluster: () => clusterId }),
-          )
+        : startOldHistory(oldHistory, {
+            ...{ archive, boundOf, keepLocalMs, pace, cluster: () => clusterId },
+            ...copying,
+            archiver: startArchive({
+              ...{ archive, keysTo, keys: directory.keys, everyMs: pace.archiveEveryMs },
+              ...copying,
+            }),
+          })
     const aggregates = loaded.bindings
     /** Its code is new. */
     let tellProcess = (_: string): void => {}
@@ -257,7 +269,7 @@ export async function startNode(given: NodeOptions): Promise<GlynNode> {
     })
     ending.onClose(watch.stop)
     const { readiness } = watch
-    const api = createNodeApi({
+    const api: NodeApi = createNodeApi({
       ...{
         mesh,
         rpc: parts.rpc,

@@ -1,5 +1,6 @@
 // What a store offers whose old blocks can rest in an archive only. It knows no archive: others read that, and say what may go.
 import type { ElsewhereBlock } from '../core/history-elsewhere.ts'
+import type { Entry } from '../raft/entry.ts'
 import type { Block } from './block.ts'
 
 /** Where the archive has a block: the increment with its first entry. */
@@ -29,6 +30,8 @@ export interface ArchivableBlocks {
   ): readonly BlockEnd[]
   /** Their events rest in the archive only from now on. Others wait meanwhile, so a few at a time. */
   leave(blocks: readonly LeavingBlock[]): Promise<void>
+  /** The entries, with what stands in the place of those whose events this store has removed. */
+  entriesLeft(entries: readonly Entry[]): readonly Entry[]
   /** Events that came back are here until others need the room. */
   keep(blocks: readonly FetchedBlock[]): Promise<void>
   /** From now on `LocalStore.fetch` asks here. */

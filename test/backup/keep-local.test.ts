@@ -1,113 +1,21 @@
 // Old events that rest in the archive only: what may go there, and that readers get all of it back, or are refused.
-import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { inflateSync } from 'node:zlib'
 import Database from 'better-sqlite3'
-import t, { type Test } from 'tap'
-import { takeTurns } from '../../src/backup/archive/archive-turns.ts'
-import { type ArchiveCheck, createArchiveCheck } from '../../src/backup/archive/check-archive.ts'
-import { createBlockFetch } from '../../src/backup/archive/fetch-blocks.ts'
-import type { Place } from '../../src/backup/archive/increment.ts'
-import { createLeaving, type LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
-import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
-import { GlynError } from '../../src/core/errors.ts'
-import { silentLog } from '../../src/core/log.ts'
-import { systemClock } from '../../src/platform/system-clock.ts'
-import type { Entry } from '../../src/raft/entry.ts'
-import type { ArchivableBlocks } from '../../src/store/archivable.ts'
+import t from 'tap'
+import type { LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
+import { createNode } from '../../src/runtime/create-node.ts'
+import type { NodeOptions } from '../../src/runtime/node-options.ts'
+import { openBlock } from '../../src/store/block.ts'
+import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
 import { readElsewhere } from '../../src/store/read-elsewhere.ts'
-import { batchOf, createChain } from '../store/entries.ts'
-import { openPackedStore } from '../store/packed-store.ts'
-import { clusterId, type Log, restored, startArchiver } from './some-archive.ts'
+import { archivedIn, nodeWithArchive, until } from './node-with-archive.ts'
+import { clusterId } from './some-archive.ts'
 
 const everything = { afterIndex: 0, throughIndex: 1e6, limit: 1e6 }
 const elsewhere = { code: 'UNAVAILABLE', message: /rest in the archive only/ }
-const accounts = 5
-
-async function until(isSo: () => boolean): Promise<void> {
-  for (let attempt = 0; !isSo(); attempt += 1) {
-    if (attempt > 2000) throw new Error('it did not come')
-    await new Promise(resolve => setTimeout(resolve, 10))
-  }
-}
-
-/** A node with small blocks, and an archive in a folder that has its history in several objects. */
-async function nodeWithArchive(
-  t: Test,
-  {
-    events = 300,
-    fetchedBytesMax,
-    boundOf = async () => ({ throughIndex: 1e6, heldUpBy: null }),
-    keepMs = -1e6,
-  }: {
-    readonly events?: number
-    readonly fetchedBytesMax?: number
-    readonly boundOf?: (partition: number) => Promise<LeavingBound>
-    readonly keepMs?: number
-  } = {},
-) {
-  const folder = t.testdir()
-  const place = join(folder, 'archive')
-  mkdirSync(place)
-  const path = join(folder, 'glyn.db')
-  const store = openPackedStore(path, {
-    packing: { newestEvents: 0, charactersMin: 600 },
-    ...(fetchedBytesMax === undefined ? {} : { fetchedBytesMax }),
-  })
-  t.teardown(() => store.close())
-  const entries = new Map<number, readonly Entry[]>([1, 2, 3].map(partition => [partition, []]))
-  const log: Log = { entries, grow() {}, lose() {} }
-  const archive = await openObjectStore(pathToFileURL(place).href)
-  const archiver = startArchiver(archive, log)
-  const chains = [1, 2].map(partition => createChain({ partition }))
-  for (let number = 0; number < events; number += 1) {
-    for (const [at, chain] of chains.entries()) {
-      chain.command(`p${at + 1}-${number % accounts}`)
-      entries.set(at + 1, [...chain.entries])
-    }
-    if (number % 20 === 19) await archiver.work()
-  }
-  const partitions = [...entries].map(([partition, all]) => ({
-    ...{ partition, entries: all },
-    hardState: { term: 9, vote: null, commit: all.length },
-  }))
-  await store.write(batchOf({ partitions }))
-  const ending = new AbortController()
-  t.teardown(() => ending.abort(new Error('the test is over')))
-  const closed = ending.signal
-  const reading = takeTurns(archive, { clock: systemClock, msMax: 5000 })
-  const shared = { archive: reading, clock: systemClock, log: silentLog, cluster: () => clusterId, closed }
-  const { fetch, problem } = createBlockFetch({ ...shared, keep: store.archivable.keep, waitMsMax: 2000 })
-  store.archivable.fetchWith(fetch)
-  const leaving = createLeaving({
-    ...{ ...shared, keepMs, boundOf, blocks: store.archivable, readPartition: store.readPartition },
-    partitions: () => [1, 2],
-  })
-  let from: Place | null = null
-  /** Reads all of the archive, without the pauses. */
-  function check(): ArchiveCheck {
-    const checking = createArchiveCheck({
-      ...{ ...shared, store: archive, reading, ends: store.archivable.ends, from, paceMs: 1 },
-      copy: {
-        async *entries(partition, through, _signal, after) {
-          if (!entries.has(partition)) throw new GlynError('UNAVAILABLE', 'nobody has it')
-          for (let next = after?.index ?? 0; next < through; next += 20)
-            yield (entries.get(partition) ?? []).slice(next, Math.min(next + 20, through))
-        },
-      },
-      isWriter: () => true,
-      remember: async place => {
-        from = place
-      },
-    })
-    void checking.run()
-    return checking
-  }
-  return { store, path, place, entries, leaving, problem, check, checked: () => from?.number ?? 0 }
-}
-
-const archivedIn = ({ archivable }: { readonly archivable: ArchivableBlocks }): number =>
-  [1, 2].reduce((sum, partition) => sum + (archivable.lastArchived(partition)?.lastIndex ?? 0), 0)
+const gone = { type: 'bank_account', id: 'p1-3' }
 
 t.test('what has left is refused, and comes back as it was for each kind of reader', async t => {
   const { store, entries, leaving } = await nodeWithArchive(t)
@@ -131,6 +39,11 @@ t.test('what has left is refused, and comes back as it was for each kind of read
 
 t.test('an archive that is away, or has lost something, means UNAVAILABLE, and never less', async t => {
   const { store, place, entries, leaving, problem } = await nodeWithArchive(t, { events: 100 })
+  renameSync(place, `${place}-away`)
+  await leaving.work()
+  t.match(leaving.state().heldUpBy, /cannot be compared with file:.*there is no folder/)
+  t.equal(archivedIn(store), 0)
+  renameSync(`${place}-away`, place)
   await leaving.work()
   const read = async () => await readElsewhere(store, () => store.log(1).entries(1, 1e6, 1e9))
   renameSync(place, `${place}-away`)
@@ -142,8 +55,9 @@ t.test('an archive that is away, or has lost something, means UNAVAILABLE, and n
   renameSync(join(folder, object), join(place, 'elsewhere'))
   await t.rejects(read(), { code: 'UNAVAILABLE', message: /is missing/ })
   renameSync(join(place, 'elsewhere'), join(folder, object))
+  await until(() => problem() === null)
+  t.pass('the problem ends though nobody reads')
   t.strictSame(await read(), entries.get(1))
-  t.equal(problem(), null)
 })
 
 t.test('what came back makes room for others, and a page that needs more than fits is refused', async t => {
@@ -190,35 +104,64 @@ t.test('nothing leaves where the archive has another history, or is damaged', as
   t.equal(archivedIn(store), 0)
 })
 
-t.test('the whole archive is read back, and a damaged object is written again under a new name', async t => {
-  const { place, entries, check } = await nodeWithArchive(t, { events: 240 })
-  const folder = join(place, clusterId, '0001')
-  const objects = readdirSync(folder).sort()
-  t.ok(objects.length > 2, objects.join(' '))
-  const [first = '', second = ''] = objects
-  for (const object of [first, second]) {
-    const path = join(folder, object)
-    const bytes = readFileSync(path)
-    bytes.fill(0, bytes.length >> 2, bytes.length >> 1)
-    writeFileSync(path, bytes)
-  }
-  const checking = check()
-  await until(() => !readdirSync(folder).some(name => name === first || name === second))
-  t.equal(checking.damage(), null)
-  const archive = await openObjectStore(pathToFileURL(place).href)
-  t.match(await restored(archive), { token: `1:${entries.get(1)?.length},2:${entries.get(2)?.length}` })
-  t.equal(readdirSync(folder).length, objects.length - 1, 'neighbours are written together')
+t.test('a block that a reader has open is written anew and leaves: it reads no less', async t => {
+  const { store, leaving } = await nodeWithArchive(t, { events: 60 })
+  const before = store.readPartition(1, everything).events
+  await store.removeEvents(1, [{ aggregate: gone, throughSequence: 12 }])
+  await leaving.work()
+  t.ok(archivedIn(store) > 60)
+  t.strictSame(
+    (await readElsewhere(store, () => store.readPartition(1, everything))).events,
+    before.filter(({ aggregateId }) => aggregateId !== gone.id),
+  )
 })
 
-t.test('what nobody has any more is named, and the rest of the archive is still read', async t => {
-  const { place, entries, check, checked } = await nodeWithArchive(t, { events: 240 })
-  const folder = join(place, clusterId, '0001')
-  const [first = ''] = readdirSync(folder).sort()
-  writeFileSync(join(folder, first), '')
-  entries.clear()
-  const checking = check()
-  await until(() => checking.damage() !== null)
-  t.match(checking.damage(), new RegExp(first))
-  await until(() => checked() > 9)
-  t.ok(readdirSync(folder).includes(first))
+t.test('deleted events that the archive still has are not read, kept or sent to a replica', async t => {
+  for (const isFetchedBefore of [false, true]) {
+    const { store, path, leaving } = await nodeWithArchive(t, { events: 60 })
+    const command = { partition: 1, commandId: 'command-1-1-4', throughIndex: 1e6 }
+    await leaving.work()
+    const read = async () => (await readElsewhere(store, () => store.readPartition(1, everything))).events
+    if (isFetchedBefore) t.equal((await read()).length, 60)
+    await store.removeEvents(1, [{ aggregate: gone, throughSequence: 11 }])
+    const sent = await readElsewhere(store, () => store.readBlocks?.(1, { afterIndex: 0, bytesMax: 1 }))
+    const ids = (sent?.blocks ?? []).flatMap(block =>
+      openBlock(block)
+        .events({ partition: 1, ...everything })
+        .map(({ aggregateId }) => aggregateId),
+    )
+    t.strictSame([ids.includes('p1-2'), ids.includes(gone.id)], [true, false])
+    const left = (await read()).filter(({ aggregateId }) => aggregateId === gone.id)
+    t.match(left, { length: 1, 0: { sequence: 12 } })
+    t.equal(
+      (await readElsewhere(store, () => store.log(1).entries(1, 60, 1e9))).length,
+      60,
+      'with their chain',
+    )
+    const again = await readElsewhere(store, () => store.readCommand(gone, command))
+    t.notOk(again.some(({ sequence }) => sequence === 1))
+    const database = new Database(path, { readonly: true })
+    const texts = database.prepare<[], Buffer>('select text from fetched_blocks').pluck().all()
+    database.close()
+    t.ok(texts.length > 0)
+    t.notOk(texts.some(text => inflateSync(text).includes(`"${command.commandId}"`)))
+  }
+})
+
+t.test('a node from which nothing could ever leave is refused, with what to do', async t => {
+  const whole = { topic: 'x', dataDirectory: t.testdir(), keepLocalMs: 86_400_000 }
+  const archive = 'file:///mnt/archive'
+  const refusals: readonly (readonly [NodeOptions, RegExp])[] = [
+    [{ ...whole, compressAfter: 0 }, /is 24 h 0 min, and there is no archive.*--archive file:/],
+    [{ ...whole, archive }, /only compressed events can leave.*--compress-after/],
+    [{ ...whole, archive, compressAfter: 0, dataDirectory: null }, /rest in memory/],
+    [{ ...whole, store: createMemorySharedStore() }, /not on the nodes; allowed: left out/],
+    [{ ...whole, keepLocalMs: 0 }, /keepLocalMs is 0; allowed: a whole number of milliseconds above 0/],
+    [{ ...whole, keepLocalMs: '30d' as unknown as number }, /keepLocalMs is "30d"; allowed/],
+    [{ ...whole, archiveAlone: 'false' as unknown as boolean }, /archiveAlone is "false"; allowed/],
+    [{ topic: 'x', dataDirectory: null, archiveAlone: true }, /archiveAlone is true.*--keep-local/],
+  ]
+  for (const [options, message] of refusals)
+    await t.rejects(createNode(options), { code: 'INVALID_ARGUMENT', message })
+  t.strictSame(readdirSync(whole.dataDirectory), [], 'before anything is made')
 })

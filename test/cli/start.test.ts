@@ -92,6 +92,19 @@ t.test('prints one line when it is ready, and on SIGTERM closes the node and exi
   t.equal(io.out().split('\n').length, 2)
 })
 
+t.test('how long old events stay is a flag or a variable, with a unit', async t => {
+  const { io, ended, ready } = await start(t, ['--topic', 'bank', '--keep-local', '30d'], undefined, {
+    GLYN_ARCHIVE_ALONE: 'true',
+  })
+  t.match((await ready()).options, { keepLocalMs: 30 * 86_400_000, archiveAlone: true })
+  io.signal('SIGTERM')
+  await ended
+  for (const wrong of ['30', '0', '0d', '1.5d', 'a month']) {
+    const refused = await start(t, ['--topic', 'bank', '--keep-local', wrong])
+    await t.rejects(refused.ended, { message: /keep-local.*allowed: a time above 0 with its unit/s }, wrong)
+  }
+})
+
 t.test('a node that stops hands over while calls wait, and answers them', async t => {
   const { cwd, io, ended, ready } = await start(t, ['--topic', 'bank'])
   const { node } = await ready()

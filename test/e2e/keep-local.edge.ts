@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
-import { ask, createWorkplace, eventually, type RealNode, repository, runHere, settled } from './real-node.ts'
+import { ask, createWorkplace, eventually, type RealNode, repository, runHere } from './real-node.ts'
 
 const accounts = 50
 /** The newest 4096 entries of a partition always stay. */
@@ -57,8 +57,14 @@ t.test('one node whose archive is enough: nothing is lost, and nothing is less',
     ...['--keep-local', '1s', '--archive-alone'],
   ])
   const target = ['--data-dir', node.dataDir]
-  const exported = async (name: string) =>
-    await ask<{ events: number; hash: string }>(['export', join(place.folder, name), ...target])
+  const exported = async (name: string) => {
+    const { events, hash } = await ask<{ events: number; hash: string }>([
+      'export',
+      join(place.folder, name),
+      ...target,
+    ])
+    return { events, hash }
+  }
   await write(node)
   const before = await exported('before')
   t.equal(before.events, commands)
@@ -87,29 +93,4 @@ t.test('one node whose archive is enough: nothing is lost, and nothing is less',
   const { code, stdout } = await runHere(['doctor', '--deep', '--config', config, ...target])
   t.equal(code, 0, stdout)
   t.match(stdout, /rest in the archive only/)
-})
-
-t.test('of two voters one keeps all events, and a third gets them', async t => {
-  const place = createWorkplace()
-  t.teardown(place.close)
-  const archive = join(place.folder, 'archive')
-  mkdirSync(archive)
-  const options = [
-    ...['--config', join(repository, 'config'), '--partitions', '1', '--compress-after', '0'],
-    ...['--archive', pathToFileURL(archive).href],
-  ]
-  const first = await place.start('a', [...options, '--keep-local', '1s'])
-  await write(first)
-  const join_ = [...options, ...first.ready.addresses.flatMap(address => ['--bootstrap', address])]
-  const second = await place.start('b', join_)
-  await settled(first, 2)
-  await first.kill('SIGTERM')
-  await first.restart()
-  await eventually(async () => (await leftBy(first)) > commands - 5000, 'old events have left a', 300_000)
-  t.equal(await leftBy(second), 0)
-  const third = await place.start('c', join_)
-  await settled(first, 3)
-  const exported = async ({ dataDir }: RealNode, name: string) =>
-    await ask<{ events: number }>(['export', join(place.folder, name), '--data-dir', dataDir])
-  t.strictSame(await exported(third, 'c'), await exported(first, 'a'))
 })

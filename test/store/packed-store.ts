@@ -37,7 +37,7 @@ export function packAll(writer: SqliteWriter): void {
 /** `commandBits`: of the hashes that lead to commands; with few, most are those of others, too. */
 export function openPackedStore(
   path: string,
-  options: Pick<SqliteWriterOptions, 'packing' | 'commandBits' | 'packsAll' | 'fetchedBytesMax'> & {
+  options: Pick<SqliteWriterOptions, 'packing' | 'commandBits' | 'packsAll'> & {
     /** What is written stays in the tail. */
     readonly isBusy?: boolean
     /** After each write, what is in blocks rests elsewhere only, and whoever reads it has it fetched. */
@@ -54,6 +54,7 @@ export function openPackedStore(
   let fetching: Parameters<ArchivableBlocks['fetchWith']>[0] | undefined
   const archivable: ArchivableBlocks = {
     ends: reader.archived.ends,
+    entriesLeft: reader.entriesLeft,
     lastArchived: reader.archived.last,
     leave: async blocks => writer.leaveBlocks(blocks),
     keep: async blocks => writer.keepFetched(blocks),

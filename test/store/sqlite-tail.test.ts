@@ -125,7 +125,10 @@ async function readAtEveryStep(t: Test, packing: PackingOptions | undefined): Pr
     else stored.set(partition, committed)
     return { partition, hardState, truncateFrom, entries: chain.entries.slice(from) }
   }
-  function readEverything(store: Omit<typeof reader, 'readBlocks' | 'archived'>, dice: () => number) {
+  function readEverything(
+    store: Omit<typeof reader, 'readBlocks' | 'archived' | 'entriesLeft'>,
+    dice: () => number,
+  ) {
     const upTo = (limit: number): number => Math.floor(dice() * limit)
     const { events, entries } = store.statistics()
     const answers: unknown[] = [
@@ -178,7 +181,7 @@ async function readAtEveryStep(t: Test, packing: PackingOptions | undefined): Pr
   }
 
   function isWhole(step: number): boolean {
-    const read = (store: Omit<typeof reader, 'readBlocks' | 'archived'>) =>
+    const read = (store: Omit<typeof reader, 'readBlocks' | 'archived' | 'entriesLeft'>) =>
       readEverything(store, createRandom(seed + step))
     if (!isSame(read(reader), read(memory), `after step ${step}`)) return false
     const seen = view.all()

@@ -1,5 +1,5 @@
 // Reads an archive: which objects there are, and the increments of a series in order.
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
 import { type ArchiveObject, chainOf, objectName, objectsWith, sortObjects } from './archive-names.ts'
 import { decodeObject, type Increment, type Place } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
@@ -135,16 +135,45 @@ export async function newestTime(archive: ArchiveReader): Promise<number | null>
   return Date.parse((await archive.first(series, object)).madeAt)
 }
 
-/** Where the history begins that the newest series goes on from. Null: there is none. */
-export async function beginningOf(archive: ArchiveReader): Promise<Place | null> {
-  for (let series = archive.series().at(-1); series !== undefined; ) {
-    const [object] = archive.objects(series)
-    if (object === undefined) return null
-    const { after } = await archive.first(series, object)
-    if (after === null) return { series, number: 1 }
-    series = after.series
+/** What a series goes on from: each of its objects says so. Throws FILE_DAMAGED when none can be read. */
+async function afterOf(archive: ArchiveReader, series: number): Promise<Place | null> {
+  let fault = new GlynError(
+    'FILE_DAMAGED',
+    `all of series ${series} of cluster ${archive.cluster} is missing`,
+  )
+  for (const object of archive.objects(series)) {
+    try {
+      return (await archive.first(series, object)).after
+    } catch (error) {
+      if (!hasCode(error, 'FILE_DAMAGED')) throw error
+      fault = error
+    }
   }
-  return null
+  throw fault
+}
+
+/**
+ * The series that lead to the end of the newest one, the oldest first, each with its last increment on that way. What else there is was given up.
+ * Throws FILE_DAMAGED.
+ */
+export async function pathOf(archive: ArchiveReader): Promise<readonly Place[]> {
+  const series = archive.series().at(-1)
+  if (series === undefined) return []
+  const number = archive.objects(series).reduce((most, { last }) => Math.max(most, last), 0)
+  const path: Place[] = []
+  for (let end: Place | null = { series, number }; end !== null; end = await afterOf(archive, end.series))
+    path.unshift(end)
+  return path
+}
+
+/** The place itself; or where the path turns off before it, for one that was given up. Null: before the beginning. */
+export function ontoPath(path: readonly Place[], place: Place | null): Place | null {
+  if (place === null) return null
+  const end = path.findLast(({ series }) => series <= place.series)
+  if (end === undefined) return null
+  if (end.series === place.series && place.number <= end.number) return place
+  // Beyond the end, it is a place of another archive.
+  return end === path.at(-1) ? null : end
 }
 
 /**
@@ -158,9 +187,9 @@ export async function* forwards(
   /** Where a later series goes on from the one before: what follows there is damaged, or of another history. */
   const forks = new Map<string, number>()
   for (const series of archive.series()) {
-    const [object] = archive.objects(series)
-    if (series <= from.series || object?.first !== 1) continue
-    const { after } = await archive.first(series, object)
+    if (series <= from.series) continue
+    // Nothing of it can be read, so there is no way through it.
+    const after = await afterOf(archive, series).catch(ignoreDamage)
     if (after !== null) forks.set(`${after.series}/${after.number}`, series)
   }
   for (let { series, number } = from; ; ) {
@@ -179,6 +208,11 @@ export async function* forwards(
     } else if (archive.objects(series).some(({ last }) => last > number)) number += 1
     else return
   }
+}
+
+export function ignoreDamage(error: unknown): null {
+  if (hasCode(error, 'FILE_DAMAGED')) return null
+  throw error
 }
 
 /** The last increment of a series before a gap. */

@@ -7,7 +7,7 @@ import type { ArchivableBlocks, LeavingBlock } from '../../store/archivable.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { isWithinRun } from '../../store/removed-entry.ts'
 import { pause } from '../../time/waiting.ts'
-import { type ArchiveReader, backwards, beginningOf, forwards, readArchive } from './archive-series.ts'
+import { type ArchiveReader, backwards, forwards, ontoPath, pathOf, readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
 import { type Ends, type Place, unpack } from './increment.ts'
 
@@ -58,10 +58,12 @@ export async function* walkArchive(init: {
       return await opened.read(place)
     },
   }
-  const isBelieved = init.isBelieved === true && init.from !== null
-  const before = init.from === null || isBelieved ? null : await endsBefore(opened, init.from)
-  const from = before === null && !isBelieved ? await beginningOf(opened) : init.from
-  if (from === null) return
+  const path = await pathOf(opened)
+  if (path[0] === undefined) return
+  const known = ontoPath(path, init.from)
+  const isBelieved = init.isBelieved === true && known !== null
+  const before = known === null || isBelieved ? null : await endsBefore(opened, known)
+  const from = known !== null && (before !== null || isBelieved) ? known : { ...path[0], number: 1 }
   /** Where the entries of each partition began, increment by increment, for blocks that are not complete. */
   const begun = new Map<number, { readonly index: number; readonly place: Place }[]>()
   const times = new Map<number, number>()
@@ -128,9 +130,9 @@ export async function* walkArchive(init: {
   }
 }
 
-/** How far the history is with the increment before. Null: there is none, or it is gone. */
+/** How far the history is with the increment before. Null: there is none. Throws FILE_DAMAGED. */
 async function endsBefore(archive: ArchiveReader, from: Place): Promise<Ends | null> {
-  for await (const { place, increment } of backwards(archive, from))
+  for await (const { place, increment } of backwards(archive, from, { isStrict: true }))
     if (place.series !== from.series || place.number !== from.number) return increment.ends
   return null
 }

@@ -24,7 +24,7 @@ import {
   objectsWith,
   sortObjects,
 } from './archive-names.ts'
-import { type ArchiveReader, backwards, lastOf, readArchive } from './archive-series.ts'
+import { type ArchiveReader, backwards, ignoreDamage, lastOf, readArchive } from './archive-series.ts'
 import {
   decodeObject,
   type End,
@@ -55,6 +55,8 @@ export interface Archiver {
   state(): ArchiveState
   /** Copies what is new, if that is the part of this node. Never rejects; one at a time. */
   work(): Promise<void>
+  /** What follows this place cannot be read: the next series after `newest` goes on from there. Null: from the beginning. */
+  goOnFrom(place: Place | null, newest: number): void
 }
 
 export interface ArchiverInit {
@@ -115,6 +117,8 @@ export function createArchiver(init: ArchiverInit): Archiver {
   let earlier = 0
   let lookedMs = Number.NEGATIVE_INFINITY
   let working: Promise<void> | undefined
+  /** As `goOnFrom` has said, until that series is begun. */
+  let cut: { readonly place: Place | null; readonly newest: number } | undefined
 
   /** Two leaders could overwrite each other's objects otherwise. */
   async function checkCreation(): Promise<void> {
@@ -174,8 +178,10 @@ export function createArchiver(init: ArchiverInit): Archiver {
     const { archive, end } = await open()
     const { series } = end
     isCertain = true
-    const isWhole = archive.objects(series).every(({ last }) => last <= end.number)
-    for await (const { place, increment } of backwards(archive, end)) {
+    if (cut?.newest !== series) cut = undefined
+    const isWhole = cut === undefined && archive.objects(series).every(({ last }) => last <= end.number)
+    const from = cut === undefined ? end : (cut.place ?? { series, number: 0 })
+    for await (const { place, increment } of backwards(archive, from)) {
       if (!(await isOurs(increment.ends))) continue
       const { ends, point } = increment
       const madeAtMs = Date.parse(increment.madeAt)
@@ -186,10 +192,10 @@ export function createArchiver(init: ArchiverInit): Archiver {
         const object = objectsWith(archive.objects(series), end.number)[0]?.name ?? null
         return { ...place, after: increment.after, madeAtMs, isPoint, lacks, ends, object }
       }
-      const { series: from, number } = place
+      const { series: before, number } = place
       log.warn(
-        { series: from, increment: number },
-        `archive: what follows increment ${number} of series ${from} is damaged, missing, or of another history; it stays as it is, and series ${series + 1} goes on from there`,
+        { series: before, increment: number },
+        `archive: what follows increment ${number} of series ${before} is damaged, missing, or of another history; it stays as it is, and series ${series + 1} goes on from there`,
       )
       earlier += end.number
       return { ...newSeries, series: series + 1, after: place, madeAtMs, ends }
@@ -302,6 +308,16 @@ export function createArchiver(init: ArchiverInit): Archiver {
     return true
   }
 
+  /** Its name. The last one is not looked at. */
+  async function firstWhole(objects: readonly ArchiveObject[]): Promise<string | undefined> {
+    for (const object of objects.slice(0, -1)) {
+      const bytes = (await store.read(object.name, closed)) ?? Buffer.alloc(0)
+      if ((await decodeObject(bytes, object.name, { span: object }).catch(ignoreDamage)) !== null)
+        return object.name
+    }
+    return objects.at(-1)?.name
+  }
+
   /** One group at a time: restore points do not wait for all of them. */
   async function join(at: Tail): Promise<Tail> {
     const of = { cluster: cluster(), series: at.series }
@@ -316,7 +332,10 @@ export function createArchiver(init: ArchiverInit): Archiver {
     isJoinDue = next !== null
     if (next === null) return at
     const { span, parts, isMade } = next
-    const name = objectName(of, span)
+    const all = archive.objects(of.series)
+    // One that was written again has another name, and may lie beside the damaged one.
+    const same = all.filter(({ first, last }) => first === span.first && last === span.last)
+    const name = (isMade ? await firstWhole(same) : undefined) ?? objectName(of, span)
     if (!isMade) {
       const increments = []
       for (let number = span.first; number <= span.last; ) {
@@ -334,8 +353,9 @@ export function createArchiver(init: ArchiverInit): Archiver {
       if (!isMade && (await areThere(parts))) await store.remove(name, closed)
       throw error
     }
-    for (const part of parts) await store.remove(part.name, closed)
-    return parts.some(part => part.name === at.object) ? { ...at, object: name } : at
+    const others = [...new Set([...parts, ...same])].filter(other => other.name !== name)
+    for (const other of others) await store.remove(other.name, closed)
+    return others.some(part => part.name === at.object) ? { ...at, object: name } : at
   }
 
   async function look(): Promise<void> {
@@ -344,6 +364,7 @@ export function createArchiver(init: ArchiverInit): Archiver {
       tail = null
       completeMs = null
       restorePoint = null
+      cut = undefined
       if (clock.now() - lookedMs < lookMs) return
     }
     try {
@@ -355,7 +376,7 @@ export function createArchiver(init: ArchiverInit): Archiver {
       }
       if (!isChecked) await checkCreation()
       isChecked = true
-      if (clock.now() - sureMs > sureMsMax || !isCertain) tail = null
+      if (clock.now() - sureMs > sureMsMax || !isCertain || cut !== undefined) tail = null
       tail ??= await findTail()
       const beganMs = clock.wallTime()
       if (!tail.isPoint || lagOf(tail.ends, init.heads()) > 0) {
@@ -414,6 +435,9 @@ export function createArchiver(init: ArchiverInit): Archiver {
       increments,
       keys: init.keys === undefined ? null : { location: init.keys.location, problem: keyProblem },
     }),
+    goOnFrom(place, newest) {
+      cut = { place, newest }
+    },
     work() {
       working ??= look().finally(() => {
         working = undefined

@@ -1,4 +1,5 @@
 // Brings blocks back whose events rest in the archive only. What comes is proven by the hashes that this node has kept.
+import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { ElsewhereBlock } from '../../core/history-elsewhere.ts'
@@ -8,7 +9,7 @@ import type { ArchivableBlocks, FetchedBlock } from '../../store/archivable.ts'
 import { encodeBlock } from '../../store/block.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
 import { createOneAtATime, nextTurn, withHardDeadline } from '../../time/waiting.ts'
-import { type ArchiveReader, forwards, readArchive } from './archive-series.ts'
+import { type ArchiveReader, forwards, ignoreDamage, readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
 import { framesOf, type Increment, type Place } from './increment.ts'
 
@@ -16,6 +17,8 @@ import { framesOf, type Increment, type Place } from './increment.ts'
 const waitMsMax = 10_000
 /** An object of up to 32 MB, and the list of all: who reads old events wants more of them soon. */
 const rememberedMs = 60_000
+/** What has failed is tried again, also when nobody waits for it any more: else `status` would name a problem that is gone. */
+const againMs = 10_000
 /** Fetches under way and waiting. */
 const fetchesMax = 100
 /** Written at once: others wait for the disk meanwhile. */
@@ -33,9 +36,10 @@ export function createBlockFetch(init: {
   readonly clock: Clock
   readonly log: Log
   readonly cluster: () => string
-  readonly keep: ArchivableBlocks['keep']
+  readonly blocks: Pick<ArchivableBlocks, 'keep' | 'entriesLeft'>
   readonly closed: AbortSignal
   readonly waitMsMax?: number
+  readonly againMs?: number
 }): BlockFetch {
   const { archive, clock, log, closed } = init
   /** By number. */
@@ -45,7 +49,9 @@ export function createBlockFetch(init: {
   let problem: string | null = null
   let reader: ArchiveReader | undefined
   let forget: () => void = () => {}
+  let cancelAgain: () => void = () => {}
   closed.addEventListener('abort', () => forget(), { once: true })
+  closed.addEventListener('abort', () => cancelAgain(), { once: true })
 
   async function open(): Promise<ArchiveReader> {
     reader ??= rememberingObject(await readArchive(archive, init.cluster(), closed))
@@ -61,34 +67,45 @@ export function createBlockFetch(init: {
     const left = [...blocks].sort(byPlace)
     let ready: FetchedBlock[] = []
     const write = async (): Promise<void> => {
-      await init.keep(ready)
+      await init.blocks.keep(ready)
       ready = []
     }
     const take = async (from: Place, blocks: readonly ElsewhereBlock[]): Promise<void> => {
       for await (const { block, entries } of blocksFrom(opened, { from, blocks, clock })) {
-        const encoded = encode(block, entries, archive.location)
-        left.splice(left.indexOf(block), 1)
+        const proven = chained(block, entries, archive.location)
+        // The archive keeps what was deleted since. It is not written here again, nor sent to other replicas.
+        const encoded = encode(block, init.blocks.entriesLeft(proven))
+        left.splice(
+          left.findIndex(({ number }) => number === block.number),
+          1,
+        )
         ready.push(encoded)
         if (ready.length >= blocksPerWrite) await write()
       }
     }
-    for (let [first] = left; first !== undefined; [first] = left) {
-      try {
-        await take({ series: first.series, number: first.increment }, left)
-      } catch (error) {
-        if (!hasCode(error, 'FILE_DAMAGED')) throw error
+    try {
+      for (let [first] = left; first !== undefined; [first] = left) {
+        const from = { series: first.series, number: first.increment }
+        let fault: GlynError | undefined
+        try {
+          await take(from, left)
+        } catch (error) {
+          if (!hasCode(error, 'FILE_DAMAGED')) throw error
+          fault = error
+        }
         // Something was damaged or deleted there, and copied again since.
-        const [still] = left
-        if (still !== undefined) await takeAnywhere(still, error)
+        if (left.includes(first)) await takeAnywhere(first, fault ?? lacking(first, from))
       }
+    } finally {
+      // Whoever asks again may need no more than these.
+      if (ready.length > 0) await write()
     }
-    await write()
 
     async function takeAnywhere(block: ElsewhereBlock, error: GlynError): Promise<void> {
       for (const from of await placesFor(opened, block)) {
         try {
-          await take(from, [block])
-          return
+          await take(from, [{ ...block, series: from.series, increment: from.number }])
+          if (!left.includes(block)) return
         } catch (again) {
           if (!hasCode(again, 'FILE_DAMAGED')) throw again
         }
@@ -110,6 +127,10 @@ export function createBlockFetch(init: {
       if (problem !== why && !closed.aborted)
         log.warn({ location: archive.location }, `archive: old events cannot be read there: ${why}`)
       problem = why
+      cancelAgain()
+      // Its failure is `problem`.
+      if (!closed.aborted)
+        cancelAgain = clock.after(init.againMs ?? againMs, () => void run(blocks).catch(() => {}))
       throw unavailable(why, error)
     } finally {
       waiting -= 1
@@ -162,8 +183,8 @@ async function* blocksFrom(
   for (const block of [...blocks].sort((a, b) => a.firstIndex - b.firstIndex))
     wanted.set(block.partition, [...(wanted.get(block.partition) ?? []), block])
   const gathered = new Map<number, Entry[]>()
-  const isBegun = ({ series, increment }: ElsewhereBlock, { number }: Place): boolean =>
-    series < from.series || (series === from.series && increment <= number)
+  const isBegun = ({ series, increment }: ElsewhereBlock, place: Place): boolean =>
+    series < place.series || (series === place.series && increment <= place.number)
   for await (const { place, increment } of forwards(archive, from)) {
     // The rest is far away: it is looked for by itself.
     const isNear = [...wanted.values()].some(([block]) => block !== undefined && isBegun(block, place))
@@ -212,10 +233,6 @@ async function placesFor(
   return places
 }
 
-function ignoreDamage(error: unknown): undefined {
-  if (!hasCode(error, 'FILE_DAMAGED')) throw error
-}
-
 const lacking = (
   { partition, firstIndex, lastIndex }: ElsewhereBlock,
   { series, number }: Place,
@@ -225,17 +242,25 @@ const lacking = (
     `the entries ${firstIndex} to ${lastIndex} of partition ${partition} are not where they were, from increment ${number} of series ${series} on`,
   )
 
-/** Throws FILE_DAMAGED for entries that do not lead to the hash that was kept. */
-function encode(block: ElsewhereBlock, found: readonly Entry[], location: string): FetchedBlock {
-  const { number, partition, firstIndex, lastIndex } = block
+/** With their hashes. Throws FILE_DAMAGED for entries that do not lead to the hash that was kept. */
+function chained(block: ElsewhereBlock, found: readonly Entry[], location: string): readonly Entry[] {
+  const { partition, firstIndex, lastIndex } = block
   let hash = block.previousHash
-  for (const entry of found) hash = hashEntry(hash, entry)
-  const encoded = Buffer.compare(hash, block.hash) === 0 ? encodeBlock(found, Number.POSITIVE_INFINITY) : null
-  if (encoded !== null) return { number, ...encoded }
+  const entries = found.map(entry => {
+    hash = hashEntry(hash, entry)
+    return { ...entry, hash }
+  })
+  if (Buffer.compare(hash, block.hash) === 0) return entries
   throw new GlynError(
     'FILE_DAMAGED',
     `${location}: the entries ${firstIndex} to ${lastIndex} of partition ${partition} there are not those that this node had`,
   )
+}
+
+function encode({ number }: ElsewhereBlock, entries: readonly Entry[]): FetchedBlock {
+  const encoded = encodeBlock(entries, Number.POSITIVE_INFINITY)
+  invariant(encoded !== null, () => `block ${number} came back without entries`)
+  return { number, ...encoded }
 }
 
 /** Who reads on wants the same object again. */

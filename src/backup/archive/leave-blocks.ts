@@ -32,7 +32,7 @@ export interface LeavingState {
 
 export interface Leaving {
   state(): LeavingState
-  /** One round. Rejects when the archive cannot be read. */
+  /** One round. Never rejects: `state` says what kept it. One at a time. */
   work(): Promise<void>
 }
 
@@ -50,6 +50,7 @@ export function createLeaving(init: {
 }): Leaving {
   const { archive, clock, log, blocks, keepMs, closed } = init
   let state: LeavingState = { heldUpBy: null, damage: null }
+  let working: Promise<void> | undefined
 
   /**
    * Partitions of which something can go, with the last index that may, and where the archive has to be read from. What is held up costs no
@@ -69,7 +70,8 @@ export function createLeaving(init: {
       const [first] = blocks.ends(partition, { ...range, limit: 1 })
       if (first === undefined) continue
       const [event] = init.readPartition(partition, { ...range, limit: 1 }).events
-      if (event === undefined || event.timeMs >= olderMs) continue
+      // Where all of a page was removed, the archive says how old it is.
+      if (event !== undefined && event.timeMs >= olderMs) continue
       const bound = await init.boundOf(partition)
       if (first.lastIndex > bound.throughIndex) {
         heldUpBy ??= bound.heldUpBy
@@ -101,7 +103,8 @@ export function createLeaving(init: {
     // A clock that is ahead of that of the node that writes there makes nothing old.
     const olderMs = Math.min(clock.wallTime(), (await newestTime(opened)) ?? 0) - keepMs
     const { bounds, from, heldUpBy } = await findOld(olderMs)
-    state = { ...state, heldUpBy }
+    // Nothing would show that it is whole again. Whoever copies reads all of it, and tells.
+    state = { heldUpBy, damage: bounds.size === 0 ? null : state.damage }
     if (bounds.size === 0) return
     /** Partitions of which nothing more can go in this round. */
     const ended = new Set<number>()
@@ -127,17 +130,28 @@ export function createLeaving(init: {
       log.info({ blocks: left }, `archive: old events rest in ${archive.location} only from now on`)
   }
 
+  function tell(error: unknown): void {
+    if (closed.aborted) return
+    const { location } = archive
+    if (hasCode(error, 'FILE_DAMAGED')) {
+      if (state.damage !== error.message) log.error({ location }, `archive: ${error.message}`)
+      state = { ...state, damage: error.message }
+      return
+    }
+    const heldUpBy = `they cannot be compared with ${location}: ${error instanceof Error ? error.message : String(error)}`
+    if (state.heldUpBy !== heldUpBy) log.warn({ location }, `archive: old events stay here: ${heldUpBy}`)
+    state = { ...state, heldUpBy }
+  }
+
   return {
     state: () => state,
-    async work() {
-      try {
-        await round()
-      } catch (error) {
-        if (!hasCode(error, 'FILE_DAMAGED')) throw error
-        if (state.damage !== error.message)
-          log.error({ location: archive.location }, `archive: ${error.message}`)
-        state = { ...state, damage: error.message }
-      }
+    work() {
+      working ??= round()
+        .catch(tell)
+        .finally(() => {
+          working = undefined
+        })
+      return working
     },
   }
 }

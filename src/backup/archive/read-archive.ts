@@ -8,7 +8,7 @@ import type { BackupEnd, BackupHeader } from '../backup-contents.ts'
 import { backupVersion } from '../backup-contents.ts'
 import { backupMagic, encodeFrame } from '../backup-frames.ts'
 import { objectsWith, sortObjects } from './archive-names.ts'
-import { type ArchiveReader, backwards, lastOf, readArchive } from './archive-series.ts'
+import { type ArchiveReader, backwards, ignoreDamage, lastOf, readArchive } from './archive-series.ts'
 import { type Ends, type Increment, isYetToCome, type Place, unpack } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
 import { removedAfter } from './removed-later.ts'
@@ -158,11 +158,6 @@ async function lastBegun(archive: ArchiveReader, series: number, atMs: number | 
   if (before !== undefined && Date.parse(before.madeAt) >= atMs) return last
   const hint = before === undefined ? '' : `. What is before it is whole: --at ${before.madeAt}`
   throw new GlynError('FILE_DAMAGED', `${(fault as Error).message}${hint}`, { cause: fault })
-}
-
-function ignoreDamage(error: unknown): null {
-  if (hasCode(error, 'FILE_DAMAGED')) return null
-  throw error
 }
 
 /** An older series ends before the next one begins, unless a copy of the cluster runs beside it: then only people know which one they want. */

@@ -18,19 +18,21 @@ import {
 } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
 
-/** Returns the new name. Null: it is the last one of its series, and whoever copies next goes on before it. Rejects where nobody has the history. */
+/** Returns the new name. Null: nothing whole follows it in its series, up to `through`, to say where it ended. Rejects where nobody has the history. */
 export async function repairObject(init: {
   readonly store: ObjectStore
   readonly archive: ArchiveReader
   readonly series: number
-  readonly object: ArchiveObject
+  readonly object: Pick<ArchiveObject, 'name' | 'first' | 'last'>
+  /** The last increment of the series that counts. Another series may go on from it, so it has to stay as it is. */
+  readonly through: number
   readonly copy: Pick<LogCopy, 'entries'>
   readonly signal: AbortSignal
 }): Promise<string | null> {
   const { store, archive, series, object, copy, signal } = init
   const { first } = object
   const next = await nextWhole(archive, series, object.last)
-  if (next === null) return null
+  if (next === null || next.number > init.through) return null
   const last = next.number - 1
   const before = await incrementBefore(archive, next, { series, first })
   const ends = await endsAt(next, store.location)
@@ -81,11 +83,16 @@ export async function repairObject(init: {
   await store.create(name, encodeObject(increments), signal)
   // Nothing goes before all of it can be read from there.
   const bytesThere = (await store.read(name, signal)) ?? Buffer.alloc(0)
-  const written = await decodeObject(bytesThere, name, { span: { first, last } })
-  let at: Ends = before?.ends ?? new Map()
-  for (const increment of [...written, next]) {
-    for await (const _ of unpack(increment, { name, ends: at }));
-    at = increment.ends
+  try {
+    const written = await decodeObject(bytesThere, name, { span: { first, last } })
+    let at: Ends = before?.ends ?? new Map()
+    for (const increment of [...written, next]) {
+      for await (const _ of unpack(increment, { name, ends: at }));
+      at = increment.ends
+    }
+  } catch (error) {
+    await store.remove(name, signal)
+    throw error
   }
   for (const old of archive.objects(series))
     if (old.first >= first && old.last <= last) await store.remove(old.name, signal)

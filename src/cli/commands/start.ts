@@ -108,6 +108,11 @@ export function createStartCommand(
       'keep the newest copy of the keys of encrypted data there, which is no place of the archive (default: nowhere)',
     )
     .option(
+      '--keep-local <time>',
+      'leave compressed events to the archive when they are so old, such as 30d (default: keep all)',
+    )
+    .option('--archive-alone', 'with --keep-local: also when no other voter keeps them (default: false)')
+    .option(
       '--zone <zone>',
       'what fails at once with this node, such as a room: voters of a partition avoid a common one',
     )
@@ -223,6 +228,8 @@ async function runNode(
           ...(settings['compress-after'] === undefined ? {} : { compressAfter: settings['compress-after'] }),
           ...(settings.archive === undefined ? {} : { archive: settings.archive }),
           ...(settings['keys-to'] === undefined ? {} : { keysTo: settings['keys-to'] }),
+          ...(settings['keep-local'] === undefined ? {} : { keepLocalMs: settings['keep-local'] }),
+          ...(settings['archive-alone'] ? { archiveAlone: true } : {}),
           ...(settings.zone === undefined ? {} : { zone: settings.zone }),
           ...(settings['answer-mb-max'] === undefined ? {} : { answerMbMax: settings['answer-mb-max'] }),
           role: settings.role,

@@ -153,7 +153,7 @@ export function ofOldEvents({ running }: StatusSources): Finding[] {
               id: `${peerId}/damage`,
               what: `node ${name} has found the archive ${location} damaged`,
               because: damage,
-              todo: 'it was not written again, because no node that was asked has that history: restore the file from a copy of the archive. Old events that rest on nodes are not touched, and none leave while this lasts',
+              todo: 'the member that copies writes it again when it reads it back, if a node still has that history; otherwise restore the file from a copy of the archive. No old events leave a node that are not whole there',
             },
           ]
     const away: Finding[] =

@@ -32,6 +32,8 @@ interface Place {
 export interface RemovalMarks {
   /** Resolves when the events that are gone through this entry are gone on every replica that answers; on the others it will be so soon. */
   tell(partition: number, index: number): Promise<void>
+  /** Tells the store of all that is committed, and resolves with the index that it has come to. */
+  look(partition: number): Promise<number>
   start(): void
   stop(): void
 }
@@ -45,7 +47,15 @@ export function createRemovalMarks(init: {
   readonly log: Log
   readonly store: Pick<
     LocalStore,
-    'settings' | 'write' | 'log' | 'readPartition' | 'readAggregate' | 'fetch' | 'removeEvents' | 'eventKinds'
+    | 'settings'
+    | 'write'
+    | 'log'
+    | 'readPartition'
+    | 'readAggregate'
+    | 'fetch'
+    | 'removeEvents'
+    | 'eventKinds'
+    | 'archivable'
   >
   readonly engine: Pick<RaftEngine, 'status'>
   readonly dataPartitions: () => readonly number[]
@@ -63,15 +73,16 @@ export function createRemovalMarks(init: {
 
   const commitIndexOf = (partition: number): number => engine.status(partition)?.commitIndex ?? 0
 
-  /** A log that was given up, or another one, is looked through from its beginning. */
+  /** A log that was given up, or another one, is looked through from its beginning. What was left to an archive was looked through before. */
   function placeOf(partition: number): number {
     const known = places.get(partition)
     if (known !== undefined && known <= commitIndexOf(partition)) return known
+    const first = store.archivable?.lastArchived(partition)?.lastIndex ?? 0
     const text = store.settings().get(settingOf(partition))
-    if (text === undefined) return 0
+    if (text === undefined) return first
     const { index, hash } = JSON.parse(text) as Place
-    const isSame = index <= commitIndexOf(partition) && hashAt(partition, index) === hash
-    return isSame ? index : 0
+    const isSame = index > first && index <= commitIndexOf(partition) && hashAt(partition, index) === hash
+    return isSame ? index : first
   }
 
   const hashAt = (partition: number, index: number): string | undefined => {
@@ -150,6 +161,10 @@ export function createRemovalMarks(init: {
             { partition, index, error: String(told.reason) },
             'removed events: a replica follows later',
           )
+    },
+    async look(partition) {
+      await turns.run(() => lookAt(partition))
+      return placeOf(partition)
     },
     start() {
       const look = async (): Promise<void> => {

@@ -56,6 +56,8 @@ function showArchived(database: Database): void {
 /** Of fetched texts, deflated. On a disk that is nearly full, a little. */
 const fetchedBytesMax = 256 * 1024 ** 2
 const fetchedBytesMin = 32 * 1024 ** 2
+/** More room is made than is needed, because to count what is there takes a while. */
+const fetchedShareLeft = 31 / 32
 
 export interface ArchivedBlocks {
   /** Undefined: all of the block is here. */
@@ -149,6 +151,7 @@ export function writeArchivedBlocks(
       'delete from fetched_blocks where number = (select min(number) from fetched_blocks) returning length(text)',
     )
     .pluck() as Statement<[], number>
+  /** At most: others delete some, too. */
   let bytes = readBytes.get() ?? 0
 
   return {
@@ -172,7 +175,9 @@ export function writeArchivedBlocks(
         if (changes > 0) bytes += text.length
       }
       const max = hasRoom() ? fetchedMax : Math.min(fetchedBytesMin, fetchedMax)
-      while (bytes > max) {
+      if (bytes <= max) return
+      bytes = readBytes.get() ?? 0
+      while (bytes > max * fetchedShareLeft) {
         const gone = removeOldest.get()
         invariant(gone !== undefined, () => `${bytes} bytes of fetched blocks, and there are none`)
         bytes -= gone

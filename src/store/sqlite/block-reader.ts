@@ -146,7 +146,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
   const opened = new Map<number, { readonly rewrites: number; readonly block: OpenBlock }>()
   const removals = readRemovals(database)
 
-  /** What comes back from the archive still has what was removed since. */
+  /** What came back from the archive, and is open, still has what was removed since. */
   const stateOf = (number: number): ReturnType<typeof removals.ofBlock> => {
     const state = removals.ofBlock(number)
     return archived.placeOf(number) === undefined ? state : { ...state, isDue: 2 }
@@ -155,14 +155,15 @@ export function createBlockReader(database: Database, options: BlockReaderOption
   /** With `isRestEnough` also one whose events rest in the archive. Throws HistoryElsewhere. */
   function open(row: BlockRow, { isRestEnough = false } = {}): OpenBlock {
     const { number } = row
-    const known = opened.get(number)
+    const { rewrites } = stateOf(number)
+    const last = opened.get(number)
+    const known = last?.rewrites === rewrites ? last.block : undefined
     if (known === undefined && isElsewhere(row)) {
       if (!isRestEnough) throw elsewhere([row, ...followingElsewhere(row)])
       return guarded(row, () => openBlock(blockOf(row)))
     }
-    const { rewrites } = stateOf(number)
     opened.delete(number)
-    const block = known?.rewrites === rewrites ? known.block : guarded(row, () => openBlock(blockOf(row)))
+    const block = known ?? guarded(row, () => openBlock(blockOf(row)))
     opened.set(number, { rewrites, block })
     for (const oldest of opened.keys()) {
       if (opened.size <= openMax) break

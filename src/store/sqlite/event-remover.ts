@@ -36,6 +36,12 @@ export function createEventRemover(components: {
     `delete from block_streams where aggregate =
        (select number from block_aggregates where aggregate_type = ? and aggregate_id = ?)`,
   )
+  /** They come back without these events. */
+  const removeFetched = database.prepare<[string, string, number]>(
+    `delete from fetched_blocks where block in
+       (select block from block_places join block_aggregates on block_aggregates.number = aggregate
+        where aggregate_type = ? and aggregate_id = ? and sequence <= ?)`,
+  )
 
   const noteRewrites = database.prepare<[string, string, number]>(
     `insert into block_rewrites (block, rewrites, is_due)
@@ -61,6 +67,7 @@ export function createEventRemover(components: {
       write.run(type, id, through)
       removeSnapshot.run(type, id, through)
       removeCopies.run(type, id)
+      removeFetched.run(type, id, through)
       noteRewrites.run(type, id, through)
     },
     components.waiting,

@@ -37,6 +37,8 @@ export interface PackingOptions {
   readonly newestEvents?: number
   /** Of the text of a block. */
   readonly charactersMin?: number
+  /** Of blocks that came back from an archive. */
+  readonly fetchedBytesMax?: number
 }
 
 export interface PackingFault {

@@ -45,6 +45,7 @@ export type SqliteReader = Pick<
   Required<Pick<LocalStore, 'readBlocks'>> & {
     statistics(): Omit<StoreStatistics, 'commits'>
     readonly archived: Pick<ArchivedBlocks, 'ends' | 'last'>
+    entriesLeft(entries: readonly Entry[]): readonly Entry[]
   }
 
 /** Throws what SQLite throws, and STORE_CORRUPT for rows that do not fit together. */
@@ -392,6 +393,7 @@ export function createSqliteReader(
     log: logOf,
     readBlocks: database.transaction(blocks.readBlocks),
     archived: readArchivedBlocks(database),
+    entriesLeft: entries => [...removals.entriesLeft(entries)],
     readAggregate,
     readCommand,
     readPartition,

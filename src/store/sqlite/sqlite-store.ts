@@ -89,6 +89,7 @@ function createStore(components: {
   let fetching: Parameters<ArchivableBlocks['fetchWith']>[0] | undefined
   const archivable: ArchivableBlocks = {
     ends: (partition, range) => read(() => reader.archived.ends(partition, range)),
+    entriesLeft: entries => read(() => reader.entriesLeft(entries)),
     leave: leaving => writer.archived({ leaving }),
     async keep(fetched) {
       await writer.archived({ fetched })

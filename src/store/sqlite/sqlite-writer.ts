@@ -91,8 +91,6 @@ export interface SqliteWriterOptions extends Pick<Parameters<typeof migrate>[1],
   readonly onNotDeleted?: (partition: number) => void
   /** For tests: of the hashes that lead to commands; with few, many have the same. */
   readonly commandBits?: number | undefined
-  /** For tests: of the texts that were fetched from the archive. */
-  readonly fetchedBytesMax?: number | undefined
   /** For tests of readers: what is not committed goes into blocks, too. */
   readonly packsAll?: boolean | undefined
 }
@@ -420,7 +418,7 @@ function createWriter(
   })
   const archivedBlocks = readArchivedBlocks(database)
   const archivedWriter = writeArchivedBlocks(database, {
-    fetchedMax: facts.fetchedBytesMax,
+    fetchedMax: packing?.fetchedBytesMax,
     hasRoom: () => hasRoom(database),
   })
   const keepFetched = prepareTransaction(database, archivedWriter.keepFetched, waiting)

@@ -1,0 +1,144 @@
+// How far old events of a partition may leave this node for the archive: another voter keeps them, and all members, with their queries, handlers,
+// processes and consumers, are past them. So only a rebuild, a new replica and an aggregate that has rested need the archive.
+import type { ConsumerStatus } from '../api/consumers-api.ts'
+import type { LeavingBound } from '../backup/archive/leave-blocks.ts'
+import { checkMember, members } from '../cluster/cluster-state.ts'
+import type { Clock } from '../core/clock.ts'
+import { isGlynError } from '../core/errors.ts'
+import { peerIdOf } from '../core/replica-id.ts'
+import { parseToken } from '../core/token.ts'
+import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { LastReader } from '../reaction/partition-reactions.ts'
+import type { LocalStore } from '../store/store.ts'
+import type { NodeQueries } from './node-queries.ts'
+import type { NodeParts } from './parts/node-parts.ts'
+
+const method = 'history.copy'
+const askTimeoutMs = 5000
+/** Where consumers are is asked once for many partitions. */
+const listedMsMax = 1000
+/** Consensus may ask for the last entries at any moment, also where nothing has happened for years. */
+const newestEntriesDefault = 4096
+
+/** What a member says of a partition. */
+interface Copy {
+  /** It has all events up to here, and keeps them. 0: it leaves some to the archive, or is no voter. */
+  readonly keepsThrough: number
+  /** Its replica and its queries. */
+  readonly readers: readonly LastReader[]
+  /** Of handlers and processes. Only the leader knows. */
+  readonly lastReader: LastReader | null
+}
+
+/** Answers others, and says how far old events of a partition may leave this node. */
+export function createLeavingBounds(init: {
+  readonly self: string
+  readonly rpc: Rpc
+  readonly parts: Pick<NodeParts, 'engine' | 'reactions' | 'state' | 'removalMarks' | 'isLocal'>
+  readonly store: Pick<LocalStore, 'archivable'>
+  readonly queries: Pick<NodeQueries, 'status'>
+  readonly clock: Clock
+  readonly consumers: () => Promise<readonly ConsumerStatus[]>
+  readonly isConnected: (peerId: string) => boolean
+  /** This node leaves old events to the archive. */
+  readonly leaves: boolean
+  /** Nobody else needs to have them. */
+  readonly isArchiveEnough: boolean
+  readonly newestEntries?: number | undefined
+}): (partition: number) => Promise<LeavingBound> {
+  const { self, rpc, parts, store, queries, newestEntries = newestEntriesDefault } = init
+  const { engine, reactions } = parts
+
+  function copyHere(partition: number): Copy {
+    const status = engine.status(partition)
+    const isVoter = status?.configuration.voters.map(peerIdOf).includes(self) === true
+    const keeps =
+      isVoter &&
+      !init.leaves &&
+      store.archivable !== undefined &&
+      store.archivable.lastArchived(partition) === undefined
+    const leads = status?.role === 'leader' && status.canServe
+    const replica = parts.isLocal(partition) ? status : undefined
+    return {
+      keepsThrough: keeps ? status.commitIndex : 0,
+      readers: [
+        ...(replica === undefined ? [] : [{ name: 'the replica', position: replica.commitIndex }]),
+        ...queries
+          .status()
+          .map(({ name, positions }) => ({ name: `query ${name}`, position: positions[partition] ?? 0 })),
+      ],
+      lastReader: leads ? (reactions.lastReader(partition) ?? null) : null,
+    }
+  }
+
+  rpc.serve(method, (from, body) => {
+    checkMember(parts.state(), from)
+    return encodeJson(copyHere(decodeJson<{ readonly partition: number }>(body).partition))
+  })
+
+  /** A text says why there is no answer. */
+  async function ask(peerId: string, partition: number): Promise<Copy | string> {
+    if (peerId === self) return copyHere(partition)
+    if (!init.isConnected(peerId)) return 'it is not connected'
+    try {
+      const answer = await rpc.request(peerId, method, encodeJson({ partition }), { timeoutMs: askTimeoutMs })
+      return decodeJson<Copy>(answer)
+    } catch (error) {
+      if (!isGlynError(error)) throw error
+      return error.message
+    }
+  }
+
+  let listed: { readonly atMs: number; readonly consumers: readonly ConsumerStatus[] } | undefined
+  async function consumersIn(partition: number): Promise<readonly LastReader[]> {
+    const atMs = init.clock.now()
+    if (listed === undefined || atMs - listed.atMs > listedMsMax)
+      listed = { atMs, consumers: await init.consumers() }
+    return listed.consumers.map(({ name, token = '' }) => ({
+      name: `consumer ${name}`,
+      position: parseToken(token).get(partition) ?? 0,
+    }))
+  }
+
+  const nothing = (heldUpBy: string | null): LeavingBound => ({ throughIndex: 0, heldUpBy })
+
+  return async partition => {
+    const committed = engine.status(partition)?.commitIndex ?? 0
+    if (committed <= newestEntries) return nothing(null)
+    const answers = await Promise.all(
+      members(parts.state()).map(async ({ peerId, name }) => ({
+        node: name,
+        copy: await ask(peerId, partition),
+      })),
+    )
+    const copies: (Copy & { readonly node: string })[] = []
+    for (const { node, copy } of answers) {
+      if (typeof copy === 'string') return nothing(`node ${node} does not say how far it has read: ${copy}`)
+      copies.push({ ...copy, node })
+    }
+    const kept = init.isArchiveEnough ? committed : Math.max(0, ...copies.map(copy => copy.keepsThrough))
+    if (kept === 0)
+      return nothing(
+        `no other voter of partition ${partition} keeps all events: run one without --keep-local, or say that the archive is enough with --archive-alone`,
+      )
+    const ofLeader = copies.map(({ lastReader }) => lastReader).find(reader => reader !== null)
+    if (ofLeader === undefined)
+      return nothing(
+        `the leader of partition ${partition} does not say yet how far handlers and processes are`,
+      )
+    // Nobody looks in the archive for the word that events are removed.
+    const marked = await parts.removalMarks.look(partition)
+    let last: LastReader = { name: null, position: Math.min(kept, marked, committed - newestEntries) }
+    const readers = copies.flatMap(({ node, readers }) =>
+      readers.map(({ name, position }) => ({ name: `${name} of node ${node}`, position })),
+    )
+    for (const reader of [...readers, ofLeader, ...(await consumersIn(partition))])
+      if (reader.position < last.position) last = reader
+    const { name, position } = last
+    return {
+      throughIndex: position,
+      heldUpBy:
+        name === null ? null : `${name} has not read them (partition ${partition}, entry ${position})`,
+    }
+  }
+}

@@ -1,0 +1,142 @@
+// An archive is read back, and what is damaged or missing is written again, also under events that rest there only.
+import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import t from 'tap'
+import { ignoreDamage } from '../../src/backup/archive/archive-series.ts'
+import type { LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
+import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
+import { silentLog } from '../../src/core/log.ts'
+import { readElsewhere } from '../../src/store/read-elsewhere.ts'
+import { archivedIn, nodeWithArchive, until } from './node-with-archive.ts'
+import { clusterId, restored, startArchiver } from './some-archive.ts'
+
+t.test('the whole archive is read back, and a damaged object is written again under a new name', async t => {
+  const { place, entries, check } = await nodeWithArchive(t, { events: 240 })
+  const folder = join(place, clusterId, '0001')
+  const objects = readdirSync(folder).sort()
+  t.ok(objects.length > 2, objects.join(' '))
+  const [first = '', second = ''] = objects
+  for (const object of [first, second]) {
+    const path = join(folder, object)
+    const bytes = readFileSync(path)
+    bytes.fill(0, bytes.length >> 2, bytes.length >> 1)
+    writeFileSync(path, bytes)
+  }
+  const checking = check()
+  await until(() => !readdirSync(folder).some(name => name === first || name === second))
+  t.equal(checking.damage(), null)
+  const archive = await openObjectStore(pathToFileURL(place).href)
+  t.match(await restored(archive), { token: `1:${entries.get(1)?.length},2:${entries.get(2)?.length}` })
+  t.equal(readdirSync(folder).length, objects.length - 1, 'neighbours are written together')
+})
+
+t.test('what nobody has any more is named, and the rest of the archive is still read', async t => {
+  const { place, entries, check, checked } = await nodeWithArchive(t, { events: 240 })
+  const folder = join(place, clusterId, '0001')
+  const [first = ''] = readdirSync(folder).sort()
+  const whole = readFileSync(join(folder, first))
+  writeFileSync(join(folder, first), '')
+  entries.clear()
+  const checking = check()
+  await until(() => checking.damage() !== null)
+  t.match(checking.damage(), new RegExp(first))
+  await until(() => checked() > 9)
+  t.ok(readdirSync(folder).includes(first))
+  writeFileSync(join(folder, first), whole)
+  await until(() => checking.damage() === null)
+  t.pass('until it is put back')
+})
+
+t.test('what has left comes back from an object that was written again, with other increments', async t => {
+  const { store, place, entries, leaving, check } = await nodeWithArchive(t, { events: 400 })
+  await leaving.work()
+  const folder = join(place, clusterId, '0001')
+  const [, second = ''] = readdirSync(folder).sort()
+  writeFileSync(join(folder, second), '')
+  check()
+  await until(() => !readdirSync(folder).includes(second))
+  t.strictSame(await readElsewhere(store, () => store.log(1).entries(1, 1e6, 1e9)), entries.get(1))
+})
+
+t.test('a disk of the archive that fails while damage is looked at ends no node, and is logged', async t => {
+  const { place, reading, check } = await nodeWithArchive(t, { events: 60 })
+  const folder = join(place, clusterId, '0001')
+  const [, second = ''] = readdirSync(folder).sort()
+  writeFileSync(join(folder, second), '')
+  const warnings: string[] = []
+  let reads = 0
+  check({
+    log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
+    reading: {
+      ...reading,
+      // The walk reads it twice before it gives up.
+      list: async (...asked) =>
+        reads < 2 ? await reading.list(...asked) : await Promise.reject(new Error('EIO: i/o error')),
+      async read(name, ...rest) {
+        if (name.endsWith(second)) reads += 1
+        return await reading.read(name, ...rest)
+      },
+    },
+  })
+  await until(() => warnings.length > 0)
+  t.match(warnings, [/could not be read back: Error: EIO/])
+})
+
+t.test('events go on leaving after a new series has begun before the last that left', async t => {
+  let throughIndex = 200
+  const boundOf = async (): Promise<LeavingBound> => ({ throughIndex, heldUpBy: null })
+  const { store, place, entries, leaving, archiver } = await nodeWithArchive(t, { boundOf })
+  await leaving.work()
+  const folder = join(place, clusterId, '0001')
+  for (const object of readdirSync(folder).sort().slice(1)) rmSync(join(folder, object))
+  archiver.goOnFrom({ series: 1, number: 8 }, 1)
+  await archiver.work()
+  throughIndex = 1e6
+  await leaving.work()
+  t.ok(archivedIn(store) > 560, `${archivedIn(store)} entries`)
+  t.strictSame(await readElsewhere(store, () => store.log(1).entries(1, 1e6, 1e9)), entries.get(1))
+})
+
+t.test('damage is mended wherever it is, also where nothing follows it, or another series does', async t => {
+  const harms: Readonly<Record<string, (objects: readonly string[]) => void>> = {
+    'the last one': objects => writeFileSync(objects.at(-1) ?? '', ''),
+    'the first one': objects => writeFileSync(objects[0] ?? '', ''),
+    'one is missing': objects => rmSync(objects[1] ?? ''),
+    'the last but one': objects => writeFileSync(objects.at(-2) ?? '', ''),
+  }
+  for (const hasFork of [false, true])
+    for (const [name, harm] of Object.entries(harms)) {
+      const { place, archive, archiver, check } = await nodeWithArchive(t, { events: 240 })
+      const { token } = await restored(archive)
+      if (hasFork) archiver.goOnFrom({ series: 1, number: 11 }, 1)
+      await archiver.work()
+      const folder = join(place, clusterId, '0001')
+      const objects = readdirSync(folder).sort()
+      harm(objects.slice(0, hasFork ? -1 : undefined).map(object => join(folder, object)))
+      const ending = new AbortController()
+      const checking = check({ closed: ending.signal })
+      await until(async () => {
+        await archiver.work()
+        const found = await restored(archive).catch(ignoreDamage)
+        return found?.token === token && checking.damage() === null
+      })
+      ending.abort()
+      t.pass(`${name}${hasFork ? ', in an earlier series' : ''}`)
+    }
+})
+
+t.test('an object that was written again beside the damaged one takes its place', async t => {
+  const { place, archive, entries } = await nodeWithArchive(t, { events: 200 })
+  const folder = join(place, clusterId, '0001')
+  const [first = ''] = readdirSync(folder).sort()
+  renameSync(join(folder, first), join(folder, `${first}.1`))
+  writeFileSync(join(folder, first), '')
+  const next = startArchiver(archive, { entries, grow() {}, lose() {} })
+  await next.work()
+  t.equal(next.state().problem, null)
+  t.strictSame(
+    readdirSync(folder).filter(name => name.startsWith(first)),
+    [`${first}.1`],
+  )
+})

@@ -1,0 +1,131 @@
+// The store of a node with small blocks, its archive in a folder, and what leaves events there, fetches them and reads the archive back.
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { Test } from 'tap'
+import { takeTurns } from '../../src/backup/archive/archive-turns.ts'
+import { type ArchiveCheck, createArchiveCheck } from '../../src/backup/archive/check-archive.ts'
+import { createBlockFetch } from '../../src/backup/archive/fetch-blocks.ts'
+import type { Place } from '../../src/backup/archive/increment.ts'
+import { createLeaving, type LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
+import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
+import { GlynError } from '../../src/core/errors.ts'
+import { silentLog } from '../../src/core/log.ts'
+import { systemClock } from '../../src/platform/system-clock.ts'
+import type { Entry } from '../../src/raft/entry.ts'
+import type { ArchivableBlocks } from '../../src/store/archivable.ts'
+import { batchOf, createChain } from '../store/entries.ts'
+import { openPackedStore } from '../store/packed-store.ts'
+import { directoryOf } from '../support/directory-of.ts'
+import { clusterId, type Log, startArchiver } from './some-archive.ts'
+
+const accounts = 5
+
+export async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
+  for (let attempt = 0; !(await isSo()); attempt += 1) {
+    if (attempt > 2000) throw new Error('it did not come')
+    await new Promise(resolve => setTimeout(resolve, 10))
+  }
+}
+
+/** A node with small blocks, and an archive in a folder that has its history in several objects. */
+export async function nodeWithArchive(
+  t: Test,
+  {
+    events = 300,
+    fetchedBytesMax,
+    boundOf = async () => ({ throughIndex: 1e6, heldUpBy: null }),
+    keepMs = -1e6,
+  }: {
+    readonly events?: number
+    readonly fetchedBytesMax?: number
+    readonly boundOf?: (partition: number) => Promise<LeavingBound>
+    readonly keepMs?: number
+  } = {},
+) {
+  const folder = directoryOf(t)
+  const place = join(folder, 'archive')
+  mkdirSync(place)
+  const path = join(folder, 'glyn.db')
+  const store = openPackedStore(path, {
+    packing: {
+      newestEvents: 0,
+      charactersMin: 600,
+      ...(fetchedBytesMax === undefined ? {} : { fetchedBytesMax }),
+    },
+  })
+  t.teardown(() => store.close())
+  const entries = new Map<number, readonly Entry[]>([1, 2, 3].map(partition => [partition, []]))
+  const log: Log = { entries, grow() {}, lose() {} }
+  const archive = await openObjectStore(pathToFileURL(place).href)
+  const archiver = startArchiver(archive, log)
+  const chains = [1, 2].map(partition => createChain({ partition }))
+  for (let number = 0; number < events; number += 1) {
+    for (const [at, chain] of chains.entries()) {
+      chain.command(`p${at + 1}-${number % accounts}`)
+      entries.set(at + 1, [...chain.entries])
+    }
+    if (number % 20 === 19) await archiver.work()
+  }
+  const partitions = [...entries].map(([partition, all]) => ({
+    ...{ partition, entries: all },
+    hardState: { term: 9, vote: null, commit: all.length },
+  }))
+  await store.write(batchOf({ partitions }))
+  const ending = new AbortController()
+  t.teardown(() => ending.abort(new Error('the test is over')))
+  const closed = ending.signal
+  const reading = takeTurns(archive, { clock: systemClock, msMax: 5000 })
+  const shared = { archive: reading, clock: systemClock, log: silentLog, cluster: () => clusterId, closed }
+  const { fetch, problem } = createBlockFetch({
+    ...shared,
+    blocks: store.archivable,
+    waitMsMax: 2000,
+    againMs: 20,
+  })
+  store.archivable.fetchWith(fetch)
+  const leaving = createLeaving({
+    ...{ ...shared, keepMs, boundOf, blocks: store.archivable, readPartition: store.readPartition },
+    partitions: () => [1, 2],
+  })
+  let from: Place | null = null
+  /** Reads all of the archive, without the pauses. */
+  function check(other: Partial<Parameters<typeof createArchiveCheck>[0]> = {}): ArchiveCheck {
+    const checking = createArchiveCheck({
+      ...{ ...shared, store: archive, reading, ends: store.archivable.ends, from, paceMs: 1 },
+      partitions: () => [1, 2],
+      goOnFrom: archiver.goOnFrom,
+      copy: {
+        head: async partition => entries.get(partition)?.length ?? 0,
+        async *entries(partition, through, _signal, after) {
+          if (!entries.has(partition)) throw new GlynError('UNAVAILABLE', 'nobody has it')
+          for (let next = after?.index ?? 0; next < through; next += 20)
+            yield (entries.get(partition) ?? []).slice(next, Math.min(next + 20, through))
+        },
+      },
+      isWriter: () => true,
+      remember: async place => {
+        from = place
+      },
+      ...other,
+    })
+    void checking.run()
+    return checking
+  }
+  return {
+    store,
+    path,
+    place,
+    archive,
+    archiver,
+    reading,
+    entries,
+    leaving,
+    problem,
+    check,
+    checked: () => from?.number ?? 0,
+  }
+}
+
+export const archivedIn = ({ archivable }: { readonly archivable: ArchivableBlocks }): number =>
+  [1, 2].reduce((sum, partition) => sum + (archivable.lastArchived(partition)?.lastIndex ?? 0), 0)
