@@ -62,6 +62,18 @@ export function createDeleteAggregate(init: {
     return { isDeleted: true, waitsFor: [], notReached }
   }
 
+  async function deleteThere(peerId: string, aggregate: AggregateKey, timeoutMs: number): Promise<Attempt> {
+    try {
+      return decodeJson<Attempt>(await rpc.request(peerId, method, encodeJson(aggregate), { timeoutMs }))
+    } catch (error) {
+      // A node leads before its queries are there, and knows the question only then.
+      if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes(`rpc method is "${method}"`))
+        throw error
+      const nodes = [parts.state().nodes.get(peerId)?.name ?? peerId]
+      return { isDeleted: false, waitsFor: [{ text: 'it is starting: try again', nodes }], notReached: [] }
+    }
+  }
+
   rpc.serve(method, async (from, body) => {
     checkMember(parts.state(), from)
     const aggregate = decodeJson<AggregateKey>(body)
@@ -86,10 +98,7 @@ export function createDeleteAggregate(init: {
         timeoutMs: Math.max(1, untilMs - clock.now()),
         signal,
         here: () => deleteHere(partition, aggregate),
-        there: async (peerId, { timeoutMs: attemptMs }) =>
-          decodeJson<Attempt>(
-            await rpc.request(peerId, method, encodeJson(aggregate), { timeoutMs: attemptMs }),
-          ),
+        there: (peerId, { timeoutMs: attemptMs }) => deleteThere(peerId, aggregate, attemptMs),
       })
       // An attempt that runs out of time names nobody: there has to be time for one like the last, and some to spare.
       const nextEndsMs = clock.now() + 2 * askAgainMs + (clock.now() - beganMs)
