@@ -52,8 +52,11 @@ export function createLeavingBounds(init: {
   function copyHere(partition: number): Copy {
     const status = engine.status(partition)
     const isVoter = status?.configuration.voters.map(peerIdOf).includes(self) === true
+    // One that is about to hand its replica on deletes it then.
+    const isWanted = parts.state().wanted.get(partition)?.voters.map(peerIdOf).includes(self) === true
     const keeps =
       isVoter &&
+      isWanted &&
       !init.leaves &&
       store.archivable !== undefined &&
       store.archivable.lastArchived(partition) === undefined

@@ -56,6 +56,8 @@ t.test('what has left comes back from an object that was written again, with oth
   writeFileSync(join(folder, second), '')
   check()
   await until(() => !readdirSync(folder).includes(second))
+  const middle = await readElsewhere(store, () => store.log(1).entries(250, 260, 1e9))
+  t.strictSame(middle, entries.get(1)?.slice(249, 260))
   t.strictSame(await readElsewhere(store, () => store.log(1).entries(1, 1e6, 1e9)), entries.get(1))
 })
 
@@ -105,11 +107,14 @@ t.test('damage is mended wherever it is, also where nothing follows it, or anoth
     'one is missing': objects => rmSync(objects[1] ?? ''),
     'the last but one': objects => writeFileSync(objects.at(-2) ?? '', ''),
   }
-  for (const hasFork of [false, true])
+  // Another series goes on from the end of an object, or from its middle.
+  for (const fork of [null, 11, 6])
     for (const [name, harm] of Object.entries(harms)) {
+      if (fork === 6 && name !== 'the first one') continue
+      const hasFork = fork !== null
       const { place, archive, archiver, check } = await nodeWithArchive(t, { events: 240 })
       const { token } = await restored(archive)
-      if (hasFork) archiver.goOnFrom({ series: 1, number: 11 }, 1)
+      if (hasFork) archiver.goOnFrom({ series: 1, number: fork }, 1)
       await archiver.work()
       const folder = join(place, clusterId, '0001')
       const objects = readdirSync(folder).sort()
@@ -122,7 +127,7 @@ t.test('damage is mended wherever it is, also where nothing follows it, or anoth
         return found?.token === token && checking.damage() === null
       })
       ending.abort()
-      t.pass(`${name}${hasFork ? ', in an earlier series' : ''}`)
+      t.pass(`${name}${hasFork ? `, in a series that ends at ${fork}` : ''}`)
     }
 })
 

@@ -241,6 +241,21 @@ t.test('who does not lead writes nothing', async t => {
   t.equal(place.objects.size, 0)
 })
 
+t.test('who has stopped to lead tells no problem that it had as the writer, once that is over', async t => {
+  const place = memoryPlace()
+  const log = growingLog()
+  let isLeader = true
+  const archiver = startArchiver(place, log, { isLeader: () => isLeader })
+  await archiver.work()
+  log.grow(1, 1)
+  place.fault.create = () => Promise.reject(new Error('no space left'))
+  await archiver.work()
+  t.match(archiver.state(), { problem: 'no space left' })
+  isLeader = false
+  await archiver.work()
+  t.equal(archiver.state().problem, null)
+})
+
 t.test('a folder: it has to be there, and what was seen in it must not be gone', async t => {
   const folder = join(directoryOf(t), 'archive')
   const place = await openObjectStore(pathToFileURL(folder).href)

@@ -1,6 +1,6 @@
 // Nodes whose old events rest in the archive only, with tiny blocks: each kind of reader gets all of them or is told why not, and what was
 // deleted stays so.
-import { mkdirSync, renameSync } from 'node:fs'
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { inflateSync } from 'node:zlib'
@@ -12,6 +12,7 @@ import { openStoppedSource } from '../../src/backup/stopped-source.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { examine } from '../../src/diagnosis/doctor/doctor.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import { defineHandler } from '../../src/reaction/define-handler.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { startNode } from '../../src/runtime/start-node.ts'
 import { pause } from '../../src/time/waiting.ts'
@@ -148,6 +149,52 @@ t.test('one node whose archive is enough', async t => {
     checks.filter(({ state }) => state === 'failed'),
     [],
   )
+})
+
+const countAll = `
+export default {
+  name: 'all',
+  init: db => db.exec('create table if not exists seen (n integer not null)'),
+  handle: (id, events, { db }) => void (id === 'kept' && db.prepare('insert into seen values (?)').run(events.length)),
+  answer: { sum: db => db.prepare('select coalesce(sum(n), 0) as sum from seen').get() },
+}
+`
+
+t.test('while old events cannot be read, no query, handler or subscription moves past them', async t => {
+  const place = createPlace(t)
+  const alone = { keepLocalMs: 1, archiveAlone: true }
+  const first = await place.start('a', alone)
+  await depositMany(first, 'kept', 40)
+  await place.whileBusy(first, async () => ((await leftOf(first))?.entries ?? 0) > 45, 'they have left')
+  await first.close()
+  renameSync(place.archive, `${place.archive}-away`)
+  const configDirectory = join(place.archive, '../config')
+  mkdirSync(join(configDirectory, 'queries'), { recursive: true })
+  writeFileSync(join(configDirectory, 'queries/all.ts'), countAll)
+  const handled: number[] = []
+  const mail = defineHandler({
+    name: 'mail',
+    startFrom: 'beginning',
+    handle: ({ aggregate, sequence }) => void (aggregate.id === 'kept' && handled.push(sequence)),
+  })
+  const node = await place.start('a', { ...alone, configDirectory, handlers: [mail] })
+  const sum = async (): Promise<unknown> => ((await node.query('all', 'sum', {})) as { sum: number }).sum
+  const subscribed = historyOf(node).catch((error: unknown) => error)
+  await eventually(async () => (await leftOf(node))?.problem != null, 'somebody has tried')
+  // A round through the disk and the thread of the query, in which each of them could have gone on.
+  const outcome = await deposit(node, 'kept-waiting', 1)
+  const after = outcome.type === 'accepted' ? outcome.token : ''
+  await t.rejects(node.query('all', 'sum', {}, { after, timeoutMs: 1500 }), 'the query is not there')
+  t.strictSame(handled, [])
+
+  renameSync(`${place.archive}-away`, place.archive)
+  await eventually(async () => (await sum()) === 40 && handled.length >= 40, 'both have all', 30_000)
+  t.strictSame(
+    handled,
+    Array.from({ length: 40 }, (_, place) => place + 1),
+  )
+  const history = await subscribed
+  t.match(history, history instanceof Error ? unreadable : { kept: 40 }, 'all, or why not')
 })
 
 t.test('nothing leaves until a voter keeps it, and while a member or a consumer is behind', async t => {

@@ -1,5 +1,5 @@
 // Old events that rest in the archive only: what may go there, and that readers get all of it back, or are refused.
-import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inflateSync } from 'node:zlib'
 import Database from 'better-sqlite3'
@@ -11,7 +11,7 @@ import { openBlock } from '../../src/store/block.ts'
 import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
 import { readElsewhere } from '../../src/store/read-elsewhere.ts'
 import { archivedIn, nodeWithArchive, until } from './node-with-archive.ts'
-import { clusterId } from './some-archive.ts'
+import { clusterId, growingLog, startArchiver } from './some-archive.ts'
 
 const everything = { afterIndex: 0, throughIndex: 1e6, limit: 1e6 }
 const elsewhere = { code: 'UNAVAILABLE', message: /rest in the archive only/ }
@@ -92,7 +92,35 @@ t.test('nothing leaves that is new, or that somebody has not read, and status ca
   t.equal(held.store.archivable.lastArchived(2), undefined)
 })
 
-t.test('nothing leaves where the archive has another history, or is damaged', async t => {
+t.test('a first block without any event holds up no others', async t => {
+  const { store, leaving } = await nodeWithArchive(t, { events: 20, elections: 100 })
+  await leaving.work()
+  t.ok(archivedIn(store) > 200, `${archivedIn(store)} entries`)
+})
+
+t.test('nothing leaves to an archive that has another history, or has said "written" of half', async t => {
+  const other = await nodeWithArchive(t, { events: 20 })
+  rmSync(join(other.place, clusterId), { recursive: true })
+  const stranger = growingLog()
+  for (const partition of [1, 2]) stranger.grow(partition, 20)
+  await startArchiver(other.archive, stranger).work()
+  await other.leaving.work()
+  t.match(other.leaving.state().damage, /there is another one than on this node/)
+  t.equal(archivedIn(other.store), 0)
+
+  const { store, place, archive, entries, leaving } = await nodeWithArchive(t, { events: 20 })
+  rmSync(join(place, clusterId), { recursive: true })
+  await startArchiver(archive, { ...stranger, entries }).work()
+  // It was whole when it was read back, from a cache.
+  const folder = join(place, clusterId, '0001')
+  for (const object of readdirSync(folder))
+    truncateSync(join(folder, object), statSync(join(folder, object)).size - 40)
+  await leaving.work()
+  t.match(leaving.state().damage, /cut off/)
+  t.equal(archivedIn(store), 0)
+})
+
+t.test('nothing leaves where the archive is damaged', async t => {
   const { store, place, leaving } = await nodeWithArchive(t, { events: 60 })
   const folder = join(place, clusterId, '0001')
   const [object = ''] = readdirSync(folder)
@@ -122,7 +150,8 @@ t.test('deleted events that the archive still has are not read, kept or sent to 
     const command = { partition: 1, commandId: 'command-1-1-4', throughIndex: 1e6 }
     await leaving.work()
     const read = async () => (await readElsewhere(store, () => store.readPartition(1, everything))).events
-    if (isFetchedBefore) t.equal((await read()).length, 60)
+    if (isFetchedBefore)
+      await readElsewhere(store, () => store.readBlocks?.(1, { afterIndex: 0, bytesMax: 1 }))
     await store.removeEvents(1, [{ aggregate: gone, throughSequence: 11 }])
     const sent = await readElsewhere(store, () => store.readBlocks?.(1, { afterIndex: 0, bytesMax: 1 }))
     const ids = (sent?.blocks ?? []).flatMap(block =>

@@ -36,11 +36,14 @@ export async function nodeWithArchive(
     fetchedBytesMax,
     boundOf = async () => ({ throughIndex: 1e6, heldUpBy: null }),
     keepMs = -1e6,
+    elections = 0,
   }: {
     readonly events?: number
     readonly fetchedBytesMax?: number
     readonly boundOf?: (partition: number) => Promise<LeavingBound>
     readonly keepMs?: number
+    /** Before the first command. */
+    readonly elections?: number
   } = {},
 ) {
   const folder = directoryOf(t)
@@ -60,6 +63,7 @@ export async function nodeWithArchive(
   const archive = await openObjectStore(pathToFileURL(place).href)
   const archiver = startArchiver(archive, log)
   const chains = [1, 2].map(partition => createChain({ partition }))
+  for (const chain of chains) for (let count = 0; count < elections; count += 1) chain.noop()
   for (let number = 0; number < events; number += 1) {
     for (const [at, chain] of chains.entries()) {
       chain.command(`p${at + 1}-${number % accounts}`)

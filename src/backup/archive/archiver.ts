@@ -365,7 +365,8 @@ export function createArchiver(init: ArchiverInit): Archiver {
       completeMs = null
       restorePoint = null
       cut = undefined
-      if (clock.now() - lookedMs < lookMs) return
+      // What kept it from writing may be over.
+      if (problem === null && clock.now() - lookedMs < lookMs) return
     }
     try {
       if (!isWriter) {

@@ -112,12 +112,13 @@ export function createLeaving(init: {
     const steps = walkArchive({
       ...{ archive, clock, cluster: init.cluster(), ends: blocks.ends, from, signal: closed },
     })
-    for await (const { blocks: seen } of steps) {
+    for await (const { blocks: seen, madeAt } of steps) {
       const leaving: SeenBlock[] = []
       for (const block of seen) {
         const { partition, lastIndex, timeMs, isArchived } = block
         if (isArchived || !bounds.has(partition) || ended.has(partition)) continue
-        const isOld = timeMs !== null && timeMs < olderMs
+        // One without any command before it is as old as its copy at least.
+        const isOld = (timeMs ?? Date.parse(madeAt)) < olderMs
         if (isOld && lastIndex <= (bounds.get(partition) ?? 0)) leaving.push(block)
         else ended.add(partition)
       }
