@@ -8,6 +8,7 @@ import { createBlockFetch } from '../backup/archive/fetch-blocks.ts'
 import { createLeaving, type LeavingBound } from '../backup/archive/leave-blocks.ts'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
 import type { Clock } from '../core/clock.ts'
+import type { ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { readCheckedPlace, rememberCheckedPlace } from '../platform/node-settings.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -23,6 +24,8 @@ const firstLeaveMs = 60_000
 /** So that in a test minutes do what takes months. */
 export interface HistoryPace {
   readonly blocks?: { readonly charactersMin?: number; readonly fetchedBytesMax?: number }
+  /** With less time to go back, after which blocks are allowed. */
+  readonly release?: ReleaseLevels
   readonly archiveEveryMs?: number
   /** Between two objects that are read back. */
   readonly checkEveryMs?: number

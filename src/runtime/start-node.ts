@@ -148,6 +148,7 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
       random: Math.random,
       log,
       timing: options.timing ?? defaultTiming,
+      ...(pace.release === undefined ? {} : { release: pace.release }),
       topic: options.topic,
       scope: options.scope,
       name,
