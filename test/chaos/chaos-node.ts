@@ -6,11 +6,13 @@ import { createInterface } from 'node:readline'
 import { type ControlClient, createControlClient } from '../../src/client/control-client.ts'
 import { executable } from '../support/executable.ts'
 import { plainly } from '../support/plainly.ts'
+import type { ChaosArchive } from './chaos-archive.ts'
 import { createLateLink } from './late-link.ts'
 import type { Network } from './network.ts'
 import { refusal, shell } from './shell.ts'
 
 export const meshPort = 4001
+const pacedNode = join(import.meta.dirname, 'paced-node.ts')
 
 export type NodeState = 'up' | 'paused' | 'down' | 'removed'
 
@@ -18,6 +20,8 @@ export interface ChaosNode {
   readonly name: string
   readonly dataDirectory: string
   readonly logPath: string
+  /** It leaves no old events to an archive. */
+  readonly keepsAll: boolean
   /** For whoever runs it. */
   readonly client: ControlClient
   /** For clients: what they send may come late. */
@@ -67,12 +71,14 @@ export interface ChaosNodeInit {
   readonly partitions: number
   readonly diskMb: number
   readonly network: Network
+  readonly archive: Pick<ChaosArchive, 'path' | 'delayFile' | 'store'> | null
+  readonly keepsAll: boolean
   /** Not called while the disk is full: a node may end for that. */
   onUnexpectedEnd(end: UnexpectedEnd): void
 }
 
 export async function createChaosNode(init: ChaosNodeInit): Promise<ChaosNode> {
-  const { name, folder, network } = init
+  const { name, folder, network, archive, keepsAll } = init
   await network.add(name)
   const disk = join(folder, name)
   mkdirSync(disk, { recursive: true })
@@ -114,7 +120,15 @@ export async function createChaosNode(init: ChaosNodeInit): Promise<ChaosNode> {
       ...['--listen', `/ip4/${network.addressOf(name)}/tcp/${meshPort}`],
       ...bootstrap.flatMap(address => ['--bootstrap', address]),
     ]
-    const [file, args] = plainly(process.execPath, [executable, 'start', ...settings])
+    const program =
+      archive === null
+        ? [executable, 'start']
+        : [
+            ...[pacedNode, archive.path, archive.delayFile],
+            ...['--archive', archive.store.location, '--compress-after', '0'],
+            ...(keepsAll ? [] : ['--keep-local', '2s']),
+          ]
+    const [file, args] = plainly(process.execPath, [...program, ...settings])
     const inside = [
       ...(leash ? ['setpriv', '--pdeathsig', 'KILL'] : []),
       ...network.enter(name),
@@ -124,6 +138,8 @@ export async function createChaosNode(init: ChaosNodeInit): Promise<ChaosNode> {
     log.write(`--- ${new Date().toISOString()} start\n`)
     const started = spawn(inside[0] ?? '', inside.slice(1), {
       cwd: folder,
+      // The executable has a cache of its own.
+      env: archive === null ? process.env : { NODE_COMPILE_CACHE: join(folder, 'compiled'), ...process.env },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     child = started
@@ -157,6 +173,7 @@ export async function createChaosNode(init: ChaosNodeInit): Promise<ChaosNode> {
     name,
     dataDirectory,
     logPath,
+    keepsAll,
     client,
     lateClient,
     state: () => state,
@@ -224,7 +241,7 @@ export async function createChaosNode(init: ChaosNodeInit): Promise<ChaosNode> {
 }
 
 /** Writes zeros until the disk takes no more, not even a page. */
-function fill(path: string): void {
+export function fill(path: string): void {
   const file = openSync(path, 'a')
   try {
     for (let bytes = 1024 * 1024; bytes >= 4096; ) {

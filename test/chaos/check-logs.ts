@@ -47,7 +47,9 @@ function checkPartition(dump: ClusterDump, partition: number, committed: number)
     if (own === undefined) continue
     // Beyond what it knew to be committed, a node that is gone may hold what never was.
     const certain = Math.min(node.isMember ? committed : own.commitIndex, own.hashes.length, truth.length)
-    const differs = own.hashes.slice(0, certain).findIndex((hash, place) => hash !== truth[place])
+    const differs = own.hashes
+      .slice(0, certain)
+      .findIndex((hash, place) => hash !== truth[place] && hash !== '' && truth[place] !== '')
     if (differs !== -1) {
       const text = `partition ${partition}: the logs of ${holder.node} and ${node.node} part at index ${differs + 1}`
       found.push({ guarantee: 'G2', text })

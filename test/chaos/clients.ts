@@ -19,7 +19,8 @@ export interface ClientsInit {
   readonly accounts: readonly string[]
   /** Those that can be asked, dead ones too: people do not know which ones are dead. */
   readonly nodes: () => readonly ChaosNode[]
-  readonly thinkMsMax: number
+  /** Between two calls. */
+  readonly think: (random: Random) => Promise<void>
 }
 
 /** A command whose outcome nobody knows. */
@@ -173,7 +174,7 @@ export function createClients(init: ClientsInit): Clients {
         if (result.seen !== undefined) seen.set(spec.aggregate, result.seen)
         if (spec.commandId !== null) last = spec
       }
-      await sleep(random() * init.thinkMsMax)
+      await init.think(random)
     }
   }
 

@@ -1,6 +1,7 @@
 // The nodes of a run: started, replaced, and waited for until all of them agree that all is well.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeStatus } from '../../src/api/node-api.ts'
+import { watchedPromises } from '../../src/diagnosis/promises.ts'
 import { type ChaosNode, type ChaosNodeInit, createChaosNode, type UnexpectedEnd } from './chaos-node.ts'
 
 /** Generous: a busy machine is no finding. */
@@ -14,8 +15,8 @@ export interface Cluster {
   members(): readonly ChaosNode[]
   /** Every node that ever was. */
   all(): readonly ChaosNode[]
-  /** Makes a node that joins. Resolves when it is ready. */
-  add(): Promise<ChaosNode>
+  /** Makes a node that joins. Resolves when it is ready. The first one keeps all events, and so does who takes its place. */
+  add(insteadOf?: ChaosNode): Promise<ChaosNode>
   /** Starts a node that is down; resolves when it is ready. */
   restart(node: ChaosNode): Promise<void>
   stop(node: ChaosNode): Promise<void>
@@ -28,11 +29,13 @@ export interface Cluster {
    * everything. Throws what was missing last.
    */
   settled(timeoutMs: number, load?: { readonly goesOn: boolean }): Promise<ReadonlyMap<ChaosNode, NodeStatus>>
+  /** Tries until it throws no more. */
+  until<Value>(what: string, timeoutMs: number, attempt: () => Promise<Value>): Promise<Value>
   readonly unexpectedEnds: readonly UnexpectedEnd[]
   close(): Promise<void>
 }
 
-export type ClusterInit = Omit<ChaosNodeInit, 'name' | 'onUnexpectedEnd'> & {
+export type ClusterInit = Omit<ChaosNodeInit, 'name' | 'keepsAll' | 'onUnexpectedEnd'> & {
   readonly signal: AbortSignal
   readonly print: (line: string) => void
 }
@@ -85,10 +88,17 @@ export function createCluster(init: ClusterInit): Cluster {
   return {
     members,
     all: () => nodes,
+    until,
     unexpectedEnds,
-    async add() {
+    async add(insteadOf) {
       const name = `n${++names}`
-      const node = await createChaosNode({ ...init, name, onUnexpectedEnd: end => unexpectedEnds.push(end) })
+      const keepsAll = insteadOf?.keepsAll ?? names === 1
+      const node = await createChaosNode({
+        ...init,
+        name,
+        keepsAll,
+        onUnexpectedEnd: end => unexpectedEnds.push(end),
+      })
       nodes.push(node)
       await launch(node)
       return node
@@ -142,6 +152,10 @@ async function firstStatus(nodes: readonly ChaosNode[]): Promise<NodeStatus> {
   return await Promise.any(nodes.map(node => node.client.status()))
 }
 
+const ofArchive = watchedPromises
+  .filter(({ kind, name }) => kind === 'backup' || name === 'ends')
+  .map(({ name }) => name)
+
 /** Throws what this node misses. */
 function checkSettled(
   node: ChaosNode,
@@ -151,11 +165,13 @@ function checkSettled(
     readonly goesOn: boolean
   },
 ): void {
-  const { problems, partitions, queries, cluster, members } = seen.status
+  const { problemDetails, partitions, queries, cluster, members } = seen.status
   const miss = (what: string): never => {
     throw new Error(`${node.name}: ${what}`)
   }
-  if (problems.length > 0) miss(problems.join('; '))
+  // The archive has its faults meanwhile, and ends wait for it.
+  const problems = problemDetails.filter(({ promise }) => !seen.goesOn || !ofArchive.includes(promise))
+  if (problems.length > 0) miss(problems.map(({ what }) => what).join('; '))
   const names = seen.members.map(member => member.peerId()).toSorted()
   const known = members.filter(({ state }) => state !== 'removed').map(({ peerId }) => peerId)
   if (known.toSorted().join() !== names.join()) miss(`it knows the members ${known.join(', ')}`)

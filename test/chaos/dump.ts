@@ -21,7 +21,7 @@ export interface DumpedPartition {
   readonly partition: number
   /** As the node's database knows it, which may lag behind what is committed. */
   readonly commitIndex: number
-  /** Of the entries 1, 2, 3 …, in hex. Each covers all before it. */
+  /** Of the entries 1, 2, 3 …, in hex. Each covers all before it. Empty within a run of removed entries. */
   readonly hashes: readonly string[]
 }
 
@@ -41,6 +41,29 @@ export interface NodeDump {
   /** What its query `balance` has in its database, and what it answered. */
   readonly balances: { readonly [account: string]: number } | null
   readonly answers: { readonly [account: string]: number | null } | null
+}
+
+export interface ParcelEvent {
+  readonly id: string
+  readonly sequence: number
+  readonly type: string
+  readonly commandId: string
+  /** The word that it was deleted, and not that it has ended. */
+  readonly isDeletion?: boolean
+}
+
+/** What a member has of the parcels. */
+export interface ParcelsOfNode {
+  readonly node: string
+  /** What it streamed from the start. */
+  readonly feed: readonly ParcelEvent[]
+  /** Null where it has not all partitions. */
+  readonly disk: readonly ParcelEvent[] | null
+  /** Of its query `parcels`, as it was in the end, and when it was built again. */
+  readonly rows: { readonly [id: string]: number }
+  readonly rebuiltRows: { readonly [id: string]: number }
+  /** What its query `tally` wrote down of them. Null: it has joined later. */
+  readonly tally: readonly SeenEvent[] | null
 }
 
 export interface ClusterDump {

@@ -82,6 +82,8 @@ export const isNemesis = (line: HistoryLine): line is NemesisLine => line.proces
 
 export interface History {
   readonly lines: readonly HistoryLine[]
+  /** The time of day of 0. */
+  readonly beganAtMs: number
   /** Milliseconds since the run began. */
   now(): number
   add(line: HistoryLine): void
@@ -95,6 +97,7 @@ export function createHistory(path: string): History {
   const file = createWriteStream(path)
   return {
     lines,
+    beganAtMs: Date.now(),
     now: () => Math.round((performance.now() - startedAt) * 1000) / 1000,
     add(line) {
       lines.push(line)

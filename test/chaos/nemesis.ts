@@ -1,6 +1,7 @@
 // The faults: what is broken, for how long, in an order that the seed decides, and how it is put right again.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '../../src/core/clock.ts'
+import type { ArchiveFaultKind, ChaosArchive } from './chaos-archive.ts'
 import type { ChaosNode } from './chaos-node.ts'
 import type { Cluster } from './cluster.ts'
 import { type History, isNemesis } from './history.ts'
@@ -36,6 +37,7 @@ export interface NemesisInit {
   readonly history: History
   readonly cluster: Cluster
   readonly network: Network
+  readonly archive: ChaosArchive | null
   readonly random: Random
   readonly faultMs: { readonly min: number; readonly max: number }
   readonly calmMs: number
@@ -64,6 +66,11 @@ const moveMsMax = 300_000
 export interface Nemesis {
   /** Breaks something, holds it (as long as chance wants, unless it is said), puts it right, waits for an accepted write. */
   strike(kinds: FaultKind | readonly FaultKind[], forMs?: number): Promise<FaultReport>
+  /** The same for the archive, beside whatever happens to nodes. `random`: its own, so that the seed decides both orders. */
+  strikeArchive(
+    kind: ArchiveFaultKind,
+    how: { readonly forMs: number; readonly random: Random },
+  ): Promise<FaultReport>
   /** All ways open, all processes up. */
   heal(): Promise<void>
 }
@@ -229,7 +236,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     async replace() {
       const leaving = pick(cluster.members())
       note('replace', 'begin', [leaving])
-      const added = await cluster.add()
+      const added = await cluster.add(leaving)
       note('replace', 'note', [added], { text: 'joined' })
       await cluster.settled(moveMsMax, { goesOn: true })
       note('replace', 'note', [added], { text: 'settled' })
@@ -241,7 +248,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     async leave() {
       const leaving = pick(cluster.members())
       note('leave', 'begin', [leaving])
-      const added = await cluster.add()
+      const added = await cluster.add(leaving)
       note('leave', 'note', [added], { text: 'joined' })
       await leaving.leave(moveMsMax)
       note('leave', 'end', [leaving, added])
@@ -274,6 +281,17 @@ export function createNemesis(init: NemesisInit): Nemesis {
       const recoveryMs = await recovery(endedAt)
       await hold(init.calmMs)
       return { kind: kinds.toSorted().join('+'), beganAt, endedAt, recoveryMs }
+    },
+    async strikeArchive(kind, { forMs, random }) {
+      if (init.archive === null) throw new Error(`${kind} needs a run with an archive`)
+      const beganAt = history.now()
+      const fault = await init.archive.begin(kind, random)
+      note(kind, 'begin', [], { text: fault.text })
+      await hold(forMs)
+      const text = await fault.end(signal)
+      note(kind, 'end', [], text === undefined ? {} : { text })
+      const endedAt = history.now()
+      return { kind, beganAt, endedAt, recoveryMs: await recovery(endedAt) }
     },
     async heal() {
       await network.cut([])

@@ -1,6 +1,8 @@
 // What is broken in which order: the short run, the long one, and two sides that are split.
+import { setTimeout as sleep } from 'node:timers/promises'
+import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
 import { combinable, type FaultKind, type FaultReport, faultKinds } from './nemesis.ts'
-import type { ChaosWorld } from './run-chaos.ts'
+import type { ChaosOptions, ChaosWorld } from './run-chaos.ts'
 import { toldMsMax } from './told.ts'
 
 /** Each of these once, in an order that the seed decides. */
@@ -38,6 +40,47 @@ export async function* split({ nemesis, cluster }: ChaosWorld, forMs: number): A
 }
 
 const agreeMsMax = 300_000
+
+/**
+ * Beside a plan for the nodes, and until it ends: the archive is slow, full and damaged in turns, and after each of them away for so long that it
+ * is away for half of the time. One round is made in any case.
+ */
+export async function* withArchiveFaults(
+  { nemesis, history, random: seed }: ChaosWorld,
+  plan: AsyncIterable<FaultReport>,
+  {
+    faultMs,
+    calmMs,
+    roundsMax = Number.POSITIVE_INFINITY,
+  }: Pick<ChaosOptions, 'faultMs' | 'calmMs'> & { readonly roundsMax?: number },
+): AsyncGenerator<FaultReport> {
+  const random = seededRandom(Math.floor(seed() * 2 ** 31))
+  const reports: FaultReport[] = []
+  let isOver = false
+  async function harm(): Promise<void> {
+    const kinds = ['archive-slow', 'archive-full', 'archive-damaged'] as const
+    for (let round = 0; round < roundsMax; round += 1)
+      for (const kind of shuffle(kinds, random)) {
+        if (isOver && round > 0) return
+        const beganAt = history.now()
+        await sleep(calmMs)
+        const forMs = faultMs.min + random() * (faultMs.max - faultMs.min)
+        reports.push(await nemesis.strikeArchive(kind, { forMs, random }))
+        await sleep(calmMs)
+        reports.push(await nemesis.strikeArchive('archive-away', { forMs: history.now() - beganAt, random }))
+      }
+  }
+  const harming = harm()
+  // It is thrown below.
+  harming.catch(() => {})
+  try {
+    yield* plan
+  } finally {
+    isOver = true
+    await harming
+  }
+  yield* reports
+}
 
 /** Fisher and Yates. */
 function shuffle<Value>(values: readonly Value[], random: () => number): Value[] {

@@ -9,8 +9,11 @@ import type { Violation } from './violation.ts'
 const storyLinesMax = 40
 const violationsShownMax = 10
 
-export function summaryOf(result: Pick<ChaosResult, 'lines' | 'faults' | 'settledMs'>): string {
-  const { lines, faults, settledMs } = result
+export function summaryOf(
+  result: Pick<ChaosResult, 'lines' | 'faults' | 'settledMs'> &
+    Partial<Pick<ChaosResult, 'parcels' | 'archive'>>,
+): string {
+  const { lines, faults, settledMs, parcels = null, archive = null } = result
   const ends = lines.flatMap(line => (isNemesis(line) || line.type === 'invoke' ? [] : [line]))
   const operations = [...Map.groupBy(ends, line => line.op)].map(([op, own]) => {
     const count = (type: string): string => String(own.filter(line => line.type === type).length)
@@ -26,6 +29,9 @@ export function summaryOf(result: Pick<ChaosResult, 'lines' | 'faults' | 'settle
       milliseconds(Math.max(...own.map(({ recoveryMs }) => recoveryMs ?? Number.POSITIVE_INFINITY))),
     ]
   })
+  const awayMs = faults
+    .filter(({ kind }) => kind === 'archive-away')
+    .reduce((sum, { beganAt, endedAt }) => sum + endedAt - beganAt, 0)
   const seconds = Math.round((lines.at(-1)?.time ?? 0) / 1000)
   return [
     table(['operation', 'calls', 'ok', 'fail', 'info'], operations),
@@ -33,6 +39,15 @@ export function summaryOf(result: Pick<ChaosResult, 'lines' | 'faults' | 'settle
     `${ends.length} operations and ${faults.length} faults in ${seconds} s; all agreed again ${
       settledMs === null ? 'NEVER' : `${milliseconds(settledMs)} after the peace`
     }`,
+    ...(parcels === null
+      ? []
+      : [`${parcels.calls} calls for ${parcels.all} parcels, of which ${parcels.removed} are removed`]),
+    ...(archive === null
+      ? []
+      : [
+          `archive: away for ${Math.round(awayMs / 1000)} s; ${archive.left} entries of members rest there only; damage was mended ${archive.mended.byNodes} times by the nodes, ${archive.mended.byCopy} times with a copy; ` +
+            `${archive.restored} of ${archive.points} restore points were restored, and a node started on ${archive.started}`,
+        ]),
   ].join('\n\n')
 }
 

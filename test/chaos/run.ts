@@ -3,16 +3,17 @@
 import { endUsage, parseFlags } from '../support/parse-flags.ts'
 import { type FaultKind, faultKinds } from './nemesis.ts'
 import { missingForNetwork } from './network.ts'
-import { forSoLong, once, split } from './plans.ts'
+import { forSoLong, once, split, withArchiveFaults } from './plans.ts'
 import { storyOf, summaryOf } from './report.ts'
 import { type ChaosResult, type ChaosWorld, defaultOptions, runChaos } from './run-chaos.ts'
 import { namePrefixOf } from './sweep.ts'
 
-const usage = `npm run chaos -- [--minutes 30] [--seed N] [--nodes 3] [--clients 5] [--fault KIND,KIND …] [--split SECONDS]
+const usage = `npm run chaos -- [--minutes 30] [--seed N] [--nodes 3] [--clients 5] [--fault KIND,KIND …] [--split SECONDS] [--archive]
 
 Real nodes in network namespaces, a nemesis, and a checker. Needs Linux, root, iproute2 (ip, tc) and tmpfs.
   --fault   only these, once each, instead of --minutes of all: ${faultKinds.join(', ')}
-  --split   nothing but two sides that do not hear each other for so long`
+  --split   nothing but two sides that do not hear each other for so long
+  --archive tiny blocks, and old events that rest in an archive only, which is slow, full, damaged, and away for half of the time`
 
 const values = parseFlags(usage, {
   minutes: { type: 'string', default: '30' },
@@ -21,6 +22,7 @@ const values = parseFlags(usage, {
   clients: { type: 'string', default: String(defaultOptions.clients) },
   fault: { type: 'string' },
   split: { type: 'string' },
+  archive: { type: 'boolean', default: false },
 })
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
@@ -52,14 +54,22 @@ async function main(): Promise<number> {
       stop.abort(new Error(`ended by ${signal}`))
     })
   }
-  const plan = (world: ChaosWorld) => {
+  const planForNodes = (world: ChaosWorld) => {
     if (splitMs !== null) return split(world, splitMs)
     return kinds === undefined ? forSoLong(world, numbers.minutes * 60_000) : once(world, kinds)
   }
+  const plan = (world: ChaosWorld) =>
+    values.archive
+      ? withArchiveFaults(world, planForNodes(world), { faultMs: defaultOptions.faultMs, calmMs: 6000 })
+      : planForNodes(world)
+  const archive = values.archive ? { pointsMax: Number.POSITIVE_INFINITY } : null
   const { seed, nodes, clients } = numbers
   let result: ChaosResult
   try {
-    result = await runChaos({ ...defaultOptions, seed, nodes, clients, print, signal: stop.signal }, plan)
+    result = await runChaos(
+      { ...defaultOptions, seed, nodes, clients, archive, print, signal: stop.signal },
+      plan,
+    )
   } catch (error) {
     if (!stop.signal.aborted) throw error
     print('ended before its end: nothing was checked, nothing is left on the machine')

@@ -1,10 +1,11 @@
-// The short run of chaos: real nodes in network namespaces, two sides split for a while, every kind of fault once, the checker.
+// The short run of chaos: real nodes in network namespaces, two sides split for a while, every kind of fault once, those of an archive beside them, the checker.
 import t from 'tap'
 import { pairCalls } from './calls.ts'
+import { archiveFaultKinds } from './chaos-archive.ts'
 import { isNemesis } from './history.ts'
 import type { FaultKind, FaultReport } from './nemesis.ts'
 import { missingForNetwork } from './network.ts'
-import { once, split } from './plans.ts'
+import { once, split, withArchiveFaults } from './plans.ts'
 import { storyOf, summaryOf } from './report.ts'
 import { type ChaosWorld, defaultOptions, runChaos } from './run-chaos.ts'
 import { namePrefixOf } from './sweep.ts'
@@ -30,10 +31,14 @@ const kinds: readonly FaultKind[] = [
   'leave',
 ]
 
-async function* plan(world: ChaosWorld): AsyncGenerator<FaultReport> {
+async function* planForNodes(world: ChaosWorld): AsyncGenerator<FaultReport> {
   yield* split(world, splitMs)
   yield* once(world, kinds)
 }
+
+const faultMs = { min: 1500, max: 2500 }
+const plan = (world: ChaosWorld): AsyncIterable<FaultReport> =>
+  withArchiveFaults(world, planForNodes(world), { faultMs, calmMs: 2000, roundsMax: 1 })
 
 t.test('the short run', { skip }, async t => {
   const stop = new AbortController()
@@ -44,20 +49,28 @@ t.test('the short run', { skip }, async t => {
     // Some forty calls a second: most of the two cores is for nodes that start again, as it is elsewhere.
     thinkMsMax: 250,
     seed,
-    faultMs: { min: 1500, max: 2500 },
+    faultMs,
+    packers: 1,
+    archive: { pointsMax: 4 },
     calmMs: 250,
     diskMb: 96,
     print: (line: string) => t.comment(line),
     signal: stop.signal,
   }
-  const { violations, lines, faults, settledMs, folder } = await runChaos(options, plan)
-  t.comment(`seed ${seed}\n${summaryOf({ lines, faults, settledMs })}`)
+  const result = await runChaos(options, plan)
+  const { violations, lines, faults, settledMs, folder } = result
+  t.comment(`seed ${seed}\n${summaryOf(result)}`)
   const calls = pairCalls(lines)
 
   await t.test('every kind of fault was there, and every guarantee held', async t => {
     const where = `history, logs and disks: ${folder}; longer: npm run chaos -- --seed ${seed}`
     t.equal(storyOf(violations, lines), '', folder === null ? 'no violations' : where)
-    t.same(faults.map(({ kind }) => kind).toSorted(), ['isolate-leader', ...kinds].toSorted())
+    t.same(
+      [...new Set(faults.map(({ kind }) => kind))].toSorted(),
+      ['isolate-leader', ...kinds, ...archiveFaultKinds].toSorted(),
+    )
+    t.equal(result.archive?.restored, 4, 'restore points were restored')
+    t.ok((result.parcels?.removed ?? 0) > 0, 'parcels were removed')
     t.not(settledMs, null, 'all members agree')
     for (const op of ['deposit', 'withdraw', 'read', 'query'] as const) {
       t.ok(
@@ -70,7 +83,9 @@ t.test('the short run', { skip }, async t => {
   await t.test(
     'of two sides that were split the minority acknowledged nothing, the majority went on',
     async t => {
-      const [begin, end] = lines.filter(isNemesis)
+      const [begin, end] = lines
+        .filter(isNemesis)
+        .filter(({ op, value }) => op === 'isolate-leader' && value.phase !== 'note')
       if (begin === undefined || end === undefined) throw new Error('the nemesis wrote nothing down')
       const { cutOff = [] } = begin.value
       t.equal(cutOff.length, 1)

@@ -3,6 +3,7 @@ import { defineQuery } from 'glyn-node'
 
 export default defineQuery({
   name: 'tally',
+  needsEnded: false,
   init(db) {
     db.exec(`
       create table if not exists tally (
