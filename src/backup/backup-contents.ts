@@ -24,6 +24,8 @@ export interface BackupHeader {
   readonly removedLater?: {
     readonly aggregates: readonly AggregateKey[]
     readonly unreadable: string | null
+    /** A damaged part was written again then, without the events that had been removed since that moment. */
+    readonly writtenAgainAt?: string
   }
 }
 
@@ -57,11 +59,16 @@ export type BackupPart =
 /** What became of aggregates that were deleted after the moment of an archive, as lines for people. */
 export const removedSince = ({ removedLater }: Pick<BackupHeader, 'removedLater'>): readonly string[] => {
   if (removedLater === undefined) return []
-  const { aggregates, unreadable } = removedLater
+  const { aggregates, unreadable, writtenAgainAt } = removedLater
   return [
     ...(aggregates.length === 0
       ? []
       : [`Not brought back: ${aggregates.length} that were deleted after that moment`]),
+    ...(writtenAgainAt === undefined
+      ? []
+      : [
+          `Aggregates that have ended or closed their books after that moment may lack events: a damaged part of the archive was written again at ${writtenAgainAt}, when these were gone. Restore points after that are whole`,
+        ]),
     ...(unreadable === null
       ? []
       : [

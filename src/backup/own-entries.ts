@@ -1,5 +1,6 @@
 // What a restore and a recovery write after the entries that are left.
 import type { AggregateKey } from '../core/command.ts'
+import { hasCode } from '../core/errors.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { removedEvent } from '../core/retention.ts'
 import { isDeletion, removeIdPrefix } from '../core/system-types.ts'
@@ -34,6 +35,8 @@ export function restoredPayload(
 }
 
 const pageEvents = 1000
+/** What cannot be read beyond this is damage, and no gap. */
+const gapSequenceMax = 2 ** 40
 
 /** The word that all events of the aggregate are removed; null where it has none, or that is known already. */
 export function removedPayload(
@@ -45,10 +48,34 @@ export function removedPayload(
     timeMs,
   }: { readonly partition: number; readonly throughIndex: number; readonly timeMs: number },
 ): Uint8Array | null {
+  const read = (fromSequence: number): readonly StoredEvent[] | null => {
+    try {
+      return store.readAggregate(aggregate, { partition, fromSequence, throughIndex, limit: pageEvents })
+    } catch (error) {
+      if (!hasCode(error, 'STORE_CORRUPT') || fromSequence > gapSequenceMax) throw error
+      return null
+    }
+  }
+  /** A part of an archive that was written again after the deletion lacks some of them: these are passed over. */
+  const readPastGap = (from: number): readonly StoredEvent[] => {
+    let [low, high] = [from, from]
+    let page = read(high)
+    for (let step = 1; page === null; step *= 2) {
+      low = high
+      high += step
+      page = read(high)
+    }
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2)
+      const found = read(middle)
+      if (found === null) low = middle
+      else [high, page] = [middle, found]
+    }
+    return page
+  }
   let last: StoredEvent | undefined
   for (;;) {
-    const range = { partition, fromSequence: (last?.sequence ?? 0) + 1, throughIndex, limit: pageEvents }
-    const page = store.readAggregate(aggregate, range)
+    const page = readPastGap((last?.sequence ?? 0) + 1)
     last = page.at(-1) ?? last
     if (page.length < pageEvents) break
   }

@@ -3,13 +3,24 @@ import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
-import { ignoreDamage } from '../../src/backup/archive/archive-series.ts'
+import { ignoreDamage, readArchive } from '../../src/backup/archive/archive-series.ts'
 import type { LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
+import { archiveAsBackup } from '../../src/backup/archive/read-archive.ts'
+import { repairObject } from '../../src/backup/archive/repair-object.ts'
+import { removedSince } from '../../src/backup/backup-contents.ts'
+import { restoreBackup } from '../../src/backup/restore-backup.ts'
+import { openStoppedSource } from '../../src/backup/stopped-source.ts'
 import { silentLog } from '../../src/core/log.ts'
+import { partitionOf } from '../../src/core/partition-of.ts'
+import type { Entry } from '../../src/raft/entry.ts'
 import { readElsewhere } from '../../src/store/read-elsewhere.ts'
+import { decodeRecord } from '../../src/store/record-codec.ts'
+import { removedEntry } from '../../src/store/removed-entry.ts'
+import { createChain } from '../store/entries.ts'
+import { gather } from '../support/gather.ts'
 import { archivedIn, nodeWithArchive, until } from './node-with-archive.ts'
-import { clusterId, restored, startArchiver } from './some-archive.ts'
+import { clusterId, memoryPlace, restored, startArchiver } from './some-archive.ts'
 
 t.test('the whole archive is read back, and a damaged object is written again under a new name', async t => {
   const { place, entries, check } = await nodeWithArchive(t, { events: 240 })
@@ -145,3 +156,59 @@ t.test('an object that was written again beside the damaged one takes its place'
     [`${first}.1`],
   )
 })
+
+t.test(
+  'what is written again lacks what was removed since: a restore to before that works, and says so',
+  async t => {
+    const place = memoryPlace()
+    const ids = [...'abcdefghijkl'].filter(id => partitionOf({ type: 'bank_account', id }, 3) === 1)
+    const [deleted = '', ended = ''] = ids
+    const chain = createChain()
+    const entries = new Map<number, readonly Entry[]>([[1, chain.entries]])
+    const archiver = startArchiver(place, { entries, grow() {}, lose() {} })
+    for (let increment = 1; increment <= 3; increment += 1) {
+      for (const id of [deleted, deleted, deleted, ended]) chain.command(id)
+      await archiver.work()
+    }
+    const atMs = Date.parse(archiver.state().restorePoint ?? '')
+    chain.command(deleted, { type: 'glyn.Removed', data: '{"through":9}' })
+    chain.command(ended, { type: 'glyn.Removed', data: '{"through":3,"reason":"ended"}' })
+    await archiver.work()
+    await until(() => Date.now() > atMs + 5)
+    const signal = AbortSignal.timeout(60_000)
+    const archive = await readArchive(place, clusterId, signal)
+    const [, object] = archive.objects(1)
+    if (object === undefined) throw new Error('there is no second object')
+    const left = chain.entries.slice(4, 8).map(entry => removedEntry(entry, decodeRecord(entry.payload)))
+    const copy = {
+      async *entries() {
+        yield left
+      },
+    }
+    await repairObject({ store: place, archive, series: 1, object, through: 4, copy, signal })
+
+    const restore = (name: string) =>
+      restoreBackup(archiveAsBackup(place, { atMs, signal }), 'it', join(t.testdirName, name), {
+        log: silentLog,
+        signal,
+      })
+    t.testdir()
+    t.match(removedSince(await restore('one')), [/^Not brought back: 1/, /may lack events.*written again at/])
+    const source = openStoppedSource(join(t.testdirName, 'one'))
+    const events = await gather(source.events({ from: '', types: null, signal }))
+    source.close()
+    t.match(
+      events.filter(({ aggregate }) => aggregate.id === deleted),
+      { length: 1, 0: { type: 'glyn.Removed', sequence: 10 } },
+    )
+    while (place.objects.size > 1) {
+      chain.command('other')
+      await archiver.work()
+    }
+    t.match(
+      removedSince(await restore('two')),
+      [/./, /written again at/],
+      'also after it was joined with others',
+    )
+  },
+)

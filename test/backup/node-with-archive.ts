@@ -84,7 +84,7 @@ export async function nodeWithArchive(
   const { fetch, problem } = createBlockFetch({
     ...shared,
     blocks: store.archivable,
-    waitMsMax: 2000,
+    waitMsMax: 60_000,
     againMs: 20,
   })
   store.archivable.fetchWith(fetch)

@@ -26,7 +26,7 @@ const told: Told = {
 }
 /** After c1 was acknowledged, and before c2 was sent. */
 const right: Restored = {
-  ...{ madeAt: 'then', atMs: 440, beforeMs: 420, isPartial: false },
+  ...{ madeAt: 'then', atMs: 440, beforeMs: 420, isPartial: false, mayLackEnded: false },
   ...{
     events: events.slice(0, 3),
     parcels: [packed('kept'), removed('gone')],

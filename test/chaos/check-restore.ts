@@ -20,6 +20,8 @@ export interface Restored {
   readonly beforeMs: number
   /** Nobody led some partitions, which are as they were before. */
   readonly isPartial: boolean
+  /** The restore has said that what has ended since may lack events. */
+  readonly mayLackEnded: boolean
   readonly events: readonly DumpedEvent[]
   readonly parcels: readonly ParcelEvent[]
   /** What a node that was started on it says; null where none was. */
@@ -96,7 +98,7 @@ function checkAccounts(
 }
 
 function checkParcels(
-  { parcels }: Restored,
+  { parcels, mayLackEnded }: Restored,
   { parcelCalls, deleted }: Told,
   { dueMs, lateMs }: Times,
 ): string[] {
@@ -113,7 +115,7 @@ function checkParcels(
       if (events.length > (isRemoved(events) ? 1 : 0)) found.push(`${has}, though it was deleted`)
     } else if (isRemoved(events)) {
       if (mayGoAt > lateMs && !mayBeDeleted) found.push(`${has} before its time, ${mayGoAt} ms`)
-    } else {
+    } else if (!mayLackEnded || !calls.some(({ op }) => op === 'close')) {
       const lacking = accepted.find(
         ({ commandId, sequence, endedAt }) =>
           endedAt < dueMs && events[sequence - 1]?.commandId !== commandId,

@@ -85,16 +85,17 @@ async function restore(
     madeAt,
     isStarted,
   }: { readonly directory: string; readonly madeAt: string; readonly isStarted: boolean },
-): Promise<Pick<Restored, 'events' | 'parcels' | 'balances'>> {
+): Promise<Pick<Restored, 'events' | 'parcels' | 'balances' | 'mayLackEnded'>> {
   const source = archiveAsBackup(archive.store, { atMs: Date.parse(madeAt), signal })
-  const { takenAt, token } = await restoreBackup(source, archive.store.location, directory, {
+  const { takenAt, token, removedLater } = await restoreBackup(source, archive.store.location, directory, {
     log: silentLog,
     signal,
   })
   if (takenAt !== madeAt) throw new Error(`it was restored as of ${takenAt}`)
   const { events, parcels, damage } = await readDisk(directory, null)
   if (damage.length > 0) throw new Error(damage.join('; '))
-  if (!isStarted) return { events, parcels, balances: null }
+  const mayLackEnded = removedLater?.writtenAgainAt !== undefined
+  if (!isStarted) return { events, parcels, mayLackEnded, balances: null }
   const node = await createNode({ topic: 'bank_events', dataDirectory: directory, configDirectory: config })
   try {
     const balances: Record<string, readonly number[]> = {}
@@ -105,7 +106,7 @@ async function restore(
       } | null
       balances[id] = [(state as { readonly balance: number }).balance, row?.amount ?? 0]
     }
-    return { events, parcels, balances }
+    return { events, parcels, mayLackEnded, balances }
   } finally {
     await node.close()
   }

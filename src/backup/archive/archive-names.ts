@@ -3,7 +3,7 @@
 // `<cluster>/<series>/<first>-<last>`: the history is copied in increments that are numbered from 1, and an object holds one or more of
 // them. The name is all that two writers have to agree on: who comes second finds that it is taken. A series begins anew where the archive
 // does not fit the history any more, and says which increment of an earlier series it goes on from. One that was damaged, and written again, has
-// a number after its name.
+// the time of that after its name, and so has what it is joined into.
 
 /** Increments of one series, both ends included. */
 export interface Span {
@@ -29,6 +29,10 @@ export const seriesPrefix = ({ cluster, series }: Series): string => `${cluster}
 /** Names sort as their numbers do. */
 export const objectName = (of: Series, { first, last }: Span): string =>
   `${seriesPrefix(of)}${padded(first, 10)}-${padded(last, 10)}`
+
+/** When the last of these objects was written again; 0 when none was. */
+export const writtenAgainMs = (objects: readonly Pick<ArchiveObject, 'name'>[]): number =>
+  objects.reduce((most, { name }) => Math.max(most, Number(/\.(\d+)$/.exec(name)?.[1] ?? 0)), 0)
 
 /** By cluster and series, in order. What has another name is not ours, and left alone. */
 export function sortObjects(

@@ -23,6 +23,7 @@ import {
   objectName,
   objectsWith,
   sortObjects,
+  writtenAgainMs,
 } from './archive-names.ts'
 import { type ArchiveReader, backwards, ignoreDamage, lastOf, readArchive } from './archive-series.ts'
 import {
@@ -332,10 +333,13 @@ export function createArchiver(init: ArchiverInit): Archiver {
     isJoinDue = next !== null
     if (next === null) return at
     const { span, parts, isMade } = next
+    const againMs = writtenAgainMs(parts)
     const all = archive.objects(of.series)
     // One that was written again has another name, and may lie beside the damaged one.
     const same = all.filter(({ first, last }) => first === span.first && last === span.last)
-    const name = (isMade ? await firstWhole(same) : undefined) ?? objectName(of, span)
+    const name =
+      (isMade ? await firstWhole(same) : undefined) ??
+      `${objectName(of, span)}${againMs === 0 ? '' : `.${againMs}`}`
     if (!isMade) {
       const increments = []
       for (let number = span.first; number <= span.last; ) {

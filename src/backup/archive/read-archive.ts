@@ -47,7 +47,11 @@ export async function* archiveAsBackup(
     takenAt: madeAt,
     nodeVersion: increment.nodeVersion,
     isMixed: true,
-    ...(removedLater.aggregates.length > 0 || removedLater.unreadable !== null ? { removedLater } : {}),
+    ...(removedLater.aggregates.length > 0 ||
+    removedLater.unreadable !== null ||
+    removedLater.writtenAgainAt !== undefined
+      ? { removedLater }
+      : {}),
   }
   const sha256 = createHash('sha256')
   const pass = (bytes: Buffer): Buffer => {

@@ -4,6 +4,7 @@ import { hasCode } from '../../core/errors.ts'
 import { isDeletion, removedEventType } from '../../core/system-types.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
+import { writtenAgainMs } from './archive-names.ts'
 import { type ArchiveReader, lastOf } from './archive-series.ts'
 import { type Ends, type Increment, type Place, unpack } from './increment.ts'
 
@@ -11,6 +12,8 @@ export interface RemovedLater {
   readonly aggregates: readonly AggregateKey[]
   /** Null when all that came later could be read; otherwise why not. */
   readonly unreadable: string | null
+  /** History before that moment was written again later, from the nodes, and others have ended or closed their books since. ISO 8601. */
+  readonly writtenAgainAt?: string
 }
 
 /** Those that somebody has deleted: what has only ended since comes back. In all series from that of the moment on. */
@@ -21,6 +24,7 @@ export async function removedAfter(
 ): Promise<RemovedLater> {
   const aggregates = new Map<string, AggregateKey>()
   let unreadable: string | null = null
+  let hasEnded = false
   for (const series of archive.series().filter(one => one >= place.series)) {
     try {
       const isFirst = series === place.series
@@ -30,8 +34,10 @@ export async function removedAfter(
         for (const one of increments) {
           if (one.number < number) continue
           for await (const { entries } of unpack(one, { name: `${location}, series ${series}`, ends }))
-            for (const aggregate of entries.flatMap(removedBy))
-              aggregates.set(`${aggregate.type}\u0000${aggregate.id}`, aggregate)
+            for (const { aggregate, isDeleted } of entries.flatMap(removedBy)) {
+              if (isDeleted) aggregates.set(`${aggregate.type}\u0000${aggregate.id}`, aggregate)
+              else hasEnded = true
+            }
           ends = one.ends
         }
         number = (increments.at(-1)?.number ?? number) + 1
@@ -41,7 +47,20 @@ export async function removedAfter(
       unreadable ??= error.message
     }
   }
-  return { aggregates: [...aggregates.values()], unreadable }
+  const before = archive
+    .series()
+    .flatMap(series =>
+      archive
+        .objects(series)
+        .filter(({ first }) => series < place.series || (series === place.series && first <= place.number)),
+    )
+  const againMs = writtenAgainMs(before)
+  const mayLack = hasEnded && againMs > Date.parse(increment.madeAt)
+  return {
+    aggregates: [...aggregates.values()],
+    unreadable,
+    ...(mayLack ? { writtenAgainAt: new Date(againMs).toISOString() } : {}),
+  }
 }
 
 async function endsBefore(archive: ArchiveReader, series: number): Promise<Ends> {
@@ -53,7 +72,10 @@ async function endsBefore(archive: ArchiveReader, series: number): Promise<Ends>
 
 const typeBytes = Buffer.from(removedEventType)
 
-function removedBy({ kind, payload }: Entry): readonly AggregateKey[] {
+function removedBy({
+  kind,
+  payload,
+}: Entry): readonly { readonly aggregate: AggregateKey; readonly isDeleted: boolean }[] {
   // To look at the bytes costs less than to read all records.
   if (
     kind !== 'command' ||
@@ -61,5 +83,6 @@ function removedBy({ kind, payload }: Entry): readonly AggregateKey[] {
   )
     return []
   const { aggregate, events } = decodeRecord(payload)
-  return events.length === 1 && events.every(isDeletion) ? [aggregate] : []
+  if (!events.some(({ type }) => type === removedEventType)) return []
+  return [{ aggregate, isDeleted: events.length === 1 && events.every(isDeletion) }]
 }
