@@ -256,7 +256,7 @@ async function settle(world: {
     }
     return await cluster.until('the end of all that is due', options.settleMsMax, async () => {
       const statuses = await cluster.settled(options.settleMsMax)
-      for (const [{ client }, { partitions }] of [...statuses].slice(0, 1)) {
+      for (const [{ client }, { partitions }] of statuses) {
         const ends = (await archive?.increments())?.at(-1)?.ends
         for (const { id, commitIndex } of ends === undefined ? [] : partitions)
           if (id > 0 && (ends?.get(id)?.index ?? 0) < commitIndex)

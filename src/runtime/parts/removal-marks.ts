@@ -13,6 +13,8 @@ import { createOneAtATime, nextTurn, pause, repeat } from '../../time/waiting.ts
 const lookMethod = 'removals.look'
 /** Replicas that did not hear of a removal find it after this long. */
 const lookEveryMs = 60_000
+/** After a start: a node that was away, or is new, has heard of none, and catches up meanwhile. */
+const earlyLooksMs = [1000, 2000, 4000, 8000, 12_000, 16_000, 24_000, 32_000, 45_000]
 /** A replica hears of a removal a moment before it is committed there. */
 const commitMsMax = 5000
 const commitLookMs = 20
@@ -177,7 +179,11 @@ export function createRemovalMarks(init: {
         }
       }
       clock.soon(() => void look())
-      cancel = repeat(clock, lookEveryMs, look)
+      const ends = [
+        ...earlyLooksMs.map(ms => clock.after(ms, () => void look())),
+        repeat(clock, lookEveryMs, look),
+      ]
+      cancel = () => ends.forEach(end => void end())
     },
     stop() {
       over.abort()
