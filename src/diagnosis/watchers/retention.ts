@@ -25,7 +25,7 @@ export function needingQueries(
 
 export const ofNeedingQueries = ({ needingQueries: queries = [] }: StatusSources): Finding[] =>
   queries.map(({ name, form, types, mayLack }) => {
-    const lacks = mayLack ? '; those that were removed before it came are missing in it' : ''
+    const lacks = mayLack ? '; if any were removed before it came, it lacks them' : ''
     const say = `${form === 'function' ? 'write it with defineQuery, and ' : ''}say needsEnded: false in it`
     return {
       id: name,
