@@ -195,7 +195,10 @@ t.test('from a red line to the event that causes it, put aside, and the orders b
   await page.getByRole('link', { name: 'invoice 1 failure' }).click()
   await invoice.getByRole('button', { name: 'Put aside' }).click()
   await invoice.getByText('What comes later for order/typo waits behind it.').waitFor()
-  await eventually(() => readFileSync(invoices, 'utf8').includes('o-7\n'), 'the orders behind it are done')
+  await eventually(
+    async () => readFileSync(invoices, 'utf8').includes('o-7\n'),
+    'the orders behind it are done',
+  )
   t.match(readFileSync(invoices, 'utf8'), /o-1\no-2\no-3\no-4\no-5\no-6\no-7\n$/)
   await invoice.getByRole('button', { name: 'Drop', exact: false }).first().click()
   await page.getByRole('dialog').getByRole('button', { name: 'Drop' }).click()
