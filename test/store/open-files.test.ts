@@ -1,8 +1,12 @@
 // Somebody deletes or moves files that the store has open: what it acknowledges is in the folder all the same.
-import { renameSync, rmSync } from 'node:fs'
+import fs, { copyFileSync, existsSync, renameSync, rmSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
-import t from 'tap'
+import Database from 'better-sqlite3'
+import t, { type Test } from 'tap'
+import { watchOpenFiles } from '../../src/store/sqlite/open-files.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
+import { createWal } from '../../src/store/sqlite/wal.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { until } from '../mesh/real-clock.ts'
 import { batchOf } from './entries.ts'
@@ -69,3 +73,47 @@ t.test('where others have written beside a deleted log, nothing is mixed or ackn
   t.equal(await child.ended, 0, child.errors())
   t.match(await failureOf(store), { message: /-wal was deleted .*another program has written/ })
 })
+
+/** In the second after a look at all files, in which the log alone is looked at. */
+function watched(t: Test) {
+  const path = join(t.testdir(), 'glyn.db')
+  const database = new Database(path)
+  database.pragma('journal_mode = wal')
+  database.exec('create table a (a)')
+  const files = watchOpenFiles({ path, wal: createWal(database) })
+  t.teardown(() => {
+    files.close()
+    database.close()
+  })
+  t.capture(performance, 'now', () => 1)
+  t.equal(files.check(), null)
+  return { files, log: `${path}-wal` }
+}
+
+t.test('a log that was moved away is noticed after the next sync', async t => {
+  const { files, log } = watched(t)
+  renameSync(log, `${log}.old`)
+  t.match(files.check(), { message: /-wal was deleted while the node runs\. Nothing is lost/ })
+})
+
+t.test('so is another file in the place of the log', async t => {
+  const { files, log } = watched(t)
+  copyFileSync(log, `${log}.copy`)
+  renameSync(`${log}.copy`, log)
+  t.throws(() => files.check(), { message: /-wal was deleted .*another program has written/ })
+})
+
+const skip = existsSync('/proc/self/fd') ? false : 'this system has no /proc'
+t.test(
+  'nobody asks for the times of the log after a sync, which would slow the next one',
+  { skip },
+  async t => {
+    const { files } = watched(t)
+    const stats = t.capture(fs, 'statSync', fs.statSync)
+    syncBuiltinESMExports()
+    t.equal(files.check(), null)
+    stats.restore()
+    syncBuiltinESMExports()
+    t.same(stats.args(), [])
+  },
+)

@@ -1,6 +1,6 @@
 // Whether the files that the writer has open still have their names. What goes into a file without a name is synced, and gone when
 // the process ends.
-import { statSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readlinkSync, statSync } from 'node:fs'
 import { GlynError } from '../../core/errors.ts'
 import type { Wal } from './wal.ts'
 
@@ -17,6 +17,7 @@ export interface OpenFiles {
    * Throws EVENT_STORE_ERROR when what was written last may be lost.
    */
   check(): GlynError | null
+  close(): void
 }
 
 /** `path`: a database that is open here in WAL mode, and was written to. */
@@ -26,14 +27,16 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
   const inodes = new Map([path, log, index].map(file => [file, statSync(file).ino]))
   const isSame = (file: string): boolean =>
     statSync(file, { throwIfNoEntry: false })?.ino === inodes.get(file)
+  const name = watchName(log)
   let othersAt = 0
 
   return {
+    close: () => name?.close(),
     check() {
-      const isWhole = isSame(log)
       const now = performance.now()
-      if (isWhole && now < othersAt) return null
+      if (now < othersAt && (name?.isKept() === true || isSame(log))) return null
       othersAt = now + othersMs
+      const isWhole = isSame(log)
       if (!isSame(path))
         throw failure(path, 'was deleted, moved or replaced while the node runs', replacedAdvice)
       if (isWhole && isSame(index)) return null
@@ -45,6 +48,28 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
       }
       return failure(lost, 'was deleted while the node runs', movedAdvice)
     },
+  }
+}
+
+/**
+ * Whether a file keeps its name, told without `stat`. After a `stat`, Linux (since 6.13) gives the next write a time of its own, and
+ * the next sync has to write the inode: three writes to the disk for a commit instead of two. Undefined where `/proc` does not tell.
+ * Not for a file with locks, which end when any descriptor of the process is closed; SQLite has none on the log.
+ */
+function watchName(file: string): { isKept(): boolean; close(): void } | undefined {
+  const descriptor = openSync(file, 'r')
+  const link = `/proc/self/fd/${descriptor}`
+  let name: string
+  try {
+    name = readlinkSync(link)
+  } catch {
+    closeSync(descriptor)
+    return undefined
+  }
+  return {
+    // To look the file up makes a file system that others change, too, find out what they did.
+    isKept: () => existsSync(file) && readlinkSync(link) === name,
+    close: () => closeSync(descriptor),
   }
 }
 

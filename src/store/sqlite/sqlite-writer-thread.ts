@@ -208,6 +208,7 @@ function run(): void {
 
   async function close(): Promise<void> {
     clearInterval(look)
+    files.close()
     while (writer.foldOn(1));
     await checkpoints.close()
     // Whoever closes the database last has little left to do.
