@@ -15,6 +15,8 @@ import type { Wal } from './wal.ts'
 const pagesMin = 16_000
 /** With so many (128 MB) the writer waits for the thread: where the disk cannot keep up, commits have to. */
 const pagesMax = 32_000
+/** It grows no faster (4 GB per second), so its length is not asked for after each commit. */
+const pagesPerMsMax = 1000
 /** So many the writer copies itself, in about the time of a commit. With 1000 it takes twice as long (measured). */
 const restMax = 300
 /** After so many passes of the thread it copies what is left in any case: another one would leave as much. */
@@ -64,6 +66,8 @@ export function createCheckpoints(components: {
    */
   let heldPasses = 0
   let toldPages = 0
+  /** The WAL cannot be long before. */
+  let lookAtMs = 0
 
   const tell = (message: ToCheckpoint): void => port.postMessage(message)
 
@@ -137,8 +141,11 @@ export function createCheckpoints(components: {
         passes = 0
         return
       }
+      const now = performance.now()
+      if (now < lookAtMs) return
       const { pages } = wal.state()
       if (pages < pagesMin) {
+        lookAtMs = now + (pagesMin - pages) / pagesPerMsMax
         askedAt = 0
         heldPasses = 0
         tellLength(pages)

@@ -23,6 +23,10 @@ import type {
 
 /** A transaction takes no more once it has this much: bounds its latency and memory. */
 const groupBytesMax = 4 * 1024 * 1024
+/** After a commit the next one is waited for outside the event loop, whose way there and back costs as much as its rows. */
+const lingerMs = 2
+/** So often the event loop gets a turn all the same: there the end of the checkpoint thread is heard. */
+const turnMs = 100
 /** After so long without a commit, what is in the tail moves into the log. */
 const idleMs = 100
 /** Fewer stay where they are: readers mind them little, and every move costs some pages. */
@@ -40,12 +44,19 @@ const closeLockedMsMax = 1000
 
 invariant(parentPort !== null, 'sqlite-writer-thread runs as a worker thread only')
 const port = parentPort
-const { path, isClosing, packing } = workerData as WriterInit
+const { path, isClosing, sent, packing } = workerData as WriterInit
 
 let hasFailed = false
 
 const tell = (message: FromWriter): void => port.postMessage(message)
 const receive = (): ToWriter | undefined => receiveMessageOnPort(port)?.message as ToWriter | undefined
+
+function receiveWithin(waitMs: number): ToWriter | undefined {
+  const seen = Atomics.load(sent, 0)
+  const next = receive()
+  if (next !== undefined || Atomics.wait(sent, 0, seen, waitMs) === 'timed-out') return next
+  return receive()
+}
 
 /**
  * Another program has the database locked. That is no failure: nothing was begun, and nothing is acknowledged until it lets go.
@@ -129,6 +140,7 @@ function run(): void {
   })
 
   function work(first: ToWriter): void {
+    const turnAtMs = performance.now() + turnMs
     let next: ToWriter | undefined = first
     while (next !== undefined) {
       if (next.type === 'close') {
@@ -170,7 +182,7 @@ function run(): void {
         return next !== undefined
       })
       checkpoints.keepUp()
-      next ??= receive()
+      next ??= committedAtMs < turnAtMs ? receiveWithin(lingerMs) : receive()
     }
     idle = setTimeout(foldWhileIdle, idleMs)
   }

@@ -76,7 +76,8 @@ export async function startWriterClient(options: {
 }): Promise<WriterClient> {
   const { path, log, packing, thread = writerThread } = options
   const isClosing = new Int32Array(new SharedArrayBuffer(4))
-  const init: WriterInit = { path, isClosing, packing }
+  const sent = new Int32Array(new SharedArrayBuffer(4))
+  const init: WriterInit = { path, isClosing, sent, packing }
   const problems = createStoreProblems({ path, log })
   const worker = new Worker(thread, { workerData: init, name: 'glyn-store' })
   /** What the thread said first: a migration is given more time. */
@@ -102,8 +103,11 @@ export async function startWriterClient(options: {
   let closing: Promise<void> | null = null
   let isThreadDone = false
 
-  const tell = (message: ToWriter, transfer: ArrayBuffer[] = []): void =>
+  function tell(message: ToWriter, transfer: ArrayBuffer[] = []): void {
     worker.postMessage(message, transfer)
+    Atomics.add(sent, 0, 1)
+    Atomics.notify(sent, 0)
+  }
 
   function flush(): void {
     isFlushDue = false

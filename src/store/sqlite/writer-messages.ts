@@ -11,6 +11,8 @@ export interface WriterInit {
   readonly path: string
   /** One number: 1 once the store is to close. A thread that waits for a lock hears no message. */
   readonly isClosing: Int32Array
+  /** One number: the messages that were sent to the thread. It waits on this for the next one. */
+  readonly sent: Int32Array
   /** Left out: nothing is packed into blocks. */
   readonly packing?: PackingOptions | undefined
 }
