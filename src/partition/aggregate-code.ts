@@ -90,6 +90,9 @@ export function decideOrFail(
   }
 }
 
+/** With all of its group in memory. */
+export type DecidedOrFailed = Exclude<ReturnType<typeof decideOrFail>, { readonly type: 'missing' }>
+
 const contextOf = (
   { commandId, metadata }: CommandEnvelope,
   { id, sequence, timeMs }: { readonly id: string; readonly sequence: number; readonly timeMs: number },

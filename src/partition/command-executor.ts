@@ -1,9 +1,7 @@
 // Commands on the leader of their partition: each is decided on all that was proposed before it, and answered when what it was decided on,
 // and what it led to, is committed. One whose id has led to an outcome before gets that.
-import { reject } from '../core/aggregate.ts'
 import { invariant } from '../core/assert.ts'
 import { claimCommand, claimed, claimedTwice, heldBy, newClaims } from '../core/claims.ts'
-import type { Clock } from '../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import type { Decided, OtherChange } from '../core/decide.ts'
 import type { Member } from '../core/decide-in-group.ts'
@@ -11,64 +9,48 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
-import { copyState } from '../core/own-state.ts'
 import type { Positions } from '../core/position.ts'
-import { type RecordedEvent, type StoredEvent, toStoredEvents } from '../core/record.ts'
+import type { RecordedEvent } from '../core/record.ts'
 import { carriedIn, removedEvent } from '../core/retention.ts'
 import {
   type Forgotten,
   forgetIdPrefix,
-  forgottenEventType,
   isSystemType,
   ownIdPrefix,
-  processPrefix,
   removeIdPrefix,
 } from '../core/system-types.ts'
 import type { PairCounts, Timings } from '../core/timings.ts'
 import { parseToken } from '../core/token.ts'
-import {
-  type AggregateActor,
-  actorName,
-  hasEnded,
-  type Proposal,
-  type ProposalAnswer,
-} from './aggregate-actor.ts'
+import { type AggregateActor, actorName, hasEnded, type Proposal } from './aggregate-actor.ts'
 import type { AggregateActors } from './aggregate-actors.ts'
-import { type AggregateBindings, decideOrFail, findBinding, findBindingOrOpaque } from './aggregate-code.ts'
+import {
+  type AggregateBindings,
+  type DecidedOrFailed,
+  decideOrFail,
+  findBinding,
+  findBindingOrOpaque,
+} from './aggregate-code.ts'
 import type { Calls } from './calls.ts'
 import { type Claims, holderOf, holdsId, type Taking } from './claims.ts'
+import { type CommandAnswersInit, createCommandAnswers, type Others } from './command-answers.ts'
 import { createGroupCondition } from './group-condition.ts'
-import { Conflict, type Journal, NotNext, TryAgain } from './journal.ts'
+import { NotNext, TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
 import {
-  acceptedOnce,
-  acceptedWith,
   acceptedWithoutEvents,
   aggregateEnded,
-  fromKept,
   hasCondition,
-  isRemovedOutcome,
-  keptOutcomeKey,
-  keptOutcomeType,
   orConflict,
   refusalOf,
-  refuseLostAnswer,
   refuseOtherSequence,
   rejectedWith,
-  restoreOf,
   retriesKey,
-  takenKept,
-  toKeep,
-  toKeepOfRetry,
 } from './outcomes.ts'
-import type { OtherEvents, Proposals } from './proposals.ts'
+import { type RemoveOrder, refuseEnded, removeEvents, tellForgotten } from './own-decisions.ts'
+import type { OtherEvents } from './proposals.ts'
 import type { Refusals } from './refusals.ts'
-import { openRejection, sealRejection } from './sealed-rejections.ts'
 
-type DecidedOrFailed = Exclude<ReturnType<typeof decideOrFail>, { readonly type: 'missing' }>
 type Accepting = Extract<DecidedOrFailed, { readonly type: 'accepted' }>
-/** What a command has looked at in its group, by name. It stays in memory until there is an answer. */
-type Others = Map<string, AggregateActor>
 
 interface Deciding {
   readonly taking: Taking
@@ -79,18 +61,13 @@ interface Deciding {
 /** Of all commands that cannot look at others. */
 const noOthers: Others = new Map()
 
-export function createCommandExecutor(init: {
-  readonly clock: Clock
+interface CommandExecutorInit extends CommandAnswersInit {
   readonly log: Log
-  readonly journal: Pick<Journal, 'keepsRetries' | 'cipher'>
-  /** All members read rejections that are encrypted. */
-  readonly sealsRejections: () => boolean
   /** All members know aggregates whose first events count no more. */
   readonly mayRemove: () => boolean
   readonly aggregates: AggregateBindings
   readonly calls: Calls
   readonly actors: AggregateActors
-  readonly proposals: Proposals
   readonly claims: Claims
   readonly refusals: Refusals
   readonly timings: Timings
@@ -99,9 +76,13 @@ export function createCommandExecutor(init: {
   readonly recordGrouped: (type: string) => Promise<void> | undefined
   /** See `AggregateHostInit`. */
   readonly whenAllReached?: ((places: Positions) => Promise<void> | undefined) | undefined
-}): (partition: number, command: CommandEnvelope) => Promise<Outcome> {
-  const { clock, journal, aggregates, calls, actors, proposals, claims, refusals, recordGrouped, timings } =
-    init
+}
+
+export function createCommandExecutor(
+  init: CommandExecutorInit,
+): (partition: number, command: CommandEnvelope) => Promise<Outcome> {
+  const { clock, aggregates, calls, actors, proposals, claims, refusals, recordGrouped, timings } = init
+  const { answerOf, replayed, withoutEvents } = createCommandAnswers(init)
   const refuseChangedGroup = createGroupCondition({ aggregates, clock, log: init.log })
 
   async function executeOn(
@@ -329,132 +310,6 @@ export function createCommandExecutor(init: {
     )
   }
 
-  /** There may be nothing to store, but the answer speaks of a state: it must be the state of a leader, and a committed one. */
-  async function withoutEvents(
-    leadership: Leadership,
-    actor: AggregateActor,
-    envelope: CommandEnvelope,
-    { decided, others }: { readonly decided: DecidedOrFailed; readonly others: Others },
-  ): Promise<Outcome> {
-    const { commandId } = envelope
-    const sequence = actor.proposedSequence
-    actor.lastDecided = commandId
-    const keeping = decided.type === 'failed' ? undefined : keep(leadership, actor, envelope, decided)
-    if (keeping !== undefined) {
-      const kept = await answerOf(leadership, keeping, envelope, false)
-      // Of a retry only what is small is kept.
-      const isShortened = keeping.kind === 'kept retry' && decided.type === 'rejected'
-      return isShortened ? rejectedWith(decided.rejection, commandId) : kept
-    }
-    const { index, events } = await leadership.journal.confirm(latestOf(actor, others), commandId)
-    if (events.length > 0) return replayed(leadership, events, envelope)
-    if (decided.type === 'failed') throw decided.error
-    if (decided.type === 'rejected') return rejectedWith(decided.rejection, commandId)
-    const replicas = leadership.journal.replicasAt(index)
-    return acceptedWithoutEvents(envelope, {
-      sequence,
-      position: { partition: leadership.partition, index },
-      replicas,
-    })
-  }
-
-  /**
-   * What must be the outcome for ever: of a command that keeps its outcome, and of a retry, because an earlier attempt may still arrive,
-   * here or at the next leader. In the journal it comes after all that the decision was based on.
-   */
-  function keep(
-    leadership: Leadership,
-    actor: AggregateActor,
-    { commandId, command, metadata, keepsOutcome = false, retry }: CommandEnvelope,
-    decided: Decided,
-  ): Proposal | undefined {
-    if (!keepsOutcome && (retry !== true || !journal.keepsRetries || isSystemType(actor.key.type)))
-      return undefined
-    // It refuses whatever comes, for ever.
-    if (hasEnded(actor)) return undefined
-    const facts = { sequence: actor.proposedSequence, hasSubject: actor.definition.subject !== undefined }
-    const { events } = keepsOutcome
-      ? toKeep(facts.hasSubject ? sealed(decided, actor, commandId) : decided, facts.sequence)
-      : toKeepOfRetry(decided, facts)
-    return proposals.propose(leadership, actor, {
-      commandId,
-      timeMs: clock.wallTime(),
-      metadata: JSON.stringify(restoreOf(metadata)),
-      events,
-      stateAfter: undefined,
-      title: command.type,
-      kind: keepsOutcome ? 'kept outcome' : 'kept retry',
-      keepsOutcome,
-    })
-  }
-
-  function sealed(decided: Decided, actor: AggregateActor, commandId: string): Decided {
-    if (decided.type === 'accepted' || !init.sealsRejections()) return decided
-    const { rejection } = decided
-    return { type: 'rejected', rejection: sealRejection(journal.cipher, actor, { rejection, commandId }) }
-  }
-
-  function answerOf(
-    leadership: Leadership,
-    { actor, answer, record }: Proposal,
-    envelope: CommandEnvelope,
-    isReplayed: boolean,
-  ): Promise<Outcome> {
-    return answer.then(told => {
-      if (told.type !== 'committed') return notWritten(leadership, actor, told, envelope)
-      const { index, replicas, keys } = told
-      const rows = withKeys(toStoredEvents(record, { partition: leadership.partition, index }), keys)
-      return toOutcome(rows, envelope, { replicas, isReplayed })
-    })
-  }
-
-  async function notWritten(
-    leadership: Leadership,
-    actor: AggregateActor,
-    told: Exclude<ProposalAnswer, { type: 'committed' }>,
-    envelope: CommandEnvelope,
-  ): Promise<Outcome> {
-    if (told.type === 'unknown') throw told.error
-    const events = told.type === 'duplicate' ? told.events : await keptByOthers(leadership, envelope)
-    if (events.length === 0) throw new Conflict(actor)
-    return replayed(leadership, events, envelope)
-  }
-
-  /** Where others write too, one of them may have decided this command. */
-  async function keptByOthers(
-    { journal }: Leadership,
-    { aggregate, commandId, keepsOutcome }: CommandEnvelope,
-  ): Promise<readonly StoredEvent[]> {
-    if (keepsOutcome !== true) return []
-    const kept = await journal.readCommand(keptOutcomeKey(commandId), commandId)
-    return kept[0]?.type === takenKept.type ? await journal.readCommand(aggregate, commandId) : kept
-  }
-
-  function toOutcome(
-    events: readonly StoredEvent[],
-    envelope: CommandEnvelope,
-    facts: { readonly replicas: number; readonly isReplayed: boolean },
-  ): Outcome {
-    const accepted = acceptedWith(events, facts)
-    if (accepted.aggregate.type !== keptOutcomeType) return accepted
-    return fromKept(accepted, envelope, kept => openRejection(journal.cipher, kept, envelope))
-  }
-
-  /** The outcome that these events were the first time. */
-  function replayed(
-    { journal }: Leadership,
-    events: readonly StoredEvent[],
-    envelope: CommandEnvelope,
-  ): Outcome {
-    const [left] = events
-    if (left !== undefined && isRemovedOutcome(events, envelope.commandId))
-      return acceptedOnce(envelope, { left, replicas: journal.replicasAt(left.index) })
-    const lost = refuseLostAnswer(events, envelope)
-    if (lost !== undefined) return rejectedWith(lost, envelope.commandId)
-    const replicas = journal.replicasAt(events.at(-1)?.index ?? 0)
-    return toOutcome(events, envelope, { replicas, isReplayed: true })
-  }
-
   /** Undefined: it need not wait for the order of events. What is in the log of its own partition comes first anyway. */
   function whenInOrder(partition: number, { after }: CommandEnvelope): Promise<void> | undefined {
     if (after === undefined) return undefined
@@ -521,66 +376,6 @@ const memberOf = ({ definition, proposedState, proposedSequence }: AggregateActo
   definition,
   state: proposedState,
   sequence: proposedSequence,
-})
-
-/** The one whose last proposal is committed last: with it, all that the decision was based on. */
-function latestOf(actor: AggregateActor, others: Others): AggregateActor {
-  let latest = actor
-  for (const other of others.values())
-    if ((other.lastProposal?.index ?? 0) > (latest.lastProposal?.index ?? 0)) latest = other
-  return latest
-}
-
-/** As a later reader gets them. */
-const withKeys = (
-  rows: readonly StoredEvent[],
-  keys: readonly (string | undefined)[],
-): readonly StoredEvent[] =>
-  keys.length === 0
-    ? rows
-    : rows.map((row, place) => {
-        const key = keys[place]
-        return key === undefined ? row : { ...row, key }
-      })
-
-/** The data of a command that removes events. */
-export interface RemoveOrder {
-  readonly reason?: 'ended'
-  /** It has ended by itself, and somebody deletes it: at once, and from what a restore brings back. */
-  readonly isAgain?: boolean
-}
-
-/** All that it has, and nothing twice. */
-const removeEvents = (actor: AggregateActor, { reason, isAgain = false }: RemoveOrder): Decided => {
-  const { definition, proposedSequence: through } = actor
-  const isOver = through === 0 || (hasEnded(actor) && !isAgain)
-  return {
-    type: 'accepted',
-    events: isOver ? [] : [removedEvent(reason === undefined ? { through } : { through, reason })],
-    state: isOver ? actor.proposedState : copyState(definition.emptyState, true),
-  }
-}
-
-/** A process is told as of any refusal. Its own instances pass over what comes after their end, as they did before. */
-const refuseEnded = (
-  { key, proposedState: state }: AggregateActor,
-  { keepsOutcome }: Pick<CommandEnvelope, 'keepsOutcome'>,
-): DecidedOrFailed => {
-  if (key.type.startsWith(processPrefix)) return { type: 'accepted', events: [], state }
-  const error = aggregateEnded(key)
-  return keepsOutcome === true
-    ? { type: 'rejected', rejection: reject(error.code, error.message) }
-    : { type: 'failed', error }
-}
-
-/** Of an aggregate that has no events there is nothing to tell. */
-const tellForgotten = (actor: AggregateActor, forgotten: Forgotten): Decided => ({
-  type: 'accepted',
-  events:
-    actor.proposedSequence === 0 || hasEnded(actor)
-      ? []
-      : [{ type: forgottenEventType, version: 1, data: JSON.stringify(forgotten) }],
-  state: actor.proposedState,
 })
 
 /** Who tells whom, in numbers: for people who look at the flow of their application. */

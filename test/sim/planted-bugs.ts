@@ -640,7 +640,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 200,
     changes: [
       {
-        file: 'src/partition/command-executor.ts',
+        file: 'src/partition/command-answers.ts',
         find: '(retry !== true || ',
         replace: '(retry !== null || ',
       },

@@ -9,7 +9,7 @@ import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../.
 import type { NotReached } from '../../erasure/forgetting.ts'
 import { decodeJson, encodeJson, type Rpc } from '../../mesh/rpc.ts'
 import type { AggregateHost } from '../../partition/aggregate-host.ts'
-import type { RemoveOrder } from '../../partition/command-executor.ts'
+import type { RemoveOrder } from '../../partition/own-decisions.ts'
 import { readsType } from '../../reaction/not-through.ts'
 import { pause } from '../../time/waiting.ts'
 import type { NodeParts } from '../parts/node-parts.ts'

@@ -1,0 +1,50 @@
+// What is decided without the code of the type: that events are removed, that a subject is forgotten, that an aggregate has ended.
+import { reject } from '../core/aggregate.ts'
+import type { CommandEnvelope } from '../core/command.ts'
+import type { Decided } from '../core/decide.ts'
+import { copyState } from '../core/own-state.ts'
+import { removedEvent } from '../core/retention.ts'
+import { type Forgotten, forgottenEventType, processPrefix } from '../core/system-types.ts'
+import { type AggregateActor, hasEnded } from './aggregate-actor.ts'
+import type { DecidedOrFailed } from './aggregate-code.ts'
+import { aggregateEnded } from './outcomes.ts'
+
+/** The data of a command that removes events. */
+export interface RemoveOrder {
+  readonly reason?: 'ended'
+  /** It has ended by itself, and somebody deletes it: at once, and from what a restore brings back. */
+  readonly isAgain?: boolean
+}
+
+/** All that it has, and nothing twice. */
+export const removeEvents = (actor: AggregateActor, { reason, isAgain = false }: RemoveOrder): Decided => {
+  const { definition, proposedSequence: through } = actor
+  const isOver = through === 0 || (hasEnded(actor) && !isAgain)
+  return {
+    type: 'accepted',
+    events: isOver ? [] : [removedEvent(reason === undefined ? { through } : { through, reason })],
+    state: isOver ? actor.proposedState : copyState(definition.emptyState, true),
+  }
+}
+
+/** A process is told as of any refusal. Its own instances pass over what comes after their end, as they did before. */
+export const refuseEnded = (
+  { key, proposedState: state }: AggregateActor,
+  { keepsOutcome }: Pick<CommandEnvelope, 'keepsOutcome'>,
+): DecidedOrFailed => {
+  if (key.type.startsWith(processPrefix)) return { type: 'accepted', events: [], state }
+  const error = aggregateEnded(key)
+  return keepsOutcome === true
+    ? { type: 'rejected', rejection: reject(error.code, error.message) }
+    : { type: 'failed', error }
+}
+
+/** Of an aggregate that has no events there is nothing to tell. */
+export const tellForgotten = (actor: AggregateActor, forgotten: Forgotten): Decided => ({
+  type: 'accepted',
+  events:
+    actor.proposedSequence === 0 || hasEnded(actor)
+      ? []
+      : [{ type: forgottenEventType, version: 1, data: JSON.stringify(forgotten) }],
+  state: actor.proposedState,
+})
