@@ -84,6 +84,8 @@ export function startSweeper(init: {
   const { clock, log, store, closed } = init
   const { engine, host, state, dataPartitions } = init.parts
   const leaderships = new Map<number, Leadership>()
+  /** Partitions whose rounds fail as a whole: what their leaders know cannot be read, or not be written. */
+  const failing = new Map<number, { readonly text: string; readonly sinceMs: number }>()
 
   function termOf(partition: number): number | undefined {
     const status = engine.status(partition)
@@ -191,7 +193,7 @@ export function startSweeper(init: {
         scan.failure = null
       } catch (error) {
         if (closed.aborted || termOf(partition) !== term) return
-        scan.failure = `partition ${partition}: ${error instanceof Error ? error.message : String(error)}`
+        scan.failure = failureOf(partition, error)
       }
       const index = scan.failure === null ? scan.held.find(({ by }) => by.length > 0)?.event.index : 0
       if (index !== scan.standing?.index)
@@ -217,17 +219,27 @@ export function startSweeper(init: {
       const rules = state().level >= levelForRemovals ? init.rules() : []
       for (const partition of dataPartitions()) {
         const term = rules.length === 0 || closed.aborted ? undefined : termOf(partition)
-        if (term === undefined) leaderships.delete(partition)
-        else
-          await round(partition, term, rules).catch((error: unknown) =>
-            // A partition that takes nothing is told by others.
-            log.debug({ partition, error: String(error) }, 'retention: tried again with the next round'),
-          )
+        try {
+          if (term === undefined) leaderships.delete(partition)
+          else await round(partition, term, rules)
+          failing.delete(partition)
+        } catch (error) {
+          const sinceMs = failing.get(partition)?.sinceMs ?? clock.now()
+          failing.set(partition, { text: failureOf(partition, error), sinceMs })
+          // An election is enough for it. `status` tells what lasts.
+          log.debug({ partition, error: String(error) }, 'retention: tried again with the next round')
+        }
       }
       const steps = rules.flatMap(rule => (rule.keepMs === null ? [] : stepMsOf(rule)))
       await pause(clock, steps.length === 0 ? idleMs : Math.min(roundMsMax, ...steps), closed)
     }
   }
+
+  const heldByFailure = (owner: string, text: string, sinceMs: number): HeldUp => ({
+    ...{ owner, id: null, by: [{ text, nodes: [] }] },
+    sinceMs: toWallTime(sinceMs),
+  })
+  const toWallTime = (atMs: number): number => clock.wallTime() - (clock.now() - atMs)
 
   void run()
   return () => {
@@ -236,12 +248,15 @@ export function startSweeper(init: {
     )
     const all = scans.flatMap(({ owner, standing, failure, held }): readonly HeldUp[] => {
       if (standing === null) return []
-      const sinceMs = clock.wallTime() - (clock.now() - standing.sinceMs)
-      if (failure !== null) return [{ owner, id: null, by: [{ text: failure, nodes: [] }], sinceMs }]
+      if (failure !== null) return [heldByFailure(owner, failure, standing.sinceMs)]
+      const sinceMs = toWallTime(standing.sinceMs)
       const first = held.find(({ by }) => by.length > 0)
       return first === undefined ? [] : [{ owner, id: first.event.aggregateId, by: first.by, sinceMs }]
     })
-    const oldestLast = all.sort((a, b) => b.sinceMs - a.sinceMs)
+    const failed = [...failing.values()].flatMap(({ text, sinceMs }) =>
+      init.rules().map(({ owner }) => heldByFailure(owner, text, sinceMs)),
+    )
+    const oldestLast = [...all, ...failed].sort((a, b) => b.sinceMs - a.sinceMs)
     return [...new Map(oldestLast.map(one => [one.owner, one])).values()]
   }
 }
@@ -252,6 +267,9 @@ export const keptByStore = (rules: readonly Rule[], clock: Clock): readonly Held
     ...{ owner, id: null, sinceMs: clock.wallTime() },
     by: [{ text: 'nothing is removed from a shared store, so leave out keepFor', nodes: [] }],
   }))
+
+const failureOf = (partition: number, error: unknown): string =>
+  `partition ${partition}: ${error instanceof Error ? error.message : String(error)}`
 
 const stepMsOf = ({ keepMs }: Rule): number => Math.max(roundMsMin, (keepMs ?? 0) * precision)
 
