@@ -102,10 +102,13 @@ async function whatIsLeftBehind(
     const [key = ''] = leftPlaces(init.checkpointer, owner)
     if (!readsType(lastFilterOf(places, key), aggregate)) continue
     const isBehind = (places[key] ?? 0) < index
-    if (!isBehind && !(await parkedOfLeft(init, owner)).some(one => isSame(one.aggregate, aggregate)))
-      continue
+    const isUndone =
+      isBehind || (await parkedOfLeft(init, owner)).some(one => isSame(one.aggregate, aggregate))
+    // Events wait in instances, and timers ask again with them. Only the code of a process can tell which instances those are.
+    if (!isUndone && owner.kind === 'handler') continue
+    const why = isUndone ? 'has not handled all' : 'its instances may still need'
     lines.push(
-      `${text} has no file on this node, and has not handled all events of ${nameOf(aggregate)}: bring its file back, or see glyn-node left-behind`,
+      `${text} has no file on this node, and ${why} events of ${nameOf(aggregate)}: bring its file back, or see glyn-node left-behind`,
     )
   }
   return lines

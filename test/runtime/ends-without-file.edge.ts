@@ -1,0 +1,71 @@
+// Files come and go while events wait for their removal: who may come back holds it up, and is named.
+import t from 'tap'
+import type { NodeApi } from '../../src/api/node-api.ts'
+import { after, again } from '../../src/reaction/actions.ts'
+import { defineProcess } from '../../src/reaction/define-process.ts'
+import { createPlace } from '../reaction/on-a-node.ts'
+import { eventually } from './memory-cluster.ts'
+import { accountKeptFor, orderKeptFor } from './shop.ts'
+
+t.jobs = 4
+
+const typesOf = async (node: NodeApi, type: string, id: string): Promise<string> =>
+  (await node.loadEvents(type, id)).map(event => event.type).join(' ')
+const tell = (node: NodeApi, type: string, id: string, command: string) =>
+  node.execute(type, id, { type: command, data: {} })
+const caughtUp = (node: NodeApi): Promise<void> =>
+  eventually(async () => (await node.status()).reactions.every(({ lag }) => lag === 0), 'all is handled')
+
+/** What `status` says of the aggregate, once it says that its events stay, or the first of them is gone. */
+async function whyItStays(node: NodeApi, type: string, id: string): Promise<string> {
+  let text: string | undefined
+  await eventually(async () => {
+    text = (await node.status()).problems.find(one => one.includes(`events of ${type} ${id} stay`))
+    return text !== undefined || (await typesOf(node, type, id)).startsWith('glyn.Removed')
+  }, 'it is held up, or gone')
+  return text ?? 'they are gone'
+}
+
+t.test('a process whose file is gone keeps the events of its timers', async t => {
+  const reminder = defineProcess({
+    ...({ name: 'reminder', startFrom: 'beginning', emptyState: {} } as const),
+    filter: { aggregateTypes: ['account'] },
+    correlate: ({ aggregate }) => aggregate.id,
+    react: (_, { type }) => (type === 'Deposited' ? [after('1d', again(), { name: 'ask' })] : []),
+  })
+  const place = createPlace(t)
+  const first = await place.start({ aggregates: [accountKeptFor('1d')], processes: [reminder] })
+  for (const command of ['Deposit', 'CloseYear']) await tell(first, 'account', 'a', command)
+  await eventually(async () => (await first.status()).reactions[0]?.timers === 1, 'the timer is set')
+  await caughtUp(first)
+  await first.close()
+
+  const node = await place.start({ aggregates: [accountKeptFor('0s')] })
+  await eventually(async () => !/not known yet/.test(await whyItStays(node, 'account', 'a')), 'it is known')
+  t.match(await whyItStays(node, 'account', 'a'), /process reminder has no file on this node.*left-behind/)
+  await node.leftBehind.drop('process', 'reminder')
+  await eventually(async () => (await typesOf(node, 'account', 'a')) === 'glyn.Removed Carried', 'they go')
+})
+
+t.test('nor is an event deleted that waits in one of its instances', async t => {
+  const billing = defineProcess({
+    ...({ name: 'billing', startFrom: 'beginning', emptyState: {}, attempts: 1 } as const),
+    correlate: () => 'all',
+    react() {
+      throw new Error('no price')
+    },
+  })
+  const place = createPlace(t)
+  const aggregates = [orderKeptFor('1d')]
+  const first = await place.start({ aggregates, processes: [billing] })
+  await tell(first, 'order', 'o1', 'Placed')
+  await eventually(async () => (await first.processes.refused('billing')).length === 1, 'it waits')
+  await caughtUp(first)
+  await first.close()
+
+  const node = await place.start({ aggregates })
+  t.match(await node.deleteAggregate('order', 'o1', { timeoutMs: 1000 }), {
+    isDeleted: false,
+    waitsFor: [{ text: /process billing has no file on this node/ }],
+  })
+})
