@@ -90,14 +90,14 @@ const parkedOf = ({ environment, partition, term }: LeftBehindInit, { kind, name
     place: { partition, owner: kind === 'process' ? processKeys(name).in : `handler/${name}` },
   })
 
-/** What it has put aside. */
+/** What it has put aside, also in the place of others. */
 export async function parkedOfLeft(
   init: LeftBehindInit,
   owner: ReactionOwner,
 ): Promise<readonly ParkedEvent[]> {
-  const parked = parkedOf(init, owner)
-  await parked.open()
-  return parked.list()
+  const lists = allBehind(init.checkpointer, owner).map(one => parkedOf(init, one))
+  for (const parked of lists) await parked.open()
+  return lists.flatMap(parked => parked.list())
 }
 
 export async function countLeft(init: LeftBehindInit, owner: ReactionOwner): Promise<Leavings> {

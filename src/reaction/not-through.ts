@@ -3,7 +3,7 @@
 import type { AggregateKey } from '../core/command.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
-import { type LeftBehindInit, leftPlaces, parkedOfLeft } from './left-behind.ts'
+import { type LeftBehindInit, leftPlaces, parkedOfLeft, standInsOf } from './left-behind.ts'
 import { lastFilterOf } from './missed.ts'
 import { ownersOf, processKeys } from './names.ts'
 import { isSame, type ParkedOwner } from './parked-events.ts'
@@ -58,9 +58,12 @@ export async function whoIsNotThrough(
     if (!readsType(filter, aggregate)) continue
     const own = partition?.cursor(key)
     await look(`${kind} ${name}`, own?.status().position, own)
-    // What handlers without a file have left, it does in their place.
-    for (const cursor of partition?.standIns(key) ?? [])
-      await look(`${kind} ${name}`, cursor.status().position, cursor)
+    // What handlers without a file have left, it does in their place: up to where it began itself, and no further.
+    for (const { key: other, through } of standInsOf(partition?.left()?.checkpointer.places() ?? {}, key)) {
+      const cursor = partition?.cursor(other)
+      const place = cursor?.status().position
+      await look(`${kind} ${name}`, place !== undefined && place >= through ? index : place, cursor)
+    }
   }
   for (const consumer of consumers) {
     if (!readsType(consumer.filter, aggregate)) continue
@@ -101,7 +104,9 @@ async function whatIsLeftBehind(
     const owner = { kind: kind === 'handler' ? kind : 'process', name } as const
     const [key = ''] = leftPlaces(init.checkpointer, owner)
     if (!readsType(lastFilterOf(places, key), aggregate)) continue
-    const isBehind = (places[key] ?? 0) < index
+    const isBehind = [{ key, through: index }, ...standInsOf(places, key)].some(
+      one => (places[one.key] ?? 0) < Math.min(one.through, index),
+    )
     const isUndone =
       isBehind || (await parkedOfLeft(init, owner)).some(one => isSame(one.aggregate, aggregate))
     // Events wait in instances, and timers ask again with them. Only the code of a process can tell which instances those are.

@@ -8,7 +8,6 @@ const readers = [{ kind: 'handler', name: 'mail', key: 'handler/mail', filter: {
 t.test('a place that is not known is not past anything', async t => {
   const partition = {
     cursor: () => undefined,
-    standIns: () => [],
     consumer: () => ({ status: async () => ({ places: null }) }),
     left: () => ({ checkpointer: { places: () => ({}) } }),
   } as never

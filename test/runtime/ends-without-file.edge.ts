@@ -2,8 +2,9 @@
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { after, again } from '../../src/reaction/actions.ts'
+import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { createPlace } from '../reaction/on-a-node.ts'
+import { createPlace, type Place } from '../reaction/on-a-node.ts'
 import { eventually } from './memory-cluster.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
@@ -67,5 +68,45 @@ t.test('nor is an event deleted that waits in one of its instances', async t => 
   t.match(await node.deleteAggregate('order', 'o1', { timeoutMs: 1000 }), {
     isDeleted: false,
     waitsFor: [{ text: /process billing has no file on this node/ }],
+  })
+})
+
+const mailing = (name: string, fails: boolean) =>
+  defineHandler({
+    ...({ name, onError: 'park', attempts: 1 } as const),
+    handle({ aggregate }) {
+      if (fails && aggregate.id === 'unsent') throw new Error('no such address')
+    },
+  })
+
+/** `letters` has taken over from `mail`, which had put an event of the order `unsent` aside. */
+async function handOver(place: Place, { fails }: { readonly fails: boolean }) {
+  const aggregates = [orderKeptFor('1d')]
+  const first = await place.start({ aggregates, handlers: [mailing('mail', true)] })
+  await caughtUp(first)
+  await tell(first, 'order', 'unsent', 'Placed')
+  await eventually(async () => (await first.handlers.parked('mail')).length === 1, 'it is put aside')
+  await first.close()
+  const node = await place.start({ aggregates, handlers: [mailing('letters', fails)] })
+  await caughtUp(node)
+  await node.leftBehind.handOver('handler', 'mail', { to: 'letters' })
+  return node
+}
+
+t.test('a handler that has done what another one left holds up nothing', async t => {
+  const node = await handOver(createPlace(t), { fails: false })
+  await tell(node, 'order', 'later', 'Placed')
+  t.match(await node.deleteAggregate('order', 'later', { timeoutMs: 3000 }), { isDeleted: true })
+})
+
+t.test('what it has not done of that stays when its own file goes', async t => {
+  const place = createPlace(t)
+  const before = await handOver(place, { fails: true })
+  await eventually(async () => (await before.handlers.parked('letters'))[0]?.attempts === 2, 'it fails, too')
+  await before.close()
+  const node = await place.start({ aggregates: [orderKeptFor('1d')] })
+  t.match(await node.deleteAggregate('order', 'unsent', { timeoutMs: 1000 }), {
+    isDeleted: false,
+    waitsFor: [{ text: /handler letters has no file on this node/ }],
   })
 })
