@@ -110,3 +110,28 @@ t.test('what it has not done of that stays when its own file goes', async t => {
     waitsFor: [{ text: /handler letters has no file on this node/ }],
   })
 })
+
+t.test('an aggregate that was closed before its type lost `ends` keeps its events, and is named', async t => {
+  const { ends: _, ...endless } = orderKeptFor('0s')
+  const place = createPlace(t)
+  const first = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
+  const ends = async (id: string, types: string): Promise<void> => {
+    await tell(first, 'order', id, 'Delivered')
+    await eventually(async () => (await typesOf(first, 'order', id)) === types, `${id} has ${types}`)
+  }
+  await ends('gone', 'glyn.Removed')
+  const backup = first.backup()[Symbol.asyncIterator]()
+  await backup.next()
+  await Promise.all(['o1', 'o2'].map(id => ends(id, 'Delivered glyn.Removed')))
+  await first.close()
+
+  const node = await place.start({ aggregates: [endless], partitions: 1 })
+  t.match(await whyItStays(node, 'order', 'o1'), /no longer says ends.*glyn-node delete order o1/)
+  await t.rejects(tell(node, 'order', 'o1', 'Returned'), { code: 'AGGREGATE_ENDED' })
+  t.match(await node.deleteAggregate('order', 'o1'), { isDeleted: true })
+  t.match(await whyItStays(node, 'order', 'o2'), /no longer says ends/)
+  await node.close()
+
+  const back = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
+  await eventually(async () => (await typesOf(back, 'order', 'o2')) === 'glyn.Removed', 'it goes after all')
+})

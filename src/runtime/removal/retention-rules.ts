@@ -8,6 +8,7 @@ import type { EventFilter } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import {
   forgottenEventType,
+  isSystemType,
   ownIdPrefix,
   processPrefix,
   type Released,
@@ -25,6 +26,7 @@ import {
   type Reacted,
   reactedType,
 } from '../../reaction/process-aggregate.ts'
+import type { EventKind } from '../../store/store.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import { remove } from './delete-aggregate.ts'
 import { type Answers, byText, type Holders, whyUnloaded } from './holders.ts'
@@ -61,6 +63,7 @@ export interface RulesInit {
   readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
   /** Old events of this node are compressed. */
   readonly compresses: boolean
+  readonly eventKinds: () => readonly EventKind[]
 }
 
 /** The last event of an aggregate that has ended. Null: it has gone on, or is dealt with. */
@@ -214,7 +217,35 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     return [release(own, 'ended', null), end]
   }
 
+  /** Who takes `ends` out may want to keep the events, so the second step is not taken. But nothing takes the first one back. */
+  const naming: Rule['act'] = async (partition, events) => {
+    const held: Held[] = []
+    for (const event of events) {
+      const { aggregateType: type, aggregateId: id, sequence } = event
+      const [before] = await host.loadEvents(
+        partition,
+        { type, id },
+        { fromSequence: sequence - 1, limit: 1 },
+      )
+      if (before === undefined || before.sequence >= sequence) continue
+      const text = `it has ended and takes no commands, but its type no longer says ends: put that back, or glyn-node delete ${type} ${id}`
+      held.push({ event, by: [{ text, nodes: [holders.ownName()] }] })
+    }
+    return held
+  }
+
+  /** They go on from where the rule that releases them was. */
+  function rulesOfFormerEnds(): readonly Rule[] {
+    const types = init
+      .eventKinds()
+      .flatMap(({ aggregateType, eventType }) => (eventType === removedEventType ? aggregateType : []))
+    return [...new Set(types)]
+      .filter(type => !isSystemType(type) && aggregates.get(type)?.definition.ends === undefined)
+      .map(type => ({ ...release({ type, owner: type }, 'ended', null), act: naming }))
+  }
+
   return () => [
+    ...rulesOfFormerEnds(),
     ...[...aggregates.values()].flatMap(({ definition }) => rulesOfType(definition)),
     ...reactions.ending().flatMap(rulesOfProcess),
   ]

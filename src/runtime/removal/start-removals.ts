@@ -22,13 +22,16 @@ export function startRemovals(
     readonly parts: NodeParts
     readonly aggregates: RulesInit['aggregates']
     /** Null: the events rest in a shared store. */
-    readonly store: Pick<LocalStore, 'readPartition' | 'fetch' | 'compresses'> | null
+    readonly store: Pick<LocalStore, 'readPartition' | 'fetch' | 'compresses' | 'eventKinds'> | null
     readonly closed: AbortSignal
   },
 ): Removals {
   const { clock, store } = init
   const holders = createHolders(init)
-  const rules = createRules({ ...init, holders, compresses: store?.compresses === true })
+  const rules = createRules({
+    ...{ ...init, holders, compresses: store?.compresses === true },
+    eventKinds: () => store?.eventKinds() ?? [],
+  })
   return {
     deleteAggregate: createDeleteAggregate({ ...init, holders }),
     heldUp: store === null ? () => keptByStore(rules(), clock) : startSweeper({ ...init, store, rules }),
