@@ -365,7 +365,8 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     urge: (name, partition, action) => find(name).urge(partition, action),
     unclaimedReadModels() {
       if (realFolder === null) return []
-      const claimed = storedNames()
+      // One that is closing keeps its name, and is in `status` no more.
+      const claimed = new Set([...lives].map(life => names.get(life)?.formerly))
       const unclaimed = listReadModels(realFolder).filter(name => !claimed.has(name))
       return unclaimed.map(name => placesOf(realFolder, name).path)
     },

@@ -174,6 +174,7 @@ export function createNodeApi(init: {
     ...{ ...init, self: mesh.peerId, store: isShared ? null : store, consumersApi: consumers },
     here: {
       queries: partition => placesOfQueries(queries.host, partition),
+      unclaimed: () => queries.host.unclaimedReadModels(),
       copies: () => copies,
       archive: init.archive,
     },

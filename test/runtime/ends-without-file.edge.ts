@@ -1,4 +1,6 @@
 // Files come and go while events wait for their removal: who may come back holds it up, and is named.
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { after, again } from '../../src/reaction/actions.ts'
@@ -134,4 +136,24 @@ t.test('an aggregate that was closed before its type lost `ends` keeps its event
 
   const back = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
   await eventually(async () => (await typesOf(back, 'order', 'o2')) === 'glyn.Removed', 'it goes after all')
+})
+
+const revenue = (filter: string, handle = ''): string => `
+import { defineQuery } from 'glyn-node'
+export default defineQuery({ name: 'revenue', filter: { aggregateTypes: [${filter}] }, handle() { ${handle} } })
+`
+
+t.test('a query whose file is gone keeps what has ended, for as long as its read model is kept', async t => {
+  const place = createPlace(t)
+  place.write({ 'queries/revenue.ts': revenue("'order'") })
+  const node = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
+  await tell(node, 'order', 'o1', 'Delivered')
+  await tell(node, 'order', 'o2', 'Placed')
+  rmSync(join(place.folder, 'config', 'queries', 'revenue.ts'))
+  t.match(await whyItStays(node, 'order', 'o1'), /a query whose file is gone.*revenue\.db/)
+  t.match(await node.deleteAggregate('order', 'o2'), {
+    isDeleted: true,
+  })
+  rmSync(join(place.folder, 'data', 'queries', 'revenue.db'))
+  await eventually(async () => (await typesOf(node, 'order', 'o1')) === 'glyn.Removed', 'they go')
 })

@@ -54,6 +54,8 @@ export const backupFrom = (heads: Positions): Copy => ({ name: 'a backup', filte
 /** Of one member. */
 export interface HoldersHere {
   queries(partition: number): Promise<readonly QueryPlace[]>
+  /** As `unclaimedReadModels` of its queries. None when left out. */
+  unclaimed?(): readonly string[]
   copies(): Iterable<Copy>
   /** Null: it has none. */
   archive(): Pick<ArchiveState, 'token'> | null
@@ -61,6 +63,8 @@ export interface HoldersHere {
 
 interface MemberAnswer {
   readonly queries: readonly QueryPlace[]
+  /** Files of read models whose queries are gone, and may come back. */
+  readonly unclaimed: readonly string[]
   readonly copies: readonly (Omit<Copy, 'ends'> & { readonly index: number })[]
   /** How far the archive has the partition, as far as this member has read that back. Null: it has no archive. */
   readonly archived: number | null
@@ -110,6 +114,8 @@ export function createHolders(init: HoldersInit): Holders {
   const ownName = (): string => state().nodes.get(self)?.name ?? self
 
   const answerHere = async (partition: number): Promise<MemberAnswer> => ({
+    // In one turn with the queries: the file of one may come or go.
+    unclaimed: here.unclaimed?.() ?? [],
     queries: await here.queries(partition),
     copies: [...here.copies()].map(({ ends, ...copy }) => ({ ...copy, index: ends.get(partition) ?? 0 })),
     archived: archivedOf(here.archive(), partition),
@@ -294,6 +300,11 @@ function linesOf(
         ? [`how far its queries are is not known (${answer}): start it, or remove it from the cluster`]
         : [
             ...answer.queries.filter(({ filter }) => reads(filter)).flatMap(ofQuery),
+            // It hears of a deletion when it is back. Whether it needs what has ended only its file can say.
+            ...(purpose !== 'delete' && reads({}) ? answer.unclaimed : []).map(
+              path =>
+                `a query whose file is gone may come back and need them: its read model is kept for a day, unless you remove ${path}`,
+            ),
             ...answer.copies.filter(isInTheWay).map(({ name }) => `${name} is being made`),
           ]
     return texts.map(text => ({ node, text }))
