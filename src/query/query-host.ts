@@ -70,8 +70,8 @@ export interface QueryHost {
   deliver(message: QueryMessage): void
   /** Sorted by name. */
   status(): readonly QueryStatus[]
-  /** What each query hears that has loaded, sorted by name. */
-  reads(): readonly ({ readonly name: string } & QueryReads)[]
+  /** What each query hears that has loaded, sorted by name. `next`: a version that is being built. */
+  reads(): readonly ({ readonly name: string; readonly next?: QueryReads } & QueryReads)[]
   /** What queries fail at now, by name. */
   failing(): readonly ({ readonly name: string } & FailingPartition)[]
   /** As {@link QueryLife.urge}. Throws UNKNOWN_QUERY. */
@@ -358,7 +358,8 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       [...lives]
         .flatMap(life => {
           const reads = life.reads()
-          return reads === null ? [] : [{ name: life.name, ...reads }]
+          const next = life.nextReads()
+          return reads === null ? [] : [{ name: life.name, ...reads, ...(next === null ? {} : { next }) }]
         })
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
     failing: () => [...lives].flatMap(life => life.failing().map(one => ({ ...one, name: life.name }))),

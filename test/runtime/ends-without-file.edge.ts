@@ -157,3 +157,15 @@ t.test('a query whose file is gone keeps what has ended, for as long as its read
   rmSync(join(place.folder, 'data', 'queries', 'revenue.db'))
   await eventually(async () => (await typesOf(node, 'order', 'o1')) === 'glyn.Removed', 'they go')
 })
+
+t.test('the next version of a query keeps the events of a type that only it reads', async t => {
+  const place = createPlace(t)
+  place.write({ 'queries/revenue.ts': revenue("'account'") })
+  const node = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
+  await tell(node, 'order', 'o1', 'Placed')
+  const failing = revenue("'account', 'order'", "throw new Error('no price')")
+  place.write({ 'queries/revenue.ts': failing.replace('handle()', "onError: 'retry', handle()") })
+  await eventually(() => place.lines.some(({ message }) => /no price/.test(message)), 'it is at the order')
+  await tell(node, 'order', 'o1', 'Delivered')
+  t.match(await whyItStays(node, 'order', 'o1'), /query revenue has not handled.*next version/)
+})

@@ -64,6 +64,8 @@ export interface QueryLife extends QueryNames {
   status(): QueryStatus
   /** What the version that answers hears. Null until it is loaded. */
   reads(): QueryReads | null
+  /** The same of the version that is being built. */
+  nextReads(): QueryReads | null
   /** Partitions at which the version that answers fails now, and where it stands there. */
   failing(): readonly FailingPartition[]
   /** It is tried again now, or what fails is put aside. False where nothing fails, or nobody knows yet which entry does. */
@@ -145,6 +147,10 @@ class Life implements QueryLife {
 
   reads(): QueryReads | null {
     return this.#serving.supervisor.reads
+  }
+
+  nextReads(): QueryReads | null {
+    return this.#building?.supervisor.reads ?? null
   }
 
   failing(): readonly FailingPartition[] {

@@ -346,11 +346,13 @@ export async function placesOfQueries(
   }
   return await Promise.all(
     queries.status().map(async ({ name, state, reason, positions, building, parked, held }) => {
-      const { form = 'definition', filter = {}, needsEnded = true } = reads.get(name) ?? {}
+      const { form = 'definition', filter = {}, needsEnded = true, next } = reads.get(name) ?? {}
       const isKnown = reads.has(name)
       const why = reason === undefined ? '' : `: ${reason}`
       return {
-        ...{ name, form, filter, needsEnded: isKnown && needsEnded },
+        ...{ name, form, filter: next === undefined ? filter : withTypesOf(next.filter, filter) },
+        // One that is being built holds everything up by its place, and is named for that.
+        needsEnded: isKnown && needsEnded && next === undefined,
         index: isKnown && building === null ? (positions[partition] ?? 0) : 0,
         standing: building === null ? `it is ${state}${why}` : 'its next version is being built',
         parked: parked + held === 0 ? [] : await parkedOf(name),
@@ -358,6 +360,11 @@ export async function placesOfQueries(
     }),
   )
 }
+
+const withTypesOf = ({ aggregateTypes: more }: EventFilter, { aggregateTypes, ...rest }: EventFilter) =>
+  aggregateTypes === undefined || more === undefined
+    ? rest
+    : { ...rest, aggregateTypes: [...aggregateTypes, ...more] }
 
 /** One that cannot be loaded holds up no other. Throws all other errors. */
 export function whyUnloaded(aggregate: AggregateKey, error: unknown): string {
