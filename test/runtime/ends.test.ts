@@ -8,6 +8,7 @@ import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { placesOfQueries } from '../../src/runtime/removal/holders.ts'
+import { createPlace } from '../reaction/on-a-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { gather } from '../support/gather.ts'
 import { startQueryNode } from '../support/query-node.ts'
@@ -211,4 +212,18 @@ t.test('the example, with days for seconds', async t => {
     { type: 'BalanceCarried', amount: 12 },
     { type: 'Booked', amount: 1 },
   ])
+})
+
+t.test('an event that was split ends its aggregate only where one of its parts does', async t => {
+  const split = (data: unknown) => [{ type: (data as { now: string }).now, data: {} }]
+  const upcast = { Changed: { into: ['Packed', 'Delivered'], split } }
+  const aggregates = [{ ...orderKeptFor('0s'), upcast }]
+  const place = createPlace(t)
+  const before = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
+  for (const now of ['Packed', 'Delivered'])
+    await before.execute('order', now, { type: 'Changed', data: { now } })
+  await before.close()
+  const node = await place.start({ aggregates, partitions: 1 })
+  await has(node, 'order', 'Delivered', 'glyn.Removed')
+  t.equal(await typesOf(node, 'order', 'Packed'), 'Changed')
 })

@@ -16,7 +16,7 @@ import {
   releasedEventType,
   removedEventType,
 } from '../../core/system-types.ts'
-import { currentTypes } from '../../core/upcast.ts'
+import { currentTypes, upcastEvent } from '../../core/upcast.ts'
 import type { NotReached } from '../../erasure/forgetting.ts'
 import { type LastEvent, readsType } from '../../reaction/not-through.ts'
 import { keyOf } from '../../reaction/parked-events.ts'
@@ -69,6 +69,19 @@ export interface RulesInit {
 /** The last event of an aggregate that has ended. Null: it has gone on, or is dealt with. */
 type FindEnd = (end: StoredEvent) => Promise<(LastEvent & { readonly sequence: number }) | null>
 
+/**
+ * Of an event whose stored type may be an end. Which parts one of a split type has, only its data say: where they are forgotten, it is an end only if
+ * every part would be. Throws AGGREGATE_FAILED.
+ */
+function isEnd(definition: AnyAggregate, storedType: string, { type, version, data }: StoredEvent): boolean {
+  const ends = (now: string): boolean => definition.ends?.events.includes(now) === true
+  if (type === forgottenEventType) return currentTypes(definition, storedType).every(ends)
+  if (ends(type)) return true
+  return upcastEvent(definition, { type, version, data: JSON.parse(data) as unknown }).some(part =>
+    ends(part.type),
+  )
+}
+
 /** Returns those of the code of now. */
 export function createRules(init: RulesInit): () => readonly Rule[] {
   const { holders, aggregates } = init
@@ -103,13 +116,13 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
       return events.map(event => ({ event, by }))
     }
 
-  const lastOfAggregate: FindEnd = async end => {
+  async function lastOfAggregate(definition: AnyAggregate, end: StoredEvent): ReturnType<FindEnd> {
     const { partition, index, sequence } = end
     const aggregate = keyOf(end)
     const rest = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: lastEventsMax })
-    const last = rest.at(-1)
+    const [opened, last] = [rest[0], rest.at(-1)]
     const isOver = rest.every(event => event.index === index || event.type === forgottenEventType)
-    return last === undefined || !isOver
+    return opened === undefined || last === undefined || !isOver || !isEnd(definition, end.type, opened)
       ? null
       : { aggregate, partition, index: last.index, sequence: last.sequence }
   }
@@ -199,7 +212,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
       },
       filter: { aggregateTypes: [type] },
       isMeant: event => currentTypes(definition, event.type).some(now => ends.events.includes(now)),
-      act: ending(lastOfAggregate),
+      act: ending(event => lastOfAggregate(definition, event)),
     }
     return [...carried, release(own, 'ended', null), end]
   }
