@@ -73,7 +73,11 @@ export function createRemovalMarks(init: {
   const over = new AbortController()
   let cancel = (): void => {}
 
-  const commitIndexOf = (partition: number): number => engine.status(partition)?.commitIndex ?? 0
+  /** As far as the store has it: a replica hears of a commit before it has written the entry. */
+  function commitIndexOf(partition: number): number {
+    const { commitIndex = 0, durableIndex = 0 } = engine.status(partition) ?? {}
+    return Math.min(commitIndex, durableIndex)
+  }
 
   /** A log that was given up, or another one, is looked through from its beginning. What was left to an archive was looked through before. */
   function placeOf(partition: number): number {
