@@ -162,12 +162,12 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
     ...{ clock, cipher, journal, aggregates, calls, actors, proposals, claims, refusals, recordGrouped },
   }
   const sealsRejections = init.sealsRejections ?? (() => false)
+  const mayRemove = init.mayRemove ?? (() => false)
   const execute = createCommandExecutor({
-    ...{ ...parts, log, sealsRejections, timings, traffic },
-    mayRemove: init.mayRemove ?? (() => false),
+    ...{ ...parts, log, sealsRejections, mayRemove, timings, traffic },
     whenAllReached: init.whenAllReached,
   })
-  const append = createEventAppender(parts)
+  const append = createEventAppender({ ...parts, mayRemove })
   const reads = createAggregateReads(parts)
   /** What the code says of a type that has history may be wrong: until that is known, nobody is told that there is none. */
   const recorded = <Result>(type: string, action: () => Promise<Result>): Promise<Result> => {

@@ -37,6 +37,8 @@ export function createEventAppender(init: {
   readonly calls: Calls
   readonly actors: AggregateActors
   readonly proposals: Proposals
+  /** All members know aggregates whose first events count no more. */
+  readonly mayRemove: () => boolean
 }): (partition: number, appends: readonly Append[]) => Promise<readonly AppendAnswer[]> {
   const { clock, cipher, aggregates, calls, actors, proposals } = init
   /** In this turn. */
@@ -78,6 +80,10 @@ export function createEventAppender(init: {
     if (hasEnded(actor)) throw aggregateEnded(append.aggregate)
     const { proposedSequence } = actor
     if (expectedSequence !== sequenceBefore(actor, append)) return leadership.journal.judge(actor, append)
+    if (events[0]?.type === removedEventType && !init.mayRemove()) {
+      const text = `${append.aggregate.type}/${append.aggregate.id}: ${removedEventType} has to wait until all members run 0.4.0, and the level of the cluster has risen`
+      throw new GlynError('UNAVAILABLE', text)
+    }
     try {
       actor.proposedSequence = expectedSequence
       const proposal = proposals.propose(leadership, actor, {

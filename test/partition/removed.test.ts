@@ -118,3 +118,17 @@ t.test('nobody is told that another one of the group has ended before that is co
   await Promise.all([removal, refusal])
   t.same(told, ['AGGREGATE_ENDED'])
 })
+
+t.test('what is left of one is not imported while a member would take it for damage', async t => {
+  const solo = await startSingleHost()
+  t.teardown(() => solo.stop())
+  const answers = await solo.host.append(partition, [
+    {
+      ...{ partition, aggregate: key, expectedSequence: 2, commandId: `${removeIdPrefix}2` },
+      ...{ timeMs: 1, metadata: '{}' },
+      events: [{ type: removedEventType, version: 1, data: '{"through":2}' }],
+    },
+  ])
+  t.match(answers, [{ type: 'failed', error: { code: 'UNAVAILABLE', message: /all members run 0\.4\.0/ } }])
+  t.equal(await solo.host.sequenceOf(partition, key), 0)
+})
