@@ -12,7 +12,7 @@ import { seldom } from '../time/seldom.ts'
 import { pause } from '../time/waiting.ts'
 import { type PendingTimer, timerKey } from './checkpoint-aggregate.ts'
 import { dueId } from './derived-id.ts'
-import { instanceType, type Reacted } from './process-aggregate.ts'
+import { instanceType, processOf, type Reacted } from './process-aggregate.ts'
 import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 
 /** The wall clock is looked at so often: it may be set. */
@@ -318,12 +318,17 @@ interface Asked {
 
 /** The event with which `react` is asked again, for the command of the timer that this step has set. */
 export async function askedBy(
-  { readEvent }: Pick<ReactionEnvironment, 'readEvent'>,
-  step: Pick<StoredEvent, 'data'>,
+  { readEvent, log }: Pick<ReactionEnvironment, 'readEvent' | 'log'>,
+  step: Pick<StoredEvent, 'data' | 'aggregateType' | 'aggregateId'>,
   { name, signal }: { readonly name: string; readonly signal: AbortSignal },
 ): Promise<Asked> {
   const place = (JSON.parse(step.data) as Reacted).timers?.find(timer => timer.name === name)?.again
   if (place === undefined) return {}
   const [row] = await readEvent(place, { timeoutMs: readTimeoutMs, signal })
-  return row === undefined ? {} : { event: toEventEnvelope(row), ...partIn(row) }
+  if (row !== undefined) return { event: toEventEnvelope(row), ...partIn(row) }
+  const [process, instance] = [processOf(step.aggregateType), step.aggregateId]
+  const event = `${place.aggregate.type}/${place.aggregate.id}/${place.sequence}`
+  const text = `process/${process}: timer ${name} of ${instance} does nothing: its event ${event} is removed, or left out by upcast`
+  log.warn({ process, instance }, text)
+  return {}
 }

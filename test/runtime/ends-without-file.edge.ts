@@ -6,6 +6,7 @@ import type { NodeApi } from '../../src/api/node-api.ts'
 import { after, again } from '../../src/reaction/actions.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
+import type { Reacted } from '../../src/reaction/process-aggregate.ts'
 import { createPlace, type Place } from '../reaction/on-a-node.ts'
 import { eventually } from './memory-cluster.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
@@ -168,4 +169,21 @@ t.test('the next version of a query keeps the events of a type that only it read
   await eventually(() => place.lines.some(({ message }) => /no price/.test(message)), 'it is at the order')
   await tell(node, 'order', 'o1', 'Delivered')
   t.match(await whyItStays(node, 'order', 'o1'), /query revenue has not handled.*next version/)
+})
+
+t.test('a timer that would ask again with a deleted event says that it does nothing', async t => {
+  const reminder = defineProcess({
+    ...({ name: 'reminder', startFrom: 'beginning', emptyState: {} } as const),
+    correlate: ({ aggregate }) => aggregate.id,
+    react: (_, { type }) => (type === 'Placed' ? [after('10s', again(), { name: 'ask' })] : []),
+  })
+  const place = createPlace(t)
+  const node = await place.start({ aggregates: [orderKeptFor('1d')], processes: [reminder] })
+  await tell(node, 'order', 'o1', 'Placed')
+  t.match(await node.deleteAggregate('order', 'o1'), { isDeleted: true })
+  await eventually(async () => {
+    const steps = await node.loadEvents('glyn.process.reminder', 'o1')
+    return steps.some(({ data }) => (data as Reacted).input.type === 'timer')
+  }, 'it has fired')
+  t.match(place.lines.map(({ message }) => message).join('\n'), /timer ask of o1 .*order\/o1\/1 is removed/)
 })
