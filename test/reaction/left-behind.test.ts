@@ -103,6 +103,11 @@ t.test('the place and the parked events of a handler whose file is gone', async 
   await next.settle(1)
   t.same(handled, [], 'nothing comes again')
   t.same(await leftOf(next.reactions), [])
+  t.match(
+    next.reactions.lastReader(1),
+    { name: null },
+    'what is done in the place of another keeps no events from the archive',
+  )
   await next.reactions.drain()
   partition.happen('d')
   const letters = { kind: 'handler', name: 'letters' } as const
