@@ -186,7 +186,9 @@ export function startSweeper(init: {
       const progress = before.rules[rule.key] ?? noProgress
       const scan = led.scans.get(rule.key) ?? newScan(rule, progress)
       led.scans.set(rule.key, scan)
-      const head = engine.status(partition)?.commitIndex ?? 0
+      // Followers may commit what the leader has not written yet.
+      const { commitIndex = 0, durableIndex = 0 } = engine.status(partition) ?? {}
+      const head = Math.min(commitIndex, durableIndex)
       try {
         const found = await sweep(partition, rule, scan, { progress, ageMs: ageNow(), head })
         if (found !== undefined) news[rule.key] = found
