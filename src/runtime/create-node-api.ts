@@ -53,6 +53,7 @@ import { createAggregateApi } from './aggregate-api.ts'
 import { createConsumerLeaders } from './consumer-leaders.ts'
 import { createConsumerList } from './consumer-list.ts'
 import { createConsumersApi } from './consumers.ts'
+import { endedHere } from './ended-here.ts'
 import { createFailuresApi } from './failures.ts'
 import { keepRefusals } from './keep-refusals.ts'
 import { createLeftBehindApi } from './left-behind.ts'
@@ -123,6 +124,7 @@ export function createNodeApi(init: {
     here: reference =>
       notReachedHere({
         aggregates: parts.erasure.aggregatesOf(reference),
+        ended: keys => endedHere(parts, store, keys),
         queries: queries.host,
         reactions: parts.reactions,
         consumers: () => consumers.list({ timeoutMs: consumersTimeoutMs }),

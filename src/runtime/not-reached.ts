@@ -5,7 +5,7 @@ import type { ConsumerStatus } from '../api/consumers-api.ts'
 import { type ClusterState, checkMember } from '../cluster/cluster-state.ts'
 import type { AggregateKey } from '../core/command.ts'
 import type { EventFilter } from '../core/event-filter.ts'
-import { forgottenEventType } from '../core/system-types.ts'
+import { forgottenEventType, removedEventType } from '../core/system-types.ts'
 import type { NotReached } from '../erasure/forgetting.ts'
 import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
 import { keptOutcomeType } from '../partition/outcomes.ts'
@@ -24,6 +24,8 @@ const parkedMax = 10_000
 interface Sources {
   /** Those that the subject has keys for. */
   readonly aggregates: readonly AggregateKey[]
+  /** Those of them that are deleted or have ended. The leader of each says it. */
+  readonly ended: (aggregates: readonly AggregateKey[]) => Promise<readonly AggregateKey[]>
   readonly queries: Pick<QueryHost, 'status' | 'ask' | 'reads' | 'unclaimedReadModels'>
   readonly reactions: Pick<Reactions, 'reads'>
   readonly consumers: () => Promise<readonly Pick<ConsumerStatus, 'name' | 'filter'>[]>
@@ -38,6 +40,7 @@ const everywhere =
 /** Of one node, a line each. Empty for a subject that nothing was encrypted for. */
 export async function notReachedHere({
   aggregates,
+  ended,
   queries,
   reactions,
   consumers,
@@ -83,6 +86,11 @@ export async function notReachedHere({
   if (told.length > 0)
     lines.push(
       `read models of ${told.join(', ')}: each gets ${forgottenEventType}, and its handle deletes what it has. Check that this is everything`,
+    )
+  const untold = (await ended(aggregates)).map(nameOf)
+  if (untold.length > 0)
+    lines.push(
+      `deleted or ended, and so without ${forgottenEventType}: ${untold.join(', ')}. On every node, readers keep what they have not deleted on ${removedEventType}: rebuild such queries, and tell other systems yourself`,
     )
   for (const path of queries.unclaimedReadModels())
     lines.push(

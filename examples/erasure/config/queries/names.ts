@@ -1,7 +1,7 @@
-import { defineQuery, type Forgotten } from 'glyn-node'
+import { defineQuery, type Forgotten, type RemovedEvent } from 'glyn-node'
 import type { CustomerEvent } from '../aggregates/customer.ts'
 
-export default defineQuery<CustomerEvent | { type: 'glyn.Forgotten'; data: Forgotten }>({
+export default defineQuery<CustomerEvent | { type: 'glyn.Forgotten'; data: Forgotten } | RemovedEvent>({
   name: 'names',
   init(db) {
     db.pragma('secure_delete = on')
@@ -11,7 +11,8 @@ export default defineQuery<CustomerEvent | { type: 'glyn.Forgotten'; data: Forgo
     for (const { type, data } of events) {
       if (type === 'Registered')
         db.prepare('insert into names values (?, ?, ?)').run(id, data.name, data.email)
-      if (type === 'glyn.Forgotten') db.prepare('delete from names where id = ?').run(id)
+      if (type === 'glyn.Forgotten' || type === 'glyn.Removed')
+        db.prepare('delete from names where id = ?').run(id)
     }
   },
   answer: {
