@@ -80,6 +80,8 @@ export interface Reactions
   reloadHandler(file: PluginFile): void
   /** A new process, or other code for one whose instances go on where they are. Throws INVALID_ARGUMENT for a name that is taken. */
   reloadProcess(process: HostedProcess): void
+  /** All files of processes that cannot be loaded now. Nobody knows which events they want, so none are removed. */
+  setUnloadedProcesses(files: readonly string[]): void
   /** Programs outside of the cluster that share its events. */
   readonly consumers: ConsumerHost
   /**
@@ -120,6 +122,7 @@ export function createReactions(init: ReactionsInit): Reactions {
   const headsOfKey = new Map<string, ReadonlyMap<number, number> | undefined>()
   /** By key: see `onMisnamed`. */
   const misnamed = new Map<string, LastError>()
+  let unloadedProcesses: readonly string[] = []
   let isDraining = false
   const hosted = createHostedReactions({
     ...init,
@@ -283,8 +286,9 @@ export function createReactions(init: ReactionsInit): Reactions {
       const process = processOf(last.aggregate.type)
       if (process !== undefined) return whatIsUndone(last, { partition, process })
       const readers = hosted.reads().map(one => ({ ...one, key: hosted.find(one.kind, one.name).key }))
+      const unloaded = [...hosted.unloadedFiles(), ...unloadedProcesses]
       return [
-        ...hosted.unloadedFiles().map(file => `${file} has not loaded, and may want these events`),
+        ...unloaded.map(file => `${file} has not loaded, and may want these events`),
         ...(await whoIsNotThrough(last, { partition, readers, consumers })),
       ]
     },
@@ -298,6 +302,9 @@ export function createReactions(init: ReactionsInit): Reactions {
       const { name, formerly = name } = process.definition
       if (hosted.addProcess(process) === 'new') headsOfKey.set(processKeys(formerly).in, heads())
       refresh()
+    },
+    setUnloadedProcesses(files) {
+      unloadedProcesses = files
     },
     async drain() {
       isDraining = true

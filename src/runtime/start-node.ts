@@ -181,6 +181,7 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
       },
     })
     ending.onClose(() => parts.stop())
+    parts.reactions.setUnloadedProcesses(reacting.unloaded)
     // Before this node leads anything: what a handler starts from is what was committed before.
     await parts.reactions.start()
     parts.start()
@@ -349,6 +350,8 @@ interface GatheredReactions {
   readonly processes: readonly HostedProcess[]
   /** Files that are not used, a line each: path and cause. */
   readonly problems: readonly string[]
+  /** Files of processes that have failed. */
+  readonly unloaded: readonly string[]
   /** All files of processes that were read. */
   readonly parts: Awaited<ReturnType<typeof loadReactions>>['parts']
 }
@@ -359,7 +362,7 @@ async function gatherReactions({
   processes = [],
 }: CompleteNodeOptions): Promise<GatheredReactions> {
   const inCode = processes.map(definition => ({ definition, file: null }))
-  if (configDirectory === null) return { handlers, processes: inCode, problems: [], parts: [] }
+  if (configDirectory === null) return { handlers, processes: inCode, problems: [], unloaded: [], parts: [] }
   const folders = {
     handlers: join(configDirectory, 'handlers'),
     processes: join(configDirectory, 'processes'),
@@ -369,6 +372,7 @@ async function gatherReactions({
     handlers: [...handlers, ...found.handlers],
     processes: [...inCode, ...found.processes],
     problems: found.problems,
+    unloaded: found.unloaded,
     parts: found.parts,
   }
 }

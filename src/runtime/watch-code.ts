@@ -149,7 +149,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
       handlers: join(configDirectory, 'handlers'),
       processes: join(configDirectory, 'processes'),
     }
-    const { processes, problems, parts: files } = await loadReactions(folders, generation)
+    const { processes, problems, unloaded, parts: files } = await loadReactions(folders, generation)
     for (const problem of problems) log.error({}, problem)
     for (const hosted of processes) {
       const { name } = hosted.definition
@@ -161,6 +161,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
         log.error({}, error instanceof Error ? error.message : String(error))
       }
     }
+    parts.reactions.setUnloadedProcesses(unloaded)
     tellGone(changed)
     return files
   }

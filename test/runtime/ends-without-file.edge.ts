@@ -187,3 +187,24 @@ t.test('a timer that would ask again with a deleted event says that it does noth
   }, 'it has fired')
   t.match(place.lines.map(({ message }) => message).join('\n'), /timer ask of o1 .*order\/o1\/1 is removed/)
 })
+
+const billing = `
+import { defineProcess } from 'glyn-node'
+export default defineProcess({ name: 'billing', startFrom: 'beginning', emptyState: {}, correlate: () => 'all', react: () => [] })
+`
+
+t.test('the file of a process that has never loaded holds up everything, until it loads', async t => {
+  const place = createPlace(t)
+  place.write({ 'processes/billing.ts': `${billing}throw new Error('no price list')` })
+  const node = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1, reload: true })
+  await tell(node, 'order', 'o1', 'Delivered')
+  await tell(node, 'order', 'o2', 'Placed')
+  t.match(await node.deleteAggregate('order', 'o2', { timeoutMs: 1000 }), {
+    isDeleted: false,
+    waitsFor: [{ text: /billing\.ts has not loaded/ }],
+  })
+  t.match(await whyItStays(node, 'order', 'o1'), /billing\.ts has not loaded/)
+  place.write({ 'processes/billing.ts': billing })
+  await eventually(async () => (await typesOf(node, 'order', 'o1')) === 'glyn.Removed', 'they go')
+  t.match(await node.loadEvents('glyn.process.billing', 'all'), [{}, {}], 'it was told of both')
+})
