@@ -67,6 +67,28 @@ t.test('exports and backups from before, between and after make whole clusters',
   }
 })
 
+t.test('a backup knows the commands whose events are removed, and an export does not', async t => {
+  const folder = directoryOf(t)
+  const deposit = (node: NodeApi) =>
+    node.execute('account', 'x', { type: 'Deposit', data: {} }, { commandId: 'early' })
+  const cli = async (...words: readonly string[]) => t.match(await runCli(folder, words), { code: 0 })
+  const { node } = await serveNode(t, join(folder, 'old'), shop('0s'))
+  await deposit(node)
+  await run(node, 'account', 'CloseYear')
+  await eventually(async () => (await contents(node)) === ', glyn.Removed Carried', 'it is removed')
+  await cli('export', 'all.ndjson', '--data-dir', 'old')
+  await cli('backup', 'all.backup', '--data-dir', 'old')
+
+  await cli('restore', 'all.backup', '--data-dir', 'restored')
+  const restored = await serveNode(t, join(folder, 'restored'), shop('90d'))
+  await t.rejects(deposit(restored.node), { code: 'OUTCOME_REMOVED' })
+
+  const imported = await serveNode(t, join(folder, 'imported'), shop('90d'))
+  await cli('import', 'all.ndjson', '--data-dir', 'imported')
+  await deposit(imported.node)
+  t.match(await imported.node.loadAggregate('account', 'x'), { state: { balance: 2 } }, 'as the manual says')
+})
+
 t.test('the archive has what has ended before it goes, and brings it back', async t => {
   const folder = directoryOf(t)
   mkdirSync(join(folder, 'archive'))
