@@ -132,6 +132,19 @@ t.test('nothing leaves where the archive is damaged', async t => {
   t.equal(archivedIn(store), 0)
 })
 
+t.test('a block that is damaged on the node stays, fails no write, and holds up no others', async t => {
+  const { store, path, leaving } = await nodeWithArchive(t, { events: 60 })
+  const database = new Database(path)
+  database.exec(
+    'update blocks set text = zeroblob(50) where partition = 1 and 30 between first_idx and last_idx',
+  )
+  database.close()
+  await leaving.work()
+  t.strictSame(leaving.state(), { heldUpBy: null, damage: null })
+  t.ok(archivedIn(store) > 100, `${archivedIn(store)} entries`)
+  t.throws(() => store.log(1).entries(30, 30, 1e9), { code: 'STORE_CORRUPT' })
+})
+
 t.test('a block that a reader has open is written anew and leaves: it reads no less', async t => {
   const { store, leaving } = await nodeWithArchive(t, { events: 60 })
   const before = store.readPartition(1, everything).events

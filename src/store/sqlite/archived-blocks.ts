@@ -11,6 +11,7 @@ import type {
   FetchedBlock,
   LeavingBlock,
 } from '../archivable.ts'
+import type { Block } from '../block.ts'
 import { restOf } from '../block-rest.ts'
 import { allEvents } from './block-tables.ts'
 import { plainBytes } from './log-entries.ts'
@@ -112,6 +113,15 @@ export function readArchivedBlocks(database: Database): ArchivedBlocks {
   }
 }
 
+/** Null also for a damaged text, which must not end the writer: that block stays as it is, and whoever reads it is told. */
+function restOfWhole(block: Block): Block | null {
+  try {
+    return restOf(block)
+  } catch {
+    return null
+  }
+}
+
 export interface ArchivedBlocksWriter {
   /** To be called in a transaction. */
   leave(blocks: readonly LeavingBlock[]): void
@@ -161,7 +171,7 @@ export function writeArchivedBlocks(
         // It was given up, or has gone, meanwhile.
         if (found === undefined || Buffer.compare(found.hash, hash) !== 0) continue
         if (isArchived.get(block) !== undefined) continue
-        const rest = restOf({ ...found, firstIndex: 0, terms: [] })
+        const rest = restOfWhole({ ...found, firstIndex: 0, terms: [] })
         if (rest === null) continue
         showArchived(database)
         shorten.run(rest.textBytes, rest.linesBytes, rest.text, block)
