@@ -70,8 +70,12 @@ export function createBlockFetch(init: {
       await init.blocks.keep(ready)
       ready = []
     }
-    const take = async (from: Place, blocks: readonly ElsewhereBlock[]): Promise<void> => {
-      for await (const { block, entries } of blocksFrom(opened, { from, blocks, clock })) {
+    const take = async (
+      within: ArchiveReader,
+      from: Place,
+      blocks: readonly ElsewhereBlock[],
+    ): Promise<void> => {
+      for await (const { block, entries } of blocksFrom(within, { from, blocks, clock })) {
         const proven = chained(block, entries, archive.location)
         // The archive keeps what was deleted since. It is not written here again, nor sent to other replicas.
         const encoded = encode(block, init.blocks.entriesLeft(proven))
@@ -88,7 +92,7 @@ export function createBlockFetch(init: {
         const from = { series: first.series, number: first.increment }
         let fault: GlynError | undefined
         try {
-          await take(from, left)
+          await take(opened, from, left)
         } catch (error) {
           if (!hasCode(error, 'FILE_DAMAGED')) throw error
           fault = error
@@ -103,11 +107,15 @@ export function createBlockFetch(init: {
 
     async function takeAnywhere(block: ElsewhereBlock, error: GlynError): Promise<void> {
       for (const from of await placesFor(opened, block)) {
-        try {
-          await take(from, [{ ...block, series: from.series, increment: from.number }])
-          if (!left.includes(block)) return
-        } catch (again) {
-          if (!hasCode(again, 'FILE_DAMAGED')) throw again
+        // A later series may turn off within the block, and lack its rest: then the way is the one before that series was begun.
+        for (const all = [...opened.series()]; all.includes(from.series); all.pop()) {
+          const within = { ...opened, series: () => all }
+          try {
+            await take(within, from, [{ ...block, series: from.series, increment: from.number }])
+            if (!left.includes(block)) return
+          } catch (again) {
+            if (!hasCode(again, 'FILE_DAMAGED')) throw again
+          }
         }
       }
       throw error

@@ -1,0 +1,28 @@
+// What has left a node comes back while the archive has it, whatever was written there since.
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import type { Entry } from '../../src/raft/entry.ts'
+import { readElsewhere } from '../../src/store/read-elsewhere.ts'
+import type { LocalStore } from '../../src/store/store.ts'
+import { createChain } from '../store/entries.ts'
+import { nodeWithArchive } from './node-with-archive.ts'
+import { clusterId, startArchiver } from './some-archive.ts'
+
+const entriesOf = async (store: LocalStore, to = 1e6): Promise<readonly Entry[]> =>
+  await readElsewhere(store, () => store.log(1).entries(1, to, 1e9))
+
+t.test('a later series that turns off within a block, and lacks its rest, does not hide it', async t => {
+  for (const kind of ['not filled yet', 'of a copy of the cluster']) {
+    const { store, place, archive, entries, leaving } = await nodeWithArchive(t, { events: 60 })
+    await leaving.work()
+    const ends = store.archivable.ends(1, { afterIndex: 19, throughIndex: 20, limit: 1 })
+    t.strictSame(ends, [], 'no block ends with the first increment')
+    const chain = createChain({ from: entries.get(1)?.slice(0, 20) ?? [] })
+    if (kind !== 'not filled yet') for (let count = 0; count < 40; count += 1) chain.command('other')
+    const other = new Map([...entries, [1, chain.entries]])
+    await startArchiver(archive, { entries: other, grow() {}, lose() {} }).work()
+    t.strictSame(readdirSync(join(place, clusterId)).includes('0002'), true)
+    t.strictSame(await entriesOf(store), entries.get(1), kind)
+  }
+})
