@@ -63,7 +63,8 @@ export function createBlockFetch(init: {
   }
 
   async function fetchAll(blocks: readonly ElsewhereBlock[]): Promise<void> {
-    const opened = await open()
+    let opened = await open()
+    let isListedAgain = false
     const left = [...blocks].sort(byPlace)
     let ready: FetchedBlock[] = []
     const write = async (): Promise<void> => {
@@ -106,6 +107,10 @@ export function createBlockFetch(init: {
     }
 
     async function takeAnywhere(block: ElsewhereBlock, error: GlynError): Promise<void> {
+      // The list that is remembered may be older than the end of the block.
+      if (!isListedAgain) reader = undefined
+      isListedAgain = true
+      opened = await open()
       for (const from of await placesFor(opened, block)) {
         // A later series may turn off within the block, and lack its rest: then the way is the one before that series was begun.
         for (const all = [...opened.series()]; all.includes(from.series); all.pop()) {
