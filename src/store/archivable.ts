@@ -32,6 +32,8 @@ export interface ArchivableBlocks {
   leave(blocks: readonly LeavingBlock[]): Promise<void>
   /** The entries, with what stands in the place of those whose events this store has removed. */
   entriesLeft(entries: readonly Entry[]): readonly Entry[]
+  /** Whether the block had the command that a removed entry remembers. */
+  hadCommand(block: number, removed: Entry): boolean
   /** Events that came back are here until others need the room. */
   keep(blocks: readonly FetchedBlock[]): Promise<void>
   /** From now on `LocalStore.fetch` asks here. */

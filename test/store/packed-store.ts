@@ -55,6 +55,7 @@ export function openPackedStore(
   const archivable: ArchivableBlocks = {
     ends: reader.archived.ends,
     entriesLeft: reader.entriesLeft,
+    hadCommand: reader.archived.hadCommand,
     lastArchived: reader.archived.last,
     leave: async blocks => writer.leaveBlocks(blocks),
     keep: async blocks => writer.keepFetched(blocks),

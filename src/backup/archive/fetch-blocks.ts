@@ -8,6 +8,7 @@ import type { Entry } from '../../raft/entry.ts'
 import type { ArchivableBlocks, FetchedBlock } from '../../store/archivable.ts'
 import { encodeBlock } from '../../store/block.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
+import { isWithinRun } from '../../store/removed-entry.ts'
 import { createOneAtATime, nextTurn, withHardDeadline } from '../../time/waiting.ts'
 import { type ArchiveReader, forwards, ignoreDamage, readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
@@ -36,7 +37,7 @@ export function createBlockFetch(init: {
   readonly clock: Clock
   readonly log: Log
   readonly cluster: () => string
-  readonly blocks: Pick<ArchivableBlocks, 'keep' | 'entriesLeft'>
+  readonly blocks: Pick<ArchivableBlocks, 'keep' | 'entriesLeft' | 'hadCommand'>
   readonly closed: AbortSignal
   readonly waitMsMax?: number
   readonly againMs?: number
@@ -77,7 +78,7 @@ export function createBlockFetch(init: {
       blocks: readonly ElsewhereBlock[],
     ): Promise<void> => {
       for await (const { block, entries } of blocksFrom(within, { from, blocks, clock })) {
-        const proven = chained(block, entries, archive.location)
+        const proven = chained(block, withEnd(block, entries, init.blocks), archive.location)
         // The archive keeps what was deleted since. It is not written here again, nor sent to other replicas.
         const encoded = encode(block, init.blocks.entriesLeft(proven))
         left.splice(
@@ -254,6 +255,20 @@ const lacking = (
     'FILE_DAMAGED',
     `the entries ${firstIndex} to ${lastIndex} of partition ${partition} are not where they were, from increment ${number} of series ${series} on`,
   )
+
+/**
+ * What was copied again from a node with other blocks may have a run of removed entries across the end of this one, and no hash there. Then the
+ * command that the entry remembers has to be one of this block, and it gets the hash that was kept.
+ */
+function withEnd(
+  block: ElsewhereBlock,
+  found: readonly Entry[],
+  blocks: Pick<ArchivableBlocks, 'hadCommand'>,
+): readonly Entry[] {
+  const last = found.at(-1)
+  if (last === undefined || !isWithinRun(last) || !blocks.hadCommand(block.number, last)) return found
+  return found.with(-1, { ...last, payload: Uint8Array.from([...last.payload, ...block.hash]) })
+}
 
 /** With their hashes. Throws FILE_DAMAGED for entries that do not lead to the hash that was kept. */
 function chained(block: ElsewhereBlock, found: readonly Entry[], location: string): readonly Entry[] {

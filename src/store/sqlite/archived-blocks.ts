@@ -13,7 +13,7 @@ import type {
 } from '../archivable.ts'
 import type { Block } from '../block.ts'
 import { restOf } from '../block-rest.ts'
-import { allEvents } from './block-tables.ts'
+import { allEvents, commandBitsDefault, hashOfMemory } from './block-tables.ts'
 import { plainBytes } from './log-entries.ts'
 
 /** `increment`: that of the archive with the first entry of the block. */
@@ -69,6 +69,7 @@ export interface ArchivedBlocks {
   last: ArchivableBlocks['lastArchived']
   /** As `ArchivableBlocks.ends`. */
   ends(...range: Parameters<ArchivableBlocks['ends']>): readonly BlockEnd[]
+  hadCommand: ArchivableBlocks['hadCommand']
 }
 
 const nothingArchived: ArchivedBlocks = {
@@ -76,13 +77,14 @@ const nothingArchived: ArchivedBlocks = {
   fetched: () => undefined,
   last: () => undefined,
   ends: () => [],
+  hadCommand: () => false,
 }
 
 /** False in a database that no node of this release has written. */
 export const hasArchivedBlocks = (database: Database): boolean =>
   database.prepare("select 1 from sqlite_schema where name = 'fetched_blocks'").get() !== undefined
 
-export function readArchivedBlocks(database: Database): ArchivedBlocks {
+export function readArchivedBlocks(database: Database, commandBits = commandBitsDefault): ArchivedBlocks {
   if (!hasArchivedBlocks(database)) return nothingArchived
   const readPlace = database.prepare<[number], ArchivePlace>(
     'select series, increment from archived_blocks where block = ?',
@@ -102,7 +104,12 @@ export function readArchivedBlocks(database: Database): ArchivedBlocks {
      from blocks left join archived_blocks on block = number
      where blocks.partition = ? and blocks.last_idx > ? and blocks.last_idx <= ? order by blocks.last_idx limit ?`,
   )
+  const readCommand = database.prepare<[number, number]>(
+    'select 1 from block_commands where hash = ? and block = ?',
+  )
   return {
+    hadCommand: (block, { payload }) =>
+      readCommand.get(hashOfMemory(payload, commandBits), block) !== undefined,
     placeOf: block => readPlace.get(block),
     fetched: block => readFetched.get(block),
     last: partition => readLast.get(partition),

@@ -44,7 +44,7 @@ export type SqliteReader = Pick<
 > &
   Required<Pick<LocalStore, 'readBlocks'>> & {
     statistics(): Omit<StoreStatistics, 'commits'>
-    readonly archived: Pick<ArchivedBlocks, 'ends' | 'last'>
+    readonly archived: Pick<ArchivedBlocks, 'ends' | 'last' | 'hadCommand'>
     entriesLeft(entries: readonly Entry[]): readonly Entry[]
   }
 
@@ -392,7 +392,7 @@ export function createSqliteReader(
     recover: database.transaction(recover),
     log: logOf,
     readBlocks: database.transaction(blocks.readBlocks),
-    archived: readArchivedBlocks(database),
+    archived: readArchivedBlocks(database, commandBits),
     entriesLeft: entries => [...removals.entriesLeft(entries)],
     readAggregate,
     readCommand,

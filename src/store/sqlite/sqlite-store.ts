@@ -90,6 +90,7 @@ function createStore(components: {
   const archivable: ArchivableBlocks = {
     ends: (partition, range) => read(() => reader.archived.ends(partition, range)),
     entriesLeft: entries => read(() => reader.entriesLeft(entries)),
+    hadCommand: (block, removed) => read(() => reader.archived.hadCommand(block, removed)),
     leave: leaving => writer.archived({ leaving }),
     async keep(fetched) {
       await writer.archived({ fetched })
