@@ -194,7 +194,7 @@ t.test('a node from which nothing could ever leave is refused, with what to do',
   const whole = { topic: 'x', dataDirectory: t.testdir(), keepLocalMs: 86_400_000 }
   const archive = 'file:///mnt/archive'
   const refusals: readonly (readonly [NodeOptions, RegExp])[] = [
-    [{ ...whole, compressAfter: 0 }, /is 24 h 0 min, and there is no archive.*--archive file:/],
+    [{ ...whole, compressAfter: 0 }, /is 24 h, and there is no archive.*--archive file:/],
     [{ ...whole, archive }, /only compressed events can leave.*--compress-after/],
     [{ ...whole, archive, compressAfter: 0, dataDirectory: null }, /rest in memory/],
     [{ ...whole, store: createMemorySharedStore() }, /not on the nodes; allowed: left out/],

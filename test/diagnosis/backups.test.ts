@@ -29,7 +29,7 @@ t.test('a series that stops is told after two days, or after twice its usual tim
   t.equal(told(laptop, [at(47 * hourMs), at(71 * hourMs)]), 'nothing', 'one of a night may fail')
   t.equal(told(laptop, [at(49 * hourMs), at(73 * hourMs)]), 'late: the newest backup is 2 d 1 h old')
   t.equal(told(laptop, [at(13 * dayMs), at(20 * dayMs)]), 'nothing', 'weekly ones')
-  t.equal(told(laptop, [at(15 * dayMs), at(22 * dayMs)]), 'late: the newest backup is 15 d 0 h old')
+  t.equal(told(laptop, [at(15 * dayMs), at(22 * dayMs)]), 'late: the newest backup is 15 d old')
 })
 
 t.test(

@@ -158,7 +158,7 @@ const cases: readonly (readonly [
         consumer({ name: 'held', lag: 1, lagSeconds: 2700 }),
       ],
     },
-    /^consumer invoices is 7 entries behind, and no program has asked for its events for 2 h 0 min: start its program, or, .* glyn-node consumers remove invoices$/,
+    /^consumer invoices is 7 entries behind, and no program has asked for its events for 2 h: start its program, or, .* glyn-node consumers remove invoices$/,
     /^consumer failing failed at an event, which is tried again: no such table\. Later events of its partition wait$/,
     /^consumer parking has parked an event that it failed at: glyn-node consumers parked parking; then retry or drop$/,
     /^consumer held is 45 min.* behind in one partition or more, an entry in all/,
