@@ -16,8 +16,8 @@ export interface SeaweedFs {
 
 const startMsMax = 60_000
 
-/** Throws when there is none on this machine, or when it does not start. */
-export async function startSeaweedFs(folder: string): Promise<SeaweedFs> {
+/** Throws when there is none on this machine, or when it does not start. `before`: one that was stopped, and comes back at its address. */
+export async function startSeaweedFs(folder: string, before?: SeaweedFs): Promise<SeaweedFs> {
   if (spawnSync('weed', ['version']).error !== undefined)
     throw new Error('SeaweedFS is not installed: no weed on the PATH (conda-forge has it as seaweedfs)')
   const data = join(folder, 'data')
@@ -27,7 +27,10 @@ export async function startSeaweedFs(folder: string): Promise<SeaweedFs> {
   ]
   writeFileSync(join(folder, 's3.json'), JSON.stringify({ identities }))
   // For each port it also takes the one 10,000 above.
-  const port = 20_000 + Math.floor(Math.random() * 1000) * 5
+  const port =
+    before === undefined
+      ? 20_000 + Math.floor(Math.random() * 1000) * 5
+      : Number(new URL(before.endpoint).port) - 3
   const ports = ['master', 'volume', 'filer', 's3'].map((part, place) => `-${part}.port=${port + place}`)
   const child: ChildProcess = spawn(
     'weed',

@@ -1,0 +1,64 @@
+// Old events that rest in a bucket of a real server only, which is killed and comes back.
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { defineAggregate } from '../../src/core/aggregate.ts'
+import { startNode } from '../../src/runtime/start-node.ts'
+import { eventually } from '../runtime/memory-cluster.ts'
+import { directoryOf } from '../support/directory-of.ts'
+import { gather } from '../support/gather.ts'
+import { credentials, startSeaweedFs } from './start-seaweedfs.ts'
+
+// Before the client looks for credentials elsewhere.
+process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
+process.env['AWS_ACCESS_KEY_ID'] = credentials.accessKey
+process.env['AWS_SECRET_ACCESS_KEY'] = credentials.secretKey
+
+const counter = defineAggregate({
+  type: 'counter',
+  emptyState: { total: 0 },
+  handle: (_state, _command: { type: 'Add'; data: object }) => ({ type: 'Added', data: {} }),
+  apply: state => ({ total: state.total + 1 }),
+})
+const pace = { blocks: { charactersMin: 2000 }, archiveEveryMs: 200, newestEntries: 10 }
+
+t.setTimeout(300_000)
+
+t.test('old events leave to a bucket, are refused while it is away, and come back', async t => {
+  const folder = directoryOf(t)
+  process.chdir(folder)
+  writeFileSync(join(folder, 'package.json'), '{ "private": true }')
+  let server = await startSeaweedFs(folder)
+  t.teardown(() => server.stop())
+  // While the server makes itself ready for the first object.
+  const install = ['install', '--no-audit', '--no-fund', '@aws-sdk/client-s3@3']
+  t.equal(spawnSync('npm', install, { cwd: folder, stdio: 'inherit' }).status, 0)
+  const options = {
+    ...{ topic: 'old', dataDirectory: join(folder, 'node'), aggregates: [counter], partitions: 1 },
+    ...{ archive: `s3://glyn/old?endpoint=${server.endpoint}`, compressAfter: 0 },
+    ...{ keepLocalMs: 1, archiveAlone: true },
+  }
+  let node = await startNode(options, pace)
+  t.teardown(() => node.close())
+  const add = (id: string, length: number) =>
+    Promise.all(Array.from({ length }, () => node.execute('counter', id, { type: 'Add', data: {} })))
+  const left = async () => (await node.status({ own: true })).archive?.left
+
+  await add('old', 40)
+  // The newest entries never leave.
+  for (let round = 0; round < 8; round += 1) await add('busy', 125)
+  await eventually(async () => ((await left())?.entries ?? 0) > 50, 'they have left')
+  await node.close()
+  await server.stop()
+
+  node = await startNode(options, pace)
+  t.match(await add('new', 1), [{ type: 'accepted' }])
+  await t.rejects(node.loadAggregate('counter', 'old', { timeoutMs: 500 }), { code: 'UNAVAILABLE' })
+  await eventually(async () => /ECONNREFUSED/.test((await left())?.problem ?? ''), 'status says why')
+
+  server = await startSeaweedFs(folder, server)
+  t.match(await node.loadAggregate('counter', 'old', { timeoutMs: 60_000 }), { state: { total: 40 } })
+  t.equal((await gather(node.subscribe({ from: 'start', until: 'now' }))).length, 1041)
+  await eventually(async () => (await left())?.problem === null, 'the problem is over')
+})
