@@ -400,7 +400,7 @@ export const testedPromises: readonly TestedPromise[] = [
     tests: [
       'test/query/crash-at-every-step.test.ts',
       'test/e2e/query-kill.edge.ts',
-      'test/sim/reactions.test.ts',
+      'test/sim/reactions.edge.ts',
     ],
   },
   {
@@ -413,7 +413,7 @@ export const testedPromises: readonly TestedPromise[] = [
     name: 'isolation',
     holds: 'A query that fails, loops or needs too much memory affects nobody else',
     promisedIn: ['G6'],
-    tests: ['test/query/query-isolation.test.ts', 'test/runtime/poisonous-queries.test.ts'],
+    tests: ['test/query/query-isolation.edge.ts', 'test/runtime/poisonous-queries.test.ts'],
   },
   {
     name: 'closed',
