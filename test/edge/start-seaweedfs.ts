@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
+import { isFree } from '../support/postgres-server.ts'
 
 export const credentials = { accessKey: 'glyn', secretKey: 'only-for-this-test' }
 
@@ -26,11 +27,7 @@ export async function startSeaweedFs(folder: string, before?: SeaweedFs): Promis
     { name: 'test', credentials: [credentials], actions: ['Admin', 'Read', 'Write', 'List'] },
   ]
   writeFileSync(join(folder, 's3.json'), JSON.stringify({ identities }))
-  // For each port it also takes the one 10,000 above.
-  const port =
-    before === undefined
-      ? 20_000 + Math.floor(Math.random() * 1000) * 5
-      : Number(new URL(before.endpoint).port) - 3
+  const port = before === undefined ? await firstOfFreePorts() : Number(new URL(before.endpoint).port) - 3
   const ports = ['master', 'volume', 'filer', 's3'].map((part, place) => `-${part}.port=${port + place}`)
   const child: ChildProcess = spawn(
     'weed',
@@ -55,6 +52,19 @@ export async function startSeaweedFs(folder: string, before?: SeaweedFs): Promis
     signal: signal => void child.kill(signal),
     stop,
   }
+}
+
+/**
+ * Of four in a row. For each it also takes the one 10,000 above, so all stay below 20,000 together: from there on other tests take theirs,
+ * and from 32,768 on the system gives them to connections.
+ */
+async function firstOfFreePorts(): Promise<number> {
+  for (let attempt = 1; attempt <= 100; attempt += 1) {
+    const first = 7000 + Math.floor(Math.random() * 500) * 5
+    const ports = [0, 1, 2, 3].flatMap(place => [first + place, first + place + 10_000])
+    if ((await Promise.all(ports.map(isFree))).every(Boolean)) return first
+  }
+  throw new Error('no four ports in a row are free from 7000 to 9499')
 }
 
 async function isOpen(port: number): Promise<boolean> {

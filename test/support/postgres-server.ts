@@ -262,7 +262,7 @@ export async function freePort(): Promise<number> {
   throw new Error('a hundred ports from 20000 to 29999 are taken')
 }
 
-function isFree(port: number): Promise<boolean> {
+export function isFree(port: number): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const probe = createServer()
     probe.once('error', (error: NodeJS.ErrnoException) => {
