@@ -127,7 +127,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
   /** What each wants. Also those whose first place is not written down yet. */
   const opened = new Map<string, string>()
   /** Where the work of each ends: never, unless it is done in the place of another one. */
-  const ends = new Map<string, number>()
+  const lastIndexes = new Map<string, number>()
   let commitIndex = init.firstIndex
   /** Once it is read where the last leader was. */
   let begun:
@@ -254,7 +254,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
   ): Promise<void> {
     const { key, names } = reaction
     opened.set(key, wantsOf(reaction))
-    ends.set(key, through)
+    lastIndexes.set(key, through)
     const first = names && firstNameOf(positions, names)
     if (names !== undefined && first !== undefined) {
       const what = `${names.kind} ${names.name}: what it has done is stored under its first name, ${first}`
@@ -397,7 +397,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       let last: LastReader = { name: null, position: commitIndex }
       for (const [key, cursor] of cursors) {
         const { position } = cursor.status()
-        if (position >= (ends.get(key) ?? Number.POSITIVE_INFINITY)) continue
+        if (position >= (lastIndexes.get(key) ?? Number.POSITIVE_INFINITY)) continue
         const [kind, name] = key.split('/')
         if (position < last.position) last = { name: `${kind} ${name?.replace(/@\d+$/, '')}`, position }
       }

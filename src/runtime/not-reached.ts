@@ -4,6 +4,7 @@
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import { type ClusterState, checkMember } from '../cluster/cluster-state.ts'
 import type { AggregateKey } from '../core/command.ts'
+import { isGlynError } from '../core/errors.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import { forgottenEventType, removedEventType } from '../core/system-types.ts'
 import type { NotReached } from '../erasure/forgetting.ts'
@@ -14,6 +15,8 @@ import type { QueryHost } from '../query/query-host.ts'
 import type { ParkedList } from '../query/thread/parked-operations.ts'
 import { instanceType } from '../reaction/process-aggregate.ts'
 import type { Reactions } from '../reaction/reactions.ts'
+import type { LocalStore } from '../store/store.ts'
+import type { NodeParts } from './parts/node-parts.ts'
 
 const notReachedMethod = 'subject.not-reached'
 /** Who does not answer by then is named with that. */
@@ -36,6 +39,27 @@ interface Sources {
 /** Of every node: nothing in it knows where these are. */
 const everywhere =
   'logs, traces, error texts in `status` (until the node is restarted), exports (also unfinished ones, *.part), copies of the keys, and what was sent to other systems: delete them yourself'
+
+/** Which of them are deleted or have ended, and so get no word that a subject is forgotten. Only those that this node leads, and can load. */
+export async function endedHere(
+  { engine, host, partitionOf }: Pick<NodeParts, 'engine' | 'host' | 'partitionOf'>,
+  store: Pick<LocalStore, 'eventKinds'>,
+  aggregates: readonly AggregateKey[],
+): Promise<readonly AggregateKey[]> {
+  if (!store.eventKinds().some(({ eventType }) => eventType === removedEventType)) return []
+  const found = aggregates.map(async aggregate => {
+    const partition = partitionOf(aggregate)
+    if (engine.status(partition)?.canServe !== true) return []
+    try {
+      return (await host.load(partition, aggregate)).hasEnded === true ? [aggregate] : []
+    } catch (error) {
+      // It must not cost the rest of the list.
+      if (!isGlynError(error)) throw error
+      return []
+    }
+  })
+  return (await Promise.all(found)).flat()
+}
 
 /** Of one node, a line each. Empty for a subject that nothing was encrypted for. */
 export async function notReachedHere({

@@ -73,8 +73,8 @@ export function createRemovalMarks(init: {
   const over = new AbortController()
   let cancel = (): void => {}
 
-  /** As far as the store has it: a replica hears of a commit before it has written the entry. */
-  function commitIndexOf(partition: number): number {
+  /** Committed, and in the store: a replica hears of a commit before it has written the entry. */
+  function readableIndexOf(partition: number): number {
     const { commitIndex = 0, durableIndex = 0 } = engine.status(partition) ?? {}
     return Math.min(commitIndex, durableIndex)
   }
@@ -82,12 +82,12 @@ export function createRemovalMarks(init: {
   /** A log that was given up, or another one, is looked through from its beginning. What was left to an archive was looked through before. */
   function placeOf(partition: number): number {
     const known = places.get(partition)
-    if (known !== undefined && known <= commitIndexOf(partition)) return known
+    if (known !== undefined && known <= readableIndexOf(partition)) return known
     const first = store.archivable?.lastArchived(partition)?.lastIndex ?? 0
     const text = store.settings().get(settingOf(partition))
     if (text === undefined) return first
     const { index, hash } = JSON.parse(text) as Place
-    const isSame = index > first && index <= commitIndexOf(partition) && hashAt(partition, index) === hash
+    const isSame = index > first && index <= readableIndexOf(partition) && hashAt(partition, index) === hash
     return isSame ? index : first
   }
 
@@ -109,7 +109,7 @@ export function createRemovalMarks(init: {
     let afterIndex = placeOf(partition)
     let hasRemoved = false
     for (;;) {
-      const throughIndex = Math.min(commitIndexOf(partition), afterIndex + entriesPerLook)
+      const throughIndex = Math.min(readableIndexOf(partition), afterIndex + entriesPerLook)
       if (throughIndex <= afterIndex || over.signal.aborted) break
       const range = { afterIndex, throughIndex, limit: marksAtOnce, filter: { eventTypes: removingTypes } }
       const page = await readElsewhere(store, () => store.readPartition(partition, range))
@@ -131,13 +131,13 @@ export function createRemovalMarks(init: {
     for (const partition of init.dataPartitions()) {
       if (over.signal.aborted) return
       // Nothing that is committed now is such an event.
-      if (!hasAny) places.set(partition, commitIndexOf(partition))
+      if (!hasAny) places.set(partition, readableIndexOf(partition))
       else await lookAt(partition)
     }
   }
 
   async function lookHere(partition: number, index: number): Promise<void> {
-    for (const untilMs = clock.now() + commitMsMax; commitIndexOf(partition) < index; ) {
+    for (const untilMs = clock.now() + commitMsMax; readableIndexOf(partition) < index; ) {
       if (clock.now() >= untilMs || over.signal.aborted) return
       await pause(clock, commitLookMs, over.signal)
     }

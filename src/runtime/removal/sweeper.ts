@@ -5,6 +5,7 @@ import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
+import { messageOf } from '../../core/upcast.ts'
 import type { NotReached } from '../../erasure/forgetting.ts'
 import { readElsewhere } from '../../store/read-elsewhere.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -270,8 +271,7 @@ export const keptByStore = (rules: readonly Rule[], clock: Clock): readonly Held
     by: [{ text: 'nothing is removed from a shared store, so leave out keepFor', nodes: [] }],
   }))
 
-const failureOf = (partition: number, error: unknown): string =>
-  `partition ${partition}: ${error instanceof Error ? error.message : String(error)}`
+const failureOf = (partition: number, error: unknown): string => `partition ${partition}: ${messageOf(error)}`
 
 const stepMsOf = ({ keepMs }: Rule): number => Math.max(roundMsMin, (keepMs ?? 0) * precision)
 
