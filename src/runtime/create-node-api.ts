@@ -17,7 +17,7 @@ import type {
 import { suggesting } from '../api/suggest.ts'
 import { consumeEvents } from '../client/consume.ts'
 import { sendCommand } from '../client/remote-aggregates.ts'
-import { type ClusterSettings, replaceAfterMsDefault } from '../cluster/cluster-state.ts'
+import { type ClusterSettings, checkMember, replaceAfterMsDefault } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
@@ -65,7 +65,8 @@ import { claimsSubject } from './parts/claim-registers.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { findPlainReasons } from './plain-reasons.ts'
 import { createProcessesApi, createRefusedCounts } from './refused-commands.ts'
-import { type Copy, placesOfQueries } from './removal/holders.ts'
+import { createCopies } from './removal/copies.ts'
+import { placesOfQueries } from './removal/holders.ts'
 import { startRemovals } from './removal/start-removals.ts'
 import type { StoreGate } from './store-gate.ts'
 import { createStoryApi } from './story/story-of-node.ts'
@@ -155,7 +156,11 @@ export function createNodeApi(init: {
     createParkedEventsApi(leaders, { kind, canPark: mayPark })
   const processes = { ...places, parts, clock, aggregates: aggregateApi, isPersonal }
   const followed = new Set<SubscriptionFilter>()
-  const copies = new Set<Copy>()
+  const copies = createCopies({
+    ...init,
+    self: mesh.peerId,
+    checkMember: peerId => checkMember(parts.state(), peerId),
+  })
   const logApi = createLogApi({ ...init, followed, copies, elsewhere: gate?.store.location ?? null })
   const consumers = createConsumersApi({ ...init, ...places, list, leaders, heads: logApi.heads })
   keepRefusals({ ...init, store, refusals: parts.host.refusals })
@@ -172,11 +177,10 @@ export function createNodeApi(init: {
   }
 
   const { deleteAggregate, heldUp } = startRemovals({
-    ...{ ...init, self: mesh.peerId, store: isShared ? null : store, consumersApi: consumers },
+    ...{ ...init, self: mesh.peerId, store: isShared ? null : store, consumersApi: consumers, copies },
     here: {
       queries: partition => placesOfQueries(queries.host, partition),
       unclaimed: () => queries.host.unclaimedReadModels(),
-      copies: () => copies,
       archive: init.archive,
     },
     consumers: async () => Object.values((await list.load({})).byName),

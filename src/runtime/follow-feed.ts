@@ -22,7 +22,7 @@ import { hasPassed } from '../store/ordered-reader.ts'
 import { describeTruncation, type Truncation } from '../store/shared-log.ts'
 import { createWaker } from '../time/waker.ts'
 import { createOrderedPages, type OrderedPages, type OrderSource, type ReadEvents } from './ordered-pages.ts'
-import type { Copy } from './removal/holders.ts'
+import type { Copies, Copy } from './removal/copies.ts'
 
 /** Events read at a time from one partition: what takes half a millisecond with all that is made of them. */
 const pageEvents = 50
@@ -45,7 +45,7 @@ export interface FollowInit {
   /** Holds a filter for each reader while it reads. */
   readonly followed?: Set<SubscriptionFilter> | undefined
   /** Holds each reader that ends somewhere, as an export does, while it reads. */
-  readonly copies?: Set<Copy> | undefined
+  readonly copies?: Pick<Copies, 'begin' | 'end'> | undefined
   readonly signal?: AbortSignal | undefined
   /** The node stops: the iteration ends with SHUTTING_DOWN, because there may be more. */
   readonly closed?: AbortSignal
@@ -135,7 +135,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       const until = endingPositions(heads, init)
       const ends = until && own(until)
       if (ends !== null && followed === undefined) copy = { name: 'an export', filter: reading, ends }
-      if (copy !== undefined) init.copies?.add(copy)
+      if (copy !== undefined) await init.copies?.begin(copy)
       let isFarBehind = false
       let keyless: unknown
       const onFailure = (error: unknown): void => {
@@ -243,7 +243,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       }
     } finally {
       init.followed?.delete(reading)
-      if (copy !== undefined) init.copies?.delete(copy)
+      if (copy !== undefined) init.copies?.end(copy)
       seat?.leave()
       stopAdvance()
       stopWatching?.()

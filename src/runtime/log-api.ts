@@ -17,7 +17,7 @@ import type { OrderSource } from './ordered-pages.ts'
 import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { upcastingFeed } from './parts/upcast-events.ts'
-import { backupFrom, type Copy } from './removal/holders.ts'
+import { backupFrom, type Copies } from './removal/copies.ts'
 import { subscribeToFeed } from './subscription.ts'
 
 export type LogApi = Pick<NodeApi, 'subscribe' | 'heads' | 'backup'>
@@ -42,8 +42,7 @@ export function createLogApi(init: {
   readonly elsewhere: string | null
   /** Filters of the subscriptions that are read. */
   readonly followed: Set<SubscriptionFilter>
-  /** Backups and exports that are being made. */
-  readonly copies?: Set<Copy>
+  readonly copies?: Copies
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
 }): LogApi {
@@ -116,8 +115,8 @@ export function createLogApi(init: {
       formatToken(await readHeads(parts.logCopy, parts.dataPartitions(), untilClosed(signal))),
     async *backup({ signal } = {}) {
       const copy = backupFrom(parts.feed.heads())
-      init.copies?.add(copy)
       try {
+        await init.copies?.begin(copy)
         yield* writeBackup({
           elsewhere,
           copy: parts.logCopy,
@@ -127,7 +126,7 @@ export function createLogApi(init: {
           signal: untilClosed(signal),
         })
       } finally {
-        init.copies?.delete(copy)
+        init.copies?.end(copy)
       }
     },
   }

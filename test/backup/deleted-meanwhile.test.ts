@@ -1,56 +1,106 @@
-// A backup that begins after the members were asked, and before a deletion is written, holds nothing up. It can be restored all the same.
+// A backup or an export that begins after the members were asked, and before a deletion is written, holds nothing up. So it waits for the deletion.
 import { join } from 'node:path'
-import t from 'tap'
+import { setTimeout as sleep } from 'node:timers/promises'
+import t, { type Test } from 'tap'
 import { restoreBackup } from '../../src/backup/restore-backup.ts'
-import { writeBackup } from '../../src/backup/write-backup.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import { createLogApi, type LogApi } from '../../src/runtime/log-api.ts'
+import { backupFrom, createCopies } from '../../src/runtime/removal/copies.ts'
 import { startRemovals } from '../../src/runtime/removal/start-removals.ts'
 import { counter, createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
-import { settle } from '../runtime/settle.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { serveNode } from './served-node.ts'
 
-t.test('a backup that begins just as an aggregate is deleted lacks only that one', async t => {
+const settings = { clusterId: 'old', topic: 'test', scope: 'default', partitions: 1, replicas: 1 }
+
+/** `gone` is deleted by its leader `a`. In the gap, `through` begins to read a copy; the rest of it is read afterwards. */
+async function copyInGap<Part>(t: Test, through: 'a' | 'b', copyOf: (api: LogApi) => AsyncIterable<Part>) {
   const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })
   const closed = new AbortController()
-  const { signal } = closed
   t.teardown(() => {
     closed.abort()
     return cluster.stop()
   })
-  const { parts, store } = await cluster.start('a', { aggregates: [counter], releaseLevel: 4 })
-  await settle(cluster)
-  await eventually(() => parts.state().level >= 4, 'the level has risen')
-  for (const id of ['gone', 'left']) {
-    const command = { type: 'Add', data: { by: 1 } }
-    await parts.host.execute(1, { aggregate: { type: 'counter', id }, command, commandId: id, metadata: {} })
-  }
-  const backup = writeBackup({
-    ...{ copy: parts.logCopy, restorePoints: parts.restorePoints, timeMs: 0, signal },
-    settings: () => ({ clusterId: 'old', topic: 'test', scope: 'default', partitions: 1, replicas: 1 }),
+  const options = { aggregates: [counter], releaseLevel: 4 }
+  const nodes = [await cluster.start('a', options), await cluster.start('b', { ...options, role: 'query' })]
+  await eventually(() => nodes.every(({ parts }) => parts.state().level >= 4), 'the level has risen')
+  // More than an export reads at once.
+  for (const id of [...Array(200).fill('gone'), 'left', 'early'])
+    await nodes[0]?.execute(id, { type: 'Add', data: { by: 1 } })
+
+  let isWanted = false
+  let copy: AsyncIterator<Part> | undefined
+  let first: Promise<IteratorResult<Part>> | undefined
+  const apis = new Map<string, LogApi>()
+  const [leader] = nodes.map(({ peerId: self, parts, store }) => {
+    const init = { self, rpc: parts.rpc, parts, clock: systemClock, log: silentLog, closed: closed.signal }
+    const copies = createCopies({ ...init, checkMember() {} })
+    apis.set(self, createLogApi({ ...init, copies, settings, elsewhere: null, followed: new Set() }))
+    return startRemovals({
+      ...{ ...init, store, copies, aggregates: new Map() },
+      here: { queries: async () => [], archive: () => null },
+      consumersApi: { list: async () => [], parked: async () => [] },
+      // Asked for when the members have answered.
+      async consumers() {
+        if (!isWanted) return []
+        copy ??= copyOf(apis.get(through) as LogApi)[Symbol.asyncIterator]()
+        first ??= copy.next()
+        await Promise.race([first, sleep(500)])
+        return []
+      },
+    })
   })
-  let header: Uint8Array | undefined
-  const { deleteAggregate } = startRemovals({
-    ...{ self: 'a', rpc: parts.rpc, parts, store, clock: systemClock, log: silentLog, closed: signal },
-    aggregates: new Map(),
-    here: { queries: async () => [], copies: () => [], archive: () => null },
-    consumersApi: { list: async () => [], parked: async () => [] },
-    // Asked for when the members have answered.
-    async consumers() {
-      header ??= (await backup.next()).value ?? undefined
-      return []
+  const remove = (id: string) => leader?.deleteAggregate({ type: 'counter', id }, { timeoutMs: 30_000 })
+  // The first deletion of a leader takes several attempts.
+  await remove('early')
+  await eventually(() => (nodes[1]?.parts.feed.heads().get(1) ?? 0) > 201, 'b knows how far the log is')
+  isWanted = true
+  t.match(await remove('gone'), { isDeleted: true })
+  const read: Part[] = []
+  for (let next = await first; next?.done === false; next = await copy?.next()) read.push(next.value)
+  return read
+}
+
+for (const through of ['a', 'b'] as const) {
+  t.test(`a backup through ${through} has the word of the deletion`, async t => {
+    const bytes = await copyInGap(t, through, api => api.backup())
+    const directory = join(directoryOf(t), 'restored')
+    const signal = AbortSignal.timeout(60_000)
+    await restoreBackup(ReadableStream.from(bytes), 'backup', directory, { log: silentLog, signal })
+    const { node } = await serveNode(t, directory, { partitions: 1 })
+    t.match(await node.loadEvents('counter', 'gone'), { length: 1, 0: { type: 'glyn.Removed' } })
+    await t.rejects(node.execute('counter', 'gone', { type: 'Add', data: { by: 1 } }), {
+      code: 'AGGREGATE_ENDED',
+    })
+    t.match(await node.loadAggregate('counter', 'left'), { sequence: 1 })
+  })
+
+  t.test(`an export through ${through} does not have half of the aggregate`, async t => {
+    const events = await copyInGap(t, through, api => api.subscribe({ from: 'start', until: 'now' }))
+    t.same(
+      events.flatMap(({ type, aggregate }) => (type === 'Added' ? aggregate.id : [])),
+      ['left'],
+    )
+  })
+}
+
+t.test('a copy begins although who has asked is gone, and asks nobody after a while', async t => {
+  let nowMs = 0
+  const asked: string[] = []
+  const copies = createCopies({
+    ...{ self: 'b', log: silentLog, clock: { ...systemClock, now: () => nowMs }, checkMember() {} },
+    rpc: {
+      serve() {},
+      async request(peerId, _method, _body, { timeoutMs }) {
+        asked.push(`${peerId} ${timeoutMs}`)
+        throw new Error('it is gone')
+      },
     },
   })
-  t.match(await deleteAggregate({ type: 'counter', id: 'gone' }, { timeoutMs: 30_000 }), { isDeleted: true })
-
-  async function* bytes(): AsyncGenerator<Uint8Array> {
-    if (header !== undefined) yield header
-    yield* backup
-  }
-  const directory = join(directoryOf(t), 'restored')
-  await restoreBackup(bytes(), 'backup', directory, { log: silentLog, signal })
-  const { node } = await serveNode(t, directory, { partitions: 1 })
-  t.same(await node.loadEvents('counter', 'gone'), [], 'not even glyn.Removed')
-  t.match(await node.loadAggregate('counter', 'left'), { sequence: 1 })
+  copies.list()
+  copies.list('a')
+  for (nowMs of [1000, 15_000]) await copies.begin(backupFrom(new Map()))
+  t.same(asked, ['a 14000'])
+  t.equal(copies.list().length, 2)
 })

@@ -13,7 +13,13 @@ t.test('a leader that does not know the question yet is named as who holds it up
   await leader.execute('x', { type: 'Add', data: { by: 1 } })
   const { parts } = await cluster.start('b', { releaseLevel: 4, role: 'query' })
   await eventually(() => parts.state().level === 4, 'the level has risen')
-  const remove = createDeleteAggregate({ rpc: parts.rpc, clock: systemClock, parts, holders: {} as Holders })
+  const remove = createDeleteAggregate({
+    rpc: parts.rpc,
+    clock: systemClock,
+    parts,
+    holders: {} as Holders,
+    copies: { deleting: attempt => attempt() },
+  })
   t.match(await remove({ type: 'counter', id: 'x' }, { timeoutMs: 200 }), {
     isDeleted: false,
     waitsFor: [{ text: /is starting/, nodes: ['a'] }],

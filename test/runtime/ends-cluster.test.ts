@@ -9,6 +9,7 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { end, send } from '../../src/reaction/actions.ts'
 import { type AnyHandler, defineHandler } from '../../src/reaction/define-handler.ts'
 import { type AnyProcess, defineProcess } from '../../src/reaction/define-process.ts'
+import { createCopies } from '../../src/runtime/removal/copies.ts'
 import { remove } from '../../src/runtime/removal/delete-aggregate.ts'
 import type { QueryPlace } from '../../src/runtime/removal/holders.ts'
 import { type RetentionState, retentionKey } from '../../src/runtime/removal/retention-aggregate.ts'
@@ -70,9 +71,9 @@ async function startShop(
       aggregates: world.files,
       consumers: async () => [],
       consumersApi: { list: async () => [], parked: async () => [] },
+      copies: createCopies({ self: name, rpc: parts.rpc, clock, log: silentLog, checkMember() {} }),
       here: {
         queries: async () => world.queries.get(name) ?? [],
-        copies: () => [],
         archive: () => world.archive,
       },
     })

@@ -13,6 +13,7 @@ import type { RemoveOrder } from '../../partition/own-decisions.ts'
 import { readsType } from '../../reaction/not-through.ts'
 import { pause } from '../../time/waiting.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
+import type { Copies } from './copies.ts'
 import { type Answers, byText, type Holders, nameOf } from './holders.ts'
 
 const method = 'aggregate.delete'
@@ -39,16 +40,20 @@ export function createDeleteAggregate(init: {
     'router' | 'leaderWait' | 'host' | 'partitionOf' | 'state' | 'controller' | 'removalMarks'
   >
   readonly holders: Holders
+  readonly copies: Pick<Copies, 'deleting'>
 }): DeleteAggregate {
   const { rpc, clock, parts, holders } = init
   const { router, leaderWait, host, partitionOf } = parts
 
-  async function deleteHere(partition: number, aggregate: AggregateKey): Promise<Attempt> {
+  const deleteHere = (partition: number, aggregate: AggregateKey): Promise<Attempt> =>
+    init.copies.deleting(() => attemptHere(partition, aggregate))
+
+  async function attemptHere(partition: number, aggregate: AggregateKey): Promise<Attempt> {
     const sequence = await host.sequenceOf(partition, aggregate)
     if (sequence === 0)
       throw new GlynError('ENTITY_NOT_FOUND', `${nameOf(aggregate)} has no events; look at how it is written`)
     const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
-    const answers = await holders.ask(partition)
+    const answers = await holders.ask(partition, { isDeleting: true })
     const notReached = notReachedBy(aggregate, answers)
     if (last === undefined) return { isDeleted: false, waitsFor: [], notReached }
     if (!isDeletion(last)) {

@@ -6,7 +6,6 @@ import { checkMember } from '../../cluster/cluster-state.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
-import type { Positions } from '../../core/position.ts'
 import type { EventPlace } from '../../core/record.ts'
 import { parseToken } from '../../core/token.ts'
 import type { NotReached } from '../../erasure/forgetting.ts'
@@ -21,6 +20,7 @@ import { type InstanceState, instanceType, processOf } from '../../reaction/proc
 import { type RefusedCommands, refusedKey } from '../../reaction/refused-commands.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
+import type { Copies, Copy } from './copies.ts'
 
 const method = 'removals.readers'
 const askTimeoutMs = 5000
@@ -40,23 +40,11 @@ export interface QueryPlace extends Pick<QueryReads, 'form' | 'filter'> {
   readonly parked: readonly AggregateKey[]
 }
 
-/** Reads the history up to a place while it is made. What is removed behind that place would leave a hole in it, and nothing to say why. */
-export interface Copy {
-  /** `a backup` */
-  readonly name: string
-  readonly filter: EventFilter
-  readonly ends: Positions
-}
-
-/** One that begins now ends at these heads, or later. */
-export const backupFrom = (heads: Positions): Copy => ({ name: 'a backup', filter: {}, ends: new Map(heads) })
-
 /** Of one member. */
 export interface HoldersHere {
   queries(partition: number): Promise<readonly QueryPlace[]>
   /** As `unclaimedReadModels` of its queries. None when left out. */
   unclaimed?(): readonly string[]
-  copies(): Iterable<Copy>
   /** Null: it has none. */
   archive(): Pick<ArchiveState, 'token'> | null
 }
@@ -78,11 +66,16 @@ export type Answers = readonly { readonly node: string; readonly answer: MemberA
  */
 export type Purpose = 'delete' | 'end' | 'release'
 
+interface Question {
+  readonly partition: number
+  readonly isDeleting?: boolean
+}
+
 export interface Holders {
   /** Of this member, as answers have it. */
   ownName(): string
-  /** All members. */
-  ask(partition: number): Promise<Answers>
+  /** All members. `isDeleting`: from within {@link Copies.deleting}. */
+  ask(partition: number, options?: { readonly isDeleting: boolean }): Promise<Answers>
   /** For each of these, which are of one type and partition: who holds it up. Throws what calls to leaders throw. */
   whoHolds(
     lasts: readonly LastEvent[],
@@ -98,6 +91,7 @@ export interface HoldersInit {
     'router' | 'host' | 'remote' | 'partitionOf' | 'state' | 'reactions' | 'upcaster'
   >
   readonly here: HoldersHere
+  readonly copies: Copies
   /** With all that was changed before. Throws where that is not known. */
   readonly consumers: () => Promise<readonly StoredConsumer[]>
   /** Asked for those that get all events in one order: their places rest on another partition. */
@@ -113,28 +107,29 @@ export function createHolders(init: HoldersInit): Holders {
 
   const ownName = (): string => state().nodes.get(self)?.name ?? self
 
-  const answerHere = async (partition: number): Promise<MemberAnswer> => ({
+  const answerHere = async (asker: string, { partition, isDeleting }: Question): Promise<MemberAnswer> => ({
     // In one turn with the queries: the file of one may come or go.
     unclaimed: here.unclaimed?.() ?? [],
     queries: await here.queries(partition),
-    copies: [...here.copies()].map(({ ends, ...copy }) => ({ ...copy, index: ends.get(partition) ?? 0 })),
+    copies: init.copies
+      .list(isDeleting === true ? asker : undefined)
+      .map(({ ends, ...copy }) => ({ ...copy, index: ends.get(partition) ?? 0 })),
     archived: archivedOf(here.archive(), partition),
   })
 
   rpc.serve(method, async (from, body) => {
     checkMember(state(), from)
-    return encodeJson(await answerHere(decodeJson<{ readonly partition: number }>(body).partition))
+    return encodeJson(await answerHere(from, decodeJson<Question>(body)))
   })
 
-  async function ask(partition: number): Promise<Answers> {
+  async function ask(partition: number, { isDeleting } = { isDeleting: false }): Promise<Answers> {
+    const question: Question = { partition, isDeleting }
     const members = [...state().nodes.values()].filter(node => node.state !== 'removed')
     return await Promise.all(
       members.map(async ({ peerId, name: node }) => {
         try {
-          if (peerId === self) return { node, answer: await answerHere(partition) }
-          const answer = await rpc.request(peerId, method, encodeJson({ partition }), {
-            timeoutMs: askTimeoutMs,
-          })
+          if (peerId === self) return { node, answer: await answerHere(self, question) }
+          const answer = await rpc.request(peerId, method, encodeJson(question), { timeoutMs: askTimeoutMs })
           return { node, answer: decodeJson<MemberAnswer>(answer) }
         } catch (error) {
           return { node, answer: error instanceof Error ? error.message : String(error) }

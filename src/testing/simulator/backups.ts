@@ -6,7 +6,7 @@ import { writeBackup } from '../../backup/write-backup.ts'
 import { isGlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/token.ts'
 import type { LogCopy } from '../../runtime/parts/log-copy.ts'
-import { backupFrom } from '../../runtime/removal/holders.ts'
+import { backupFrom } from '../../runtime/removal/copies.ts'
 import { pause } from '../../time/waiting.ts'
 import type { Canon } from './canon.ts'
 import type { Ledger } from './ledger.ts'
@@ -50,12 +50,12 @@ export function startBackups(init: {
   async function take(node: SimulatedNode): Promise<void> {
     const before = [...ledger.accepted()]
     const bytes: Buffer[] = []
-    const summary = await node.call(running => {
+    const summary = await node.call(async running => {
       const copy = backupFrom(running.parts.feed.heads())
-      running.copies.add(copy)
-      return readToEnd(bytesOf(running, init.isWithoutPoint ? dice : undefined), 'the backup', {
+      await running.copies.begin(copy)
+      return await readToEnd(bytesOf(running, init.isWithoutPoint ? dice : undefined), 'the backup', {
         onBytes: async part => void bytes.push(part),
-      }).finally(() => running.copies.delete(copy))
+      }).finally(() => running.copies.end(copy))
     })
     const positions = parseToken(summary.token)
     for (const { commandId, position } of before) {

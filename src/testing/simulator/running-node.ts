@@ -15,7 +15,7 @@ import type { StatusSources } from '../../diagnosis/status-sources.ts'
 import type { LoadedState } from '../../partition/aggregate-host.ts'
 import type { QueryHost } from '../../query/query-host.ts'
 import type { NodeParts } from '../../runtime/parts/node-parts.ts'
-import type { Copy } from '../../runtime/removal/holders.ts'
+import type { Copies } from '../../runtime/removal/copies.ts'
 
 export interface RunningNode {
   /** What it says of the promises, by itself: as `status` of a real node does. */
@@ -25,7 +25,7 @@ export interface RunningNode {
   readonly settings: ClusterSettings
   readonly queries: QueryHost
   /** Backups that are being made through it. */
-  readonly copies: Set<Copy>
+  readonly copies: Copies
   execute(envelope: CommandEnvelope, options: { readonly timeoutMs: number }): Promise<Outcome>
   load(
     aggregate: { readonly type: string; readonly id: string },

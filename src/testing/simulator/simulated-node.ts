@@ -2,7 +2,7 @@
 // node does, from the same parts; only the mesh, the disk, the clock and the dice are simulated.
 
 import type { Database } from 'better-sqlite3'
-import { type ClusterSettings, levelForCuts } from '../../cluster/cluster-state.ts'
+import { type ClusterSettings, checkMember, levelForCuts } from '../../cluster/cluster-state.ts'
 import type { CopyLimits } from '../../cluster/copying.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
@@ -21,6 +21,7 @@ import { formCluster, joinCluster, settle, waitsForOthers, waitUntil } from '../
 import { eventSource } from '../../runtime/node-queries.ts'
 import { assembleNode } from '../../runtime/parts/assemble-node.ts'
 import type { NodeParts } from '../../runtime/parts/node-parts.ts'
+import { createCopies } from '../../runtime/removal/copies.ts'
 import { placesOfQueries } from '../../runtime/removal/holders.ts'
 import { startRemovals } from '../../runtime/removal/start-removals.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -283,7 +284,10 @@ export function createSimulatedNode(
       clock,
       settings: found,
       queries,
-      copies: new Set(),
+      copies: createCopies({
+        ...{ self: peerId, rpc, clock, log: silentLog },
+        checkMember: from => checkMember(assembled.state(), from),
+      }),
     })
     running = started
     if (world.removes)
@@ -300,9 +304,9 @@ export function createSimulatedNode(
         },
         here: {
           queries: partition => placesOfQueries(started.queries, partition),
-          copies: () => started.copies,
           archive: () => null,
         },
+        copies: started.copies,
         consumers: async () => [],
         consumersApi: { list: async () => [], parked: async () => [] },
       })
