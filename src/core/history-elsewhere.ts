@@ -1,6 +1,6 @@
 // Old events may rest in the archive only. Whoever reads them from the store of this node is refused, never given less: the error names
 // what is missing, so that it can be fetched, and the read repeated.
-import { GlynError } from './errors.ts'
+import { GlynError, isGlynError } from './errors.ts'
 
 /** Committed entries of one partition whose events this node has left to the archive. */
 export interface ElsewhereBlock {
@@ -32,3 +32,9 @@ export class HistoryElsewhere extends GlynError {
     this.blocks = blocks
   }
 }
+
+/** The archive has failed to give them, here or on the node that was asked. */
+export const isArchiveFailure = (error: unknown): boolean =>
+  isGlynError(error) &&
+  ((error.details as { readonly archive?: unknown } | undefined)?.archive !== undefined ||
+    isArchiveFailure(error.cause))

@@ -10,6 +10,7 @@ import {
   type SubscriptionFilter,
   toStoredFilter,
 } from '../core/event-filter.ts'
+import { isArchiveFailure } from '../core/history-elsewhere.ts'
 import { partitionOf } from '../core/partition-of.ts'
 import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -28,8 +29,8 @@ import type { Copies, Copy } from './removal/copies.ts'
 const pageEvents = 50
 /** A partition whose replicas cannot be read is asked again after this long. */
 const retryMs = 500
-/** One that has an end gives up when nothing went on for so long for want of a key. */
-const keyWaitMsMax = 10_000
+/** One that has an end gives up when nothing went on for so long for want of a key, or of the archive. */
+const lackMsMax = 10_000
 
 export interface FollowInit {
   /** `start`, `now`, a token, or a place within an entry, as batches name it. */
@@ -137,9 +138,9 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       if (ends !== null && followed === undefined) copy = { name: 'an export', filter: reading, ends }
       if (copy !== undefined) await init.copies?.begin(copy)
       let isFarBehind = false
-      let keyless: unknown
+      let lacking: unknown
       const onFailure = (error: unknown): void => {
-        if (hasCode(error, 'KEY_UNAVAILABLE')) keyless = error
+        if (hasCode(error, 'KEY_UNAVAILABLE') || isArchiveFailure(error)) lacking = error
       }
       const giveWay = async (): Promise<void> => {
         while (turns.isOver() && !isAborted()) await turns.next()
@@ -152,7 +153,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
               read: (partition, range) =>
                 feed.read(partition, { ...range, filter: stored }, { signal: ended }),
             })
-      let keylessSince: number | undefined
+      let lackingSince: number | undefined
 
       /** What each partition has behind its place, through its goal. */
       async function* readPartitions(goal: Positions | undefined): AsyncGenerator<ReadEvents> {
@@ -201,7 +202,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
         const goal = ends ?? tailEnd?.positions
         let hasRead = false
         isFarBehind = false
-        keyless = undefined
+        lacking = undefined
         for await (const page of ordered?.pages(positions, goal) ?? readPartitions(goal)) {
           const before = positions
           positions = page.after
@@ -228,10 +229,10 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
         if (isAborted()) return
         isFarBehind ||= ordered?.isInOrder() === false
         if (ends !== null && hasPassed(positions, ends)) return
-        if (hasRead || keyless === undefined) keylessSince = undefined
-        else keylessSince ??= clock.now()
-        if (ends !== null && keylessSince !== undefined && clock.now() - keylessSince >= keyWaitMsMax)
-          throw keyless
+        if (hasRead || lacking === undefined) lackingSince = undefined
+        else lackingSince ??= clock.now()
+        if (ends !== null && lackingSince !== undefined && clock.now() - lackingSince >= lackMsMax)
+          throw lacking
         if (tailEnd !== undefined && open.size === 0 && isSame(positions, own(tailEnd.positions))) {
           number = tailEnd.next
           stopAdvance()

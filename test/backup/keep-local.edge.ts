@@ -186,6 +186,7 @@ t.test('while old events cannot be read, no query, handler or subscription moves
   const after = outcome.type === 'accepted' ? outcome.token : ''
   await t.rejects(node.query('all', 'sum', {}, { after, timeoutMs: 1500 }), 'the query is not there')
   t.strictSame(handled, [])
+  t.match(await subscribed, unreadable, 'an export ends, and says why')
 
   renameSync(`${place.archive}-away`, place.archive)
   await eventually(async () => (await sum()) === 40 && handled.length >= 40, 'both have all', 30_000)
@@ -193,8 +194,7 @@ t.test('while old events cannot be read, no query, handler or subscription moves
     handled,
     Array.from({ length: 40 }, (_, place) => place + 1),
   )
-  const history = await subscribed
-  t.match(history, history instanceof Error ? unreadable : { kept: 40 }, 'all, or why not')
+  t.match(await historyOf(node), { kept: 40 })
 })
 
 t.test('nothing leaves until a voter keeps it, and while a member or a consumer is behind', async t => {

@@ -1,7 +1,6 @@
 // Old events that rest in the archive only: what may go there, and that readers get all of it back, or are refused.
 import { readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { inflateSync } from 'node:zlib'
 import Database from 'better-sqlite3'
 import t from 'tap'
 import type { LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
@@ -10,7 +9,7 @@ import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { openBlock } from '../../src/store/block.ts'
 import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
 import { readElsewhere } from '../../src/store/read-elsewhere.ts'
-import { archivedIn, nodeWithArchive, until } from './node-with-archive.ts'
+import { archivedIn, fetchedOf, nodeWithArchive, until } from './node-with-archive.ts'
 import { clusterId, growingLog, startArchiver } from './some-archive.ts'
 
 const everything = { afterIndex: 0, throughIndex: 1e6, limit: 1e6 }
@@ -182,11 +181,7 @@ t.test('deleted events that the archive still has are not read, kept or sent to 
     )
     const again = await readElsewhere(store, () => store.readCommand(gone, command))
     t.notOk(again.some(({ sequence }) => sequence === 1))
-    const database = new Database(path, { readonly: true })
-    const texts = database.prepare<[], Buffer>('select text from fetched_blocks').pluck().all()
-    database.close()
-    t.ok(texts.length > 0)
-    t.notOk(texts.some(text => inflateSync(text).includes(`"${command.commandId}"`)))
+    t.same(fetchedOf(path, ['p1-2', gone.id]), ['p1-2'])
   }
 })
 

@@ -2,6 +2,8 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { inflateSync } from 'node:zlib'
+import Database from 'better-sqlite3'
 import type { Test } from 'tap'
 import { takeTurns } from '../../src/backup/archive/archive-turns.ts'
 import { type ArchiveCheck, createArchiveCheck } from '../../src/backup/archive/check-archive.ts'
@@ -133,3 +135,11 @@ export async function nodeWithArchive(
 
 export const archivedIn = ({ archivable }: { readonly archivable: ArchivableBlocks }): number =>
   [1, 2].reduce((sum, partition) => sum + (archivable.lastArchived(partition)?.lastIndex ?? 0), 0)
+
+/** Those of these aggregates that the text of the first block in the cache names. */
+export function fetchedOf(path: string, ids: readonly string[]): readonly string[] {
+  const database = new Database(path, { readonly: true })
+  const text = database.prepare('select text from fetched_blocks order by block').pluck().get()
+  database.close()
+  return ids.filter(id => inflateSync(text as Buffer).includes(`"${id}"`))
+}

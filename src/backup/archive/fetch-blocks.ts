@@ -2,6 +2,7 @@
 import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
+import { formatDuration } from '../../core/format.ts'
 import type { ElsewhereBlock } from '../../core/history-elsewhere.ts'
 import type { Log } from '../../core/log.ts'
 import type { Entry } from '../../raft/entry.ts'
@@ -20,6 +21,8 @@ const waitMsMax = 10_000
 const rememberedMs = 60_000
 /** What has failed is tried again, also when nobody waits for it any more: else `status` would name a problem that is gone. */
 const againMs = 10_000
+/** Damage seldom ends by itself, and each attempt reads whole objects, which a bucket charges for: the pause doubles up to this. */
+const damagedMsMax = 300_000
 /** Fetches under way and waiting. */
 const fetchesMax = 100
 /** Written at once: others wait for the disk meanwhile. */
@@ -42,9 +45,14 @@ export function createBlockFetch(init: {
   readonly waitMsMax?: number
   readonly againMs?: number
 }): BlockFetch {
-  const { archive, clock, log, closed } = init
+  const { archive, clock, log, closed, againMs: firstPauseMs = againMs } = init
   /** By number. */
   const underWay = new Map<number, Promise<void>>()
+  /** By number: blocks that were not whole there. Until then, whoever wants one is told so without another look. */
+  const damaged = new Map<
+    number,
+    { readonly why: string; readonly pauseMs: number; readonly untilMs: number }
+  >()
   const turns = createOneAtATime()
   let waiting = 0
   let problem: string | null = null
@@ -67,11 +75,8 @@ export function createBlockFetch(init: {
     let opened = await open()
     let isListedAgain = false
     const left = [...blocks].sort(byPlace)
-    let ready: FetchedBlock[] = []
-    const write = async (): Promise<void> => {
-      await init.blocks.keep(ready)
-      ready = []
-    }
+    const ready: ProvenBlock[] = []
+    const write = (): Promise<void> => keepLeft(ready.splice(0), init.blocks)
     const take = async (
       within: ArchiveReader,
       from: Place,
@@ -79,13 +84,12 @@ export function createBlockFetch(init: {
     ): Promise<void> => {
       for await (const { block, entries } of blocksFrom(within, { from, blocks, clock })) {
         const proven = chained(block, withEnd(block, entries, init.blocks), archive.location)
-        // The archive keeps what was deleted since. It is not written here again, nor sent to other replicas.
-        const encoded = encode(block, init.blocks.entriesLeft(proven))
+        damaged.delete(block.number)
         left.splice(
           left.findIndex(({ number }) => number === block.number),
           1,
         )
-        ready.push(encoded)
+        ready.push({ number: block.number, entries: proven })
         if (ready.length >= blocksPerWrite) await write()
       }
     }
@@ -124,9 +128,17 @@ export function createBlockFetch(init: {
           }
         }
       }
+      const before = damaged.get(block.number)?.pauseMs
+      const pauseMs = before === undefined ? firstPauseMs : Math.min(2 * before, damagedMsMax)
+      damaged.set(block.number, { why: error.message, pauseMs, untilMs: clock.now() + pauseMs })
       throw error
     }
   }
+
+  const damageAmong = (blocks: readonly ElsewhereBlock[]) =>
+    blocks
+      .map(({ number }) => damaged.get(number))
+      .find(one => one !== undefined && one.untilMs > clock.now())
 
   async function run(blocks: readonly ElsewhereBlock[]): Promise<void> {
     if (waiting >= fetchesMax)
@@ -143,8 +155,8 @@ export function createBlockFetch(init: {
       problem = why
       cancelAgain()
       // Its failure is `problem`.
-      if (!closed.aborted)
-        cancelAgain = clock.after(init.againMs ?? againMs, () => void run(blocks).catch(() => {}))
+      const pauseMs = damageAmong(blocks)?.pauseMs ?? firstPauseMs
+      if (!closed.aborted) cancelAgain = clock.after(pauseMs, () => void run(blocks).catch(() => {}))
       throw unavailable(why, error)
     } finally {
       waiting -= 1
@@ -155,12 +167,21 @@ export function createBlockFetch(init: {
     new GlynError(
       'UNAVAILABLE',
       `old events rest in the archive ${archive.location} only, and cannot be read there now: ${why}`,
-      { cause },
+      // One that is only slow is worth waiting for.
+      { cause, ...(problem === null ? {} : { details: { archive: archive.location } }) },
     )
 
   return {
     problem: () => problem,
     async fetch(blocks) {
+      // The first is the one that is read; the others may be wanted later.
+      const damage = damageAmong(blocks.slice(0, 1))
+      if (damage !== undefined) {
+        problem = damage.why
+        throw unavailable(
+          `${damage.why}; it is looked for again in ${formatDuration(Math.max(1000, damage.untilMs - clock.now()))}`,
+        )
+      }
       const fresh = blocks.filter(({ number }) => !underWay.has(number))
       if (fresh.length > 0) {
         const fetching = run(fresh).finally(() => {
@@ -285,7 +306,33 @@ function chained(block: ElsewhereBlock, found: readonly Entry[], location: strin
   )
 }
 
-function encode({ number }: ElsewhereBlock, entries: readonly Entry[]): FetchedBlock {
+interface ProvenBlock {
+  readonly number: number
+  readonly entries: readonly Entry[]
+}
+
+/**
+ * The archive keeps what was deleted since. It is not written here again, nor sent to other replicas. A deletion takes its blocks out of the cache;
+ * one that was on its way to the disk before these has not found them there, so they are written once more.
+ */
+async function keepLeft(
+  blocks: readonly ProvenBlock[],
+  store: Pick<ArchivableBlocks, 'keep' | 'entriesLeft'>,
+): Promise<void> {
+  const left = ({ number, entries }: ProvenBlock): ProvenBlock => ({
+    number,
+    entries: store.entriesLeft(entries),
+  })
+  for (let due = blocks.map(left); due.length > 0; ) {
+    await store.keep(due.map(encode))
+    due = due.flatMap(kept => {
+      const now = left(kept)
+      return now.entries.some(({ kind }, at) => kind !== kept.entries[at]?.kind) ? now : []
+    })
+  }
+}
+
+function encode({ number, entries }: ProvenBlock): FetchedBlock {
   const encoded = encodeBlock(entries, Number.POSITIVE_INFINITY)
   invariant(encoded !== null, () => `block ${number} came back without entries`)
   return { number, ...encoded }

@@ -3,6 +3,7 @@
 import type { Clock } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { messageOf } from '../../core/upcast.ts'
 import type { ArchivableBlocks } from '../../store/archivable.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { pause } from '../../time/waiting.ts'
@@ -139,7 +140,10 @@ export function createLeaving(init: {
       state = { ...state, damage: error.message }
       return
     }
-    const heldUpBy = `they cannot be compared with ${location}: ${error instanceof Error ? error.message : String(error)}`
+    const why = messageOf(error)
+    const heldUpBy = hasCode(error, 'STORE_CORRUPT')
+      ? why
+      : `they cannot be compared with ${location}: ${why}`
     if (state.heldUpBy !== heldUpBy) log.warn({ location }, `archive: old events stay here: ${heldUpBy}`)
     state = { ...state, heldUpBy }
   }

@@ -132,7 +132,7 @@ function restOfWhole(block: Block): Block | null {
 export interface ArchivedBlocksWriter {
   /** To be called in a transaction. */
   leave(blocks: readonly LeavingBlock[]): void
-  /** The oldest make room. To be called in a transaction. */
+  /** In the place of what is there of these blocks; the oldest others make room. To be called in a transaction. */
   keepFetched(blocks: readonly FetchedBlock[]): void
 }
 
@@ -157,8 +157,7 @@ export function writeArchivedBlocks(
   )
   const isArchived = database.prepare<[number]>('select 1 from archived_blocks where block = ?')
   const insertFetched = database.prepare<[number, number, number, Uint8Array]>(
-    `insert into fetched_blocks (block, text_bytes, lines_bytes, text) values (?, ?, ?, ?)
-     on conflict do nothing`,
+    'insert or replace into fetched_blocks (block, text_bytes, lines_bytes, text) values (?, ?, ?, ?)',
   )
   const readBytes = database
     .prepare<[], number>('select coalesce(sum(length(text)), 0) from fetched_blocks')
@@ -188,8 +187,8 @@ export function writeArchivedBlocks(
     keepFetched(blocks) {
       for (const { number: block, textBytes, linesBytes, text } of blocks) {
         if (isArchived.get(block) === undefined) continue
-        const { changes } = insertFetched.run(block, textBytes, linesBytes, text)
-        if (changes > 0) bytes += text.length
+        insertFetched.run(block, textBytes, linesBytes, text)
+        bytes += text.length
       }
       const max = hasRoom() ? fetchedMax : Math.min(fetchedBytesMin, fetchedMax)
       if (bytes <= max) return

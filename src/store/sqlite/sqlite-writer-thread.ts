@@ -8,6 +8,7 @@ import type { PartitionWrite, Snapshot } from '../store.ts'
 import { createCheckpoints } from './checkpoints.ts'
 import { lockHoldersOf } from './lock-holders.ts'
 import { watchOpenFiles } from './open-files.ts'
+import { isDamage } from './packer.ts'
 import { isLocked, toErrorMessage, toStoreError } from './sqlite-errors.ts'
 import { busyMs, openSqliteWriter, type SqliteWriter } from './sqlite-writer.ts'
 import { unpackWrites } from './write-codec.ts'
@@ -23,12 +24,13 @@ import type {
 
 /** A transaction takes no more once it has this much: bounds its latency and memory. */
 const groupBytesMax = 4 * 1024 * 1024
-/** After a commit the next one is waited for outside the event loop, whose way there and back costs as much as its rows. */
-const lingerMs = 2
+/**
+ * After so long without a commit, what is in the tail moves into the log. Until then the next one is waited for outside the event loop, whose way
+ * there and back costs as much as its rows. So does every wait that ends for nothing.
+ */
+const idleMs = 100
 /** So often the event loop gets a turn all the same: there the end of the checkpoint thread is heard. */
 const turnMs = 100
-/** After so long without a commit, what is in the tail moves into the log. */
-const idleMs = 100
 /** Fewer stay where they are: readers mind them little, and every move costs some pages. */
 const idleRowsMin = 256
 /** Blocks of old entries that are made at once: a commit that comes meanwhile waits for them, so only where none is likely to come. */
@@ -142,7 +144,9 @@ function run(): void {
   function work(first: ToWriter): void {
     const turnAtMs = performance.now() + turnMs
     let next: ToWriter | undefined = first
+    let idleAtMs = 0
     while (next !== undefined) {
+      idleAtMs = performance.now() + idleMs
       if (next.type === 'close') {
         void close().catch(fail)
         return
@@ -163,11 +167,7 @@ function run(): void {
         continue
       }
       if (next.type === 'archived') {
-        const { number, leaving, fetched } = next
-        if (fetched.length > 0) writer.keepFetched(fetched)
-        if (leaving.length > 0) writer.leaveBlocks(leaving)
-        tell({ type: 'did', number, end: null })
-        checkpoints.keepUp()
+        moveArchived(next)
         next = receive()
         continue
       }
@@ -182,9 +182,9 @@ function run(): void {
         return next !== undefined
       })
       checkpoints.keepUp()
-      next ??= committedAtMs < turnAtMs ? receiveWithin(lingerMs) : receive()
+      next ??= committedAtMs < turnAtMs ? receiveWithin(idleMs) : receive()
     }
-    idle = setTimeout(foldWhileIdle, idleMs)
+    idle = setTimeout(foldWhileIdle, Math.max(1, idleAtMs - performance.now()))
   }
 
   function takeBlocks({ number, partition, blocks }: TakeMessage): void {
@@ -205,6 +205,19 @@ function run(): void {
     const lost = files.check()
     if (lost !== null) throw lost
     tell({ type: 'did', number, end: null })
+    checkpoints.keepUp()
+  }
+
+  /** A page that is damaged there is no reason to take no more commands. */
+  function moveArchived({ number, leaving, fetched }: Extract<ToWriter, { type: 'archived' }>): void {
+    try {
+      if (fetched.length > 0) writer.keepFetched(fetched)
+      if (leaving.length > 0) writer.leaveBlocks(leaving)
+      tell({ type: 'did', number, end: null })
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      tell({ type: 'not-taken', number, error: toErrorMessage(toStoreError(error, path)) })
+    }
     checkpoints.keepUp()
   }
 

@@ -72,7 +72,7 @@ export interface SqliteWriter {
   takeBlocks(partition: number, blocks: readonly SentBlock[]): CommittedEnd | null
   /** As `LocalStore.removeEvents`. */
   removeEvents(partition: number, removals: readonly Removal[]): void
-  /** These rest in the archive only from now on. */
+  /** These rest in the archive only from now on. A damaged page leaves the writer as it was, also in the next one. */
   leaveBlocks(blocks: readonly LeavingBlock[]): void
   /** What was fetched from there, for a while. */
   keepFetched(blocks: readonly FetchedBlock[]): void
