@@ -16,8 +16,8 @@ import {
 const askTimeoutMs = 10_000
 /** The member keeps the deadline, and says who is missing; a little more for the way. */
 const graceMs = 1000
-/** How long a page without events is waited for. */
-const pageWaitMs = 10_000
+/** How long a page without events is waited for: longer than a member waits for a key or its archive, or it would never say so. */
+const pageWaitMs = 15_000
 
 export type PeerCalls = MemberApi & Pick<NodeApi, 'subscribe'>
 

@@ -4,6 +4,7 @@ import type { NodeApi, Subscription } from '../api/node-api.ts'
 import { type GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { checkEventFilter, isOfAggregate } from '../core/event-filter.ts'
+import { isArchiveFailure } from '../core/history-elsewhere.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { pause } from '../time/waiting.ts'
 import { callRetrying } from './retrying.ts'
@@ -42,9 +43,9 @@ export function subscribeResuming(
 
   async function* read(): AsyncGenerator<EventEnvelope> {
     checkEventFilter(filter)
-    // A key was waited for before anybody said that it is missing.
+    // A key, or the archive, was waited for before anybody said that it is missing.
     const mayRetry = (error: GlynError): boolean =>
-      error.retryable && !hasCode(error, 'KEY_UNAVAILABLE') && !source.isClosed()
+      error.retryable && !hasCode(error, 'KEY_UNAVAILABLE') && !isArchiveFailure(error) && !source.isClosed()
     let timeoutMs = source.openMsMax
     while (!signal.aborted) {
       const messages = await callRetrying(() => source.open(place, signal), { timeoutMs, signal, mayRetry })

@@ -15,7 +15,12 @@ import { serveNode } from './served-node.ts'
 const settings = { clusterId: 'old', topic: 'test', scope: 'default', partitions: 1, replicas: 1 }
 
 /** `gone` is deleted by its leader `a`. In the gap, `through` begins to read a copy; the rest of it is read afterwards. */
-async function copyInGap<Part>(t: Test, through: 'a' | 'b', copyOf: (api: LogApi) => AsyncIterable<Part>) {
+async function copyInGap<Part>(
+  t: Test,
+  through: 'a' | 'b',
+  copyOf: (api: LogApi) => AsyncIterable<Part>,
+  gapMs = 500,
+) {
   const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })
   const closed = new AbortController()
   t.teardown(() => {
@@ -46,25 +51,26 @@ async function copyInGap<Part>(t: Test, through: 'a' | 'b', copyOf: (api: LogApi
         if (!isWanted) return []
         copy ??= copyOf(apis.get(through) as LogApi)[Symbol.asyncIterator]()
         first ??= copy.next()
-        await Promise.race([first, sleep(500)])
+        await Promise.race([first, sleep(gapMs)])
         return []
       },
     })
   })
-  const remove = (id: string) => leader?.deleteAggregate({ type: 'counter', id }, { timeoutMs: 30_000 })
+  const remove = (id: string, timeoutMs = 30_000) =>
+    leader?.deleteAggregate({ type: 'counter', id }, { timeoutMs })
   // The first deletion of a leader takes several attempts.
   await remove('early')
   await eventually(() => (nodes[1]?.parts.feed.heads().get(1) ?? 0) > 201, 'b knows how far the log is')
   isWanted = true
-  t.match(await remove('gone'), { isDeleted: true })
+  const deletion = await remove('gone', 4000)
   const read: Part[] = []
   for (let next = await first; next?.done === false; next = await copy?.next()) read.push(next.value)
-  return read
+  return { read, deletion }
 }
 
 for (const through of ['a', 'b'] as const) {
   t.test(`a backup through ${through} has the word of the deletion`, async t => {
-    const bytes = await copyInGap(t, through, api => api.backup())
+    const { read: bytes } = await copyInGap(t, through, api => api.backup())
     const directory = join(directoryOf(t), 'restored')
     const signal = AbortSignal.timeout(60_000)
     await restoreBackup(ReadableStream.from(bytes), 'backup', directory, { log: silentLog, signal })
@@ -77,13 +83,23 @@ for (const through of ['a', 'b'] as const) {
   })
 
   t.test(`an export through ${through} does not have half of the aggregate`, async t => {
-    const events = await copyInGap(t, through, api => api.subscribe({ from: 'start', until: 'now' }))
+    const { read: events } = await copyInGap(t, through, api =>
+      api.subscribe({ from: 'start', until: 'now' }),
+    )
     t.same(
       events.flatMap(({ type, aggregate }) => (type === 'Added' ? aggregate.id : [])),
       ['left'],
     )
   })
 }
+
+t.test(
+  'a deletion that takes long asks again, and waits for the backup that has begun meanwhile',
+  async t => {
+    const { deletion } = await copyInGap(t, 'b', api => api.backup(), 2100)
+    t.match(deletion, { isDeleted: false, waitsFor: [{ text: 'a backup is being made', nodes: ['b'] }] })
+  },
+)
 
 t.test('a copy begins although who has asked is gone, and asks nobody after a while', async t => {
   let nowMs = 0

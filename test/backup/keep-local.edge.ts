@@ -7,14 +7,19 @@ import { inflateSync } from 'node:zlib'
 import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
+import type { NodeApi } from '../../src/api/node-api.ts'
 import { readToEnd } from '../../src/backup/save-backup.ts'
 import { openStoppedSource } from '../../src/backup/stopped-source.ts'
+import { connect } from '../../src/client/connect.ts'
+import { createControlClient } from '../../src/client/control-client.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
+import { silentLog } from '../../src/core/log.ts'
 import { examine } from '../../src/diagnosis/doctor/doctor.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { startNode } from '../../src/runtime/start-node.ts'
+import { createControlServer } from '../../src/server/control-server.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { eventually } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
@@ -49,7 +54,7 @@ const countsOf = (events: readonly { readonly aggregate: { readonly id: string }
       .filter(([id]) => id !== 'busy')
       .map(([id, all]) => [id, all.length]),
   )
-const historyOf = async (node: GlynNode): Promise<object> =>
+const historyOf = async (node: Pick<NodeApi, 'subscribe'>): Promise<object> =>
   countsOf(await gather(node.subscribe({ from: 'start', until: 'now' })))
 const leftOf = async (node: GlynNode) => (await node.status({ own: true })).archive?.left
 
@@ -179,14 +184,19 @@ t.test('while old events cannot be read, no query, handler or subscription moves
   })
   const node = await place.start('a', { ...alone, configDirectory, handlers: [mail] })
   const sum = async (): Promise<unknown> => ((await node.query('all', 'sum', {})) as { sum: number }).sum
-  const subscribed = historyOf(node).catch((error: unknown) => error)
+  const socketPath = join(place.archive, '../control.sock')
+  const server = await createControlServer({ node, socketPath, log: silentLog })
+  const clients = [createControlClient({ socketPath }), await connect(node.addresses())]
+  t.teardown(() => Promise.all([...clients, server].map(one => one.close())))
+  const subscribed = [node, ...clients].map(one => historyOf(one).catch((error: unknown) => error))
   await eventually(async () => (await leftOf(node))?.problem != null, 'somebody has tried')
   // A round through the disk and the thread of the query, in which each of them could have gone on.
   const outcome = await deposit(node, 'kept-waiting', 1)
   const after = outcome.type === 'accepted' ? outcome.token : ''
   await t.rejects(node.query('all', 'sum', {}, { after, timeoutMs: 1500 }), 'the query is not there')
   t.strictSame(handled, [])
-  t.match(await subscribed, unreadable, 'an export ends, and says why')
+  for (const failure of await Promise.all(subscribed))
+    t.match(failure, unreadable, 'an export ends, and says why')
 
   renameSync(`${place.archive}-away`, place.archive)
   await eventually(async () => (await sum()) === 40 && handled.length >= 40, 'both have all', 30_000)

@@ -48,7 +48,7 @@ export function createBlockFetch(init: {
   const { archive, clock, log, closed, againMs: firstPauseMs = againMs } = init
   /** By number. */
   const underWay = new Map<number, Promise<void>>()
-  /** By number: blocks that were not whole there. Until then, whoever wants one is told so without another look. */
+  /** By number: blocks that were not whole there, or met a damaged page here. Until then, whoever wants one is told so without another look. */
   const damaged = new Map<
     number,
     { readonly why: string; readonly pauseMs: number; readonly untilMs: number }
@@ -56,6 +56,8 @@ export function createBlockFetch(init: {
   const turns = createOneAtATime()
   let waiting = 0
   let problem: string | null = null
+  /** It is of the whole archive, and not of some blocks. */
+  let isAway = false
   let reader: ArchiveReader | undefined
   let forget: () => void = () => {}
   let cancelAgain: () => void = () => {}
@@ -76,7 +78,7 @@ export function createBlockFetch(init: {
     let isListedAgain = false
     const left = [...blocks].sort(byPlace)
     const ready: ProvenBlock[] = []
-    const write = (): Promise<void> => keepLeft(ready.splice(0), init.blocks)
+    const write = (): Promise<void> => keep(ready.splice(0))
     const take = async (
       within: ArchiveReader,
       from: Place,
@@ -84,7 +86,6 @@ export function createBlockFetch(init: {
     ): Promise<void> => {
       for await (const { block, entries } of blocksFrom(within, { from, blocks, clock })) {
         const proven = chained(block, withEnd(block, entries, init.blocks), archive.location)
-        damaged.delete(block.number)
         left.splice(
           left.findIndex(({ number }) => number === block.number),
           1,
@@ -128,9 +129,24 @@ export function createBlockFetch(init: {
           }
         }
       }
-      const before = damaged.get(block.number)?.pauseMs
-      const pauseMs = before === undefined ? firstPauseMs : Math.min(2 * before, damagedMsMax)
-      damaged.set(block.number, { why: error.message, pauseMs, untilMs: clock.now() + pauseMs })
+      // Where nothing is mounted, it costs nothing to look again.
+      if (opened.series().length > 0) noteDamage(block.number, error)
+      throw error
+    }
+  }
+
+  function noteDamage(number: number, { message: why }: Error): void {
+    const before = damaged.get(number)?.pauseMs
+    const pauseMs = before === undefined ? firstPauseMs : Math.min(2 * before, damagedMsMax)
+    damaged.set(number, { why, pauseMs, untilMs: clock.now() + pauseMs })
+  }
+
+  async function keep(blocks: readonly ProvenBlock[]): Promise<void> {
+    try {
+      await keepLeft(blocks, init.blocks)
+      for (const { number } of blocks) damaged.delete(number)
+    } catch (error) {
+      if (hasCode(error, 'STORE_CORRUPT')) for (const { number } of blocks) noteDamage(number, error)
       throw error
     }
   }
@@ -147,6 +163,7 @@ export function createBlockFetch(init: {
     try {
       await turns.run(() => fetchAll(blocks))
       problem = null
+      isAway = false
     } catch (error) {
       reader = undefined
       const why = error instanceof Error ? error.message : String(error)
@@ -154,22 +171,31 @@ export function createBlockFetch(init: {
         log.warn({ location: archive.location }, `archive: old events cannot be read there: ${why}`)
       problem = why
       cancelAgain()
-      // Its failure is `problem`.
-      const pauseMs = damageAmong(blocks)?.pauseMs ?? firstPauseMs
-      if (!closed.aborted) cancelAgain = clock.after(pauseMs, () => void run(blocks).catch(() => {}))
+      const damage = damageAmong(blocks)
+      isAway = damage === undefined
+      if (!closed.aborted) cancelAgain = clock.after(damage?.pauseMs ?? firstPauseMs, () => begin(blocks))
       throw unavailable(why, error)
     } finally {
       waiting -= 1
     }
   }
 
+  function begin(blocks: readonly ElsewhereBlock[]): void {
+    const fresh = blocks.filter(({ number }) => !underWay.has(number))
+    if (fresh.length === 0) return
+    const fetching = run(fresh).finally(() => {
+      for (const { number } of fresh) underWay.delete(number)
+    })
+    // Who waits for it is told; there may be nobody by then. Its failure is `problem`.
+    fetching.catch(() => {})
+    for (const { number } of fresh) underWay.set(number, fetching)
+  }
+
+  const textOf = (why: string): string =>
+    `old events rest in the archive ${archive.location} only, and cannot be read there now: ${why}`
+  /** One that `isArchiveFailure` knows. */
   const unavailable = (why: string, cause?: unknown): GlynError =>
-    new GlynError(
-      'UNAVAILABLE',
-      `old events rest in the archive ${archive.location} only, and cannot be read there now: ${why}`,
-      // One that is only slow is worth waiting for.
-      { cause, ...(problem === null ? {} : { details: { archive: archive.location } }) },
-    )
+    new GlynError('UNAVAILABLE', textOf(why), { cause, details: { archive: archive.location } })
 
   return {
     problem: () => problem,
@@ -177,24 +203,19 @@ export function createBlockFetch(init: {
       // The first is the one that is read; the others may be wanted later.
       const damage = damageAmong(blocks.slice(0, 1))
       if (damage !== undefined) {
-        problem = damage.why
         throw unavailable(
           `${damage.why}; it is looked for again in ${formatDuration(Math.max(1000, damage.untilMs - clock.now()))}`,
         )
       }
-      const fresh = blocks.filter(({ number }) => !underWay.has(number))
-      if (fresh.length > 0) {
-        const fetching = run(fresh).finally(() => {
-          for (const { number } of fresh) underWay.delete(number)
-        })
-        // Who waits for it is told; there may be nobody by then.
-        fetching.catch(() => {})
-        for (const { number } of fresh) underWay.set(number, fetching)
-      }
+      begin(blocks)
       const all = Promise.all(new Set(blocks.flatMap(({ number }) => underWay.get(number) ?? [])))
       const msMax = init.waitMsMax ?? waitMsMax
       await withHardDeadline(clock, msMax, () => all, {
-        late: () => unavailable(problem ?? `it has not answered for ${msMax / 1000} s`),
+        // One that is only slow is worth waiting for.
+        late: () =>
+          isAway && problem !== null
+            ? unavailable(problem)
+            : new GlynError('UNAVAILABLE', textOf(`it has not answered for ${msMax / 1000} s`)),
         outer: closed,
       })
     },

@@ -14,11 +14,13 @@ import { readsType } from '../../reaction/not-through.ts'
 import { pause } from '../../time/waiting.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import type { Copies } from './copies.ts'
-import { type Answers, byText, type Holders, nameOf } from './holders.ts'
+import { type Answers, byText, type Holders, nameOf, whoHoldsDeletion } from './holders.ts'
 
 const method = 'aggregate.delete'
 /** Whoever is not through is asked again after this long. */
 const askAgainMs = 250
+/** What members have said of their copies is no older when a deletion is written: one that began since waits only so long. */
+const answersMsMax = 2000
 
 /** What the leader has done. */
 type Attempt = Omit<Deletion, 'aggregate'>
@@ -53,12 +55,16 @@ export function createDeleteAggregate(init: {
     if (sequence === 0)
       throw new GlynError('ENTITY_NOT_FOUND', `${nameOf(aggregate)} has no events; look at how it is written`)
     const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
-    const answers = await holders.ask(partition, { isDeleting: true })
+    const ask = (): Promise<Answers> => holders.ask(partition, { isDeleting: true })
+    const askedMs = clock.now()
+    const answers = await ask()
     const notReached = notReachedBy(aggregate, answers)
     if (last === undefined) return { isDeleted: false, waitsFor: [], notReached }
     if (!isDeletion(last)) {
       const place = { aggregate, partition, index: last.index }
-      const [waitsFor = []] = await holders.whoHolds([place], { answers, purpose: 'delete' })
+      const [held = []] = await holders.whoHolds([place], { answers, purpose: 'delete' })
+      const isStale = held.length === 0 && clock.now() - askedMs > answersMsMax
+      const waitsFor = isStale ? whoHoldsDeletion(await ask(), place) : held
       const order = { isAgain: last.type === removedEventType }
       const isRemoved = waitsFor.length === 0 && (await remove(host, { ...place, sequence }, order))
       if (!isRemoved) return { isDeleted: false, waitsFor, notReached }

@@ -283,6 +283,10 @@ interface Line {
   readonly text: string
 }
 
+/** Of the members alone, without what takes long to find out. */
+export const whoHoldsDeletion = (answers: Answers, last: LastEvent): readonly NotReached[] =>
+  byText(linesOf(answers, last, { purpose: 'delete', reads: filter => readsType(filter, last.aggregate) }))
+
 /** What the members have said. */
 function linesOf(
   answers: Answers,

@@ -144,9 +144,9 @@ function run(): void {
   function work(first: ToWriter): void {
     const turnAtMs = performance.now() + turnMs
     let next: ToWriter | undefined = first
-    let idleAtMs = 0
+    let waitedMs = 0
     while (next !== undefined) {
-      idleAtMs = performance.now() + idleMs
+      waitedMs = 0
       if (next.type === 'close') {
         void close().catch(fail)
         return
@@ -182,9 +182,11 @@ function run(): void {
         return next !== undefined
       })
       checkpoints.keepUp()
+      const doneAtMs = performance.now()
       next ??= committedAtMs < turnAtMs ? receiveWithin(idleMs) : receive()
+      waitedMs = performance.now() - doneAtMs
     }
-    idle = setTimeout(foldWhileIdle, Math.max(1, idleAtMs - performance.now()))
+    idle = setTimeout(foldWhileIdle, Math.max(1, idleMs - waitedMs))
   }
 
   function takeBlocks({ number, partition, blocks }: TakeMessage): void {
