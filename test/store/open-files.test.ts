@@ -75,7 +75,7 @@ t.test('where others have written beside a deleted log, nothing is mixed or ackn
 })
 
 /** In the second after a look at all files, in which the log alone is looked at. */
-function watched(t: Test) {
+function watched(t: Test, looks = 1) {
   const path = join(t.testdir(), 'glyn.db')
   const database = new Database(path)
   database.pragma('journal_mode = wal')
@@ -85,23 +85,31 @@ function watched(t: Test) {
     files.close()
     database.close()
   })
-  t.capture(performance, 'now', () => 1)
-  t.equal(files.check(), null)
+  let nowMs = 0
+  t.capture(performance, 'now', () => nowMs)
+  for (let look = 0; look < looks; look += 1) {
+    nowMs += 1000
+    t.equal(files.check(), null)
+  }
+  // The clock of the file system has gone on, too.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
   return { files, log: `${path}-wal` }
 }
 
-t.test('a log that was moved away is noticed after the next sync', async t => {
-  const { files, log } = watched(t)
-  renameSync(log, `${log}.old`)
-  t.match(files.check(), { message: /-wal was deleted while the node runs\. Nothing is lost/ })
-})
+for (const looks of [1, 2]) {
+  t.test(`a log that was moved away after look ${looks} is noticed after the next sync`, async t => {
+    const { files, log } = watched(t, looks)
+    renameSync(log, `${log}.old`)
+    t.match(files.check(), { message: /-wal was deleted while the node runs\. Nothing is lost/ })
+  })
 
-t.test('so is another file in the place of the log', async t => {
-  const { files, log } = watched(t)
-  copyFileSync(log, `${log}.copy`)
-  renameSync(`${log}.copy`, log)
-  t.throws(() => files.check(), { message: /-wal was deleted .*another program has written/ })
-})
+  t.test('so is another file in the place of the log', async t => {
+    const { files, log } = watched(t, looks)
+    copyFileSync(log, `${log}.copy`)
+    renameSync(`${log}.copy`, log)
+    t.throws(() => files.check(), { message: /-wal was deleted .*another program has written/ })
+  })
+}
 
 const skip = existsSync('/proc/self/fd') ? false : 'this system has no /proc'
 t.test(
@@ -117,3 +125,28 @@ t.test(
     t.same(stats.args(), [])
   },
 )
+
+const isExt4 = process.platform === 'linux' && fs.statfsSync(import.meta.dirname).type === 0xef53
+
+t.test('where the time of the folder tells, no path is looked up while nothing changes there', async t => {
+  const { files, log } = watched(t, 2)
+  const lookups = t.capture(fs, 'existsSync', fs.existsSync)
+  syncBuiltinESMExports()
+  t.teardown(() => {
+    lookups.restore()
+    syncBuiltinESMExports()
+  })
+  t.equal(files.check(), null)
+  if (isExt4) t.equal(lookups.args().length, 0)
+  fs.writeFileSync(`${log}.other`, '')
+  t.equal(files.check(), null, 'another file is no loss')
+})
+
+t.test('a clock of the file system that has not gone on yet hides no loss', async t => {
+  t.capture(fs, 'fstatSync', () => ({ ctimeMs: 1 }) as never)
+  syncBuiltinESMExports()
+  t.teardown(() => void setImmediate(syncBuiltinESMExports))
+  const { files, log } = watched(t, 1)
+  rmSync(log)
+  t.match(files.check(), { message: /-wal was deleted/ })
+})

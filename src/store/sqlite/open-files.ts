@@ -1,6 +1,7 @@
 // Whether the files that the writer has open still have their names. What goes into a file without a name is synced, and gone when
 // the process ends.
-import { closeSync, existsSync, openSync, readlinkSync, statSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, openSync, readlinkSync, statfsSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
 import type { Wal } from './wal.ts'
 
@@ -28,14 +29,20 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
   const isSame = (file: string): boolean =>
     statSync(file, { throwIfNoEntry: false })?.ino === inodes.get(file)
   const name = watchName(log)
+  const folder = watchFolder(dirname(path))
+  const isLogKept = (): boolean => folder?.isUnchanged() === true || name?.isKept() === true || isSame(log)
   let othersAt = 0
 
   return {
-    close: () => name?.close(),
+    close() {
+      name?.close()
+      folder?.close()
+    },
     check() {
       const now = performance.now()
-      if (now < othersAt && (name?.isKept() === true || isSame(log))) return null
+      if (now < othersAt && isLogKept()) return null
       othersAt = now + othersMs
+      folder?.look()
       const isWhole = isSame(log)
       if (!isSame(path))
         throw failure(path, 'was deleted, moved or replaced while the node runs', replacedAdvice)
@@ -69,6 +76,31 @@ function watchName(file: string): { isKept(): boolean; close(): void } | undefin
   return {
     // To look the file up makes a file system that others change, too, find out what they did.
     isKept: () => existsSync(file) && readlinkSync(link) === name,
+    close: () => closeSync(descriptor),
+  }
+}
+
+/** As `statfs` of Linux names ext4, XFS, Btrfs and ZFS: only this kernel changes them, and their times are exact to a second at least. */
+const localFileSystems: readonly number[] = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1]
+
+/**
+ * Whether no name in a folder has come or gone since the last `look`, told by its time of change. That needs no path, and two paths looked up
+ * after each sync make a single command 5 % slower (measured). Undefined where that time may be out of date.
+ */
+function watchFolder(folder: string): { isUnchanged(): boolean; look(): void; close(): void } | undefined {
+  if (process.platform !== 'linux' || !localFileSystems.includes(statfsSync(folder).type)) return undefined
+  const descriptor = openSync(folder, 'r')
+  const changedMs = (): number => fstatSync(descriptor).ctimeMs
+  let seenMs: number | undefined
+  /** Two looks, which are a second apart, have seen this time: the next change gets another one, however coarse the clock is. */
+  let isSettled = false
+  return {
+    isUnchanged: () => isSettled && changedMs() === seenMs,
+    look() {
+      const foundMs = changedMs()
+      isSettled = foundMs === seenMs
+      seenMs = foundMs
+    },
     close: () => closeSync(descriptor),
   }
 }
