@@ -187,7 +187,7 @@ t.test(
       code: 'INVALID_ARGUMENT',
       message: /older glyn-node, whose subscriptions do not know upcast/,
     })
-    const sent = { from: 'start', until: 'now', filter: types, ...one, waitMs: 10_000 }
+    const sent = { from: 'start', until: 'now', filter: types, ...one, waitMs: 15_000 }
     t.strictSame(asked, [sent, { ...sent, upcast: true }])
   },
 )
