@@ -1,6 +1,5 @@
 // A backup or an export that begins after the members were asked, and before a deletion is written, holds nothing up. So it waits for the deletion.
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { restoreBackup } from '../../src/backup/restore-backup.ts'
 import { silentLog } from '../../src/core/log.ts'
@@ -19,7 +18,7 @@ async function copyInGap<Part>(
   t: Test,
   through: 'a' | 'b',
   copyOf: (api: LogApi) => AsyncIterable<Part>,
-  gapMs = 500,
+  gapMs = 0,
 ) {
   const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })
   const closed = new AbortController()
@@ -35,12 +34,32 @@ async function copyInGap<Part>(
     await nodes[0]?.execute(id, { type: 'Add', data: { by: 1 } })
 
   let isWanted = false
+  let skippedMs = 0
+  const clock = { ...systemClock, now: () => systemClock.now() + skippedMs }
+  /** The copy waits for its own node, or asks another. */
+  const waiting = Promise.withResolvers<void>()
   let copy: AsyncIterator<Part> | undefined
   let first: Promise<IteratorResult<Part>> | undefined
   const apis = new Map<string, LogApi>()
   const [leader] = nodes.map(({ peerId: self, parts, store }) => {
-    const init = { self, rpc: parts.rpc, parts, clock: systemClock, log: silentLog, closed: closed.signal }
-    const copies = createCopies({ ...init, checkMember() {} })
+    const init = { self, rpc: parts.rpc, parts, clock, log: silentLog, closed: closed.signal }
+    const copies = createCopies({
+      ...{ ...init, checkMember() {} },
+      clock: {
+        ...clock,
+        after(...all) {
+          waiting.resolve()
+          return clock.after(...all)
+        },
+      },
+      rpc: {
+        serve: parts.rpc.serve,
+        request(...all) {
+          waiting.resolve()
+          return parts.rpc.request(...all)
+        },
+      },
+    })
     apis.set(self, createLogApi({ ...init, copies, settings, elsewhere: null, followed: new Set() }))
     return startRemovals({
       ...{ ...init, store, copies, aggregates: new Map() },
@@ -51,7 +70,8 @@ async function copyInGap<Part>(
         if (!isWanted) return []
         copy ??= copyOf(apis.get(through) as LogApi)[Symbol.asyncIterator]()
         first ??= copy.next()
-        await Promise.race([first, sleep(gapMs)])
+        await Promise.race([first, waiting.promise])
+        skippedMs = gapMs
         return []
       },
     })
