@@ -170,26 +170,30 @@ t.test('a deletion that overtakes a fetch is not undone in the cache', async t =
 for (const [table, what] of [
   ['archived_blocks', 'leaving'],
   ['sqlite_sequence', 'coming back'],
+  ['fetched_blocks', 'coming back'],
 ] as const)
-  t.test(`a damaged page keeps blocks from ${what}, and the thread that writes goes on`, async t => {
-    const node = await nodeWithArchive(t, { events: 60 })
-    const ends = node.store.archivable.ends(1, { afterIndex: 0, throughIndex: 60, limit: 1 })
-    if (what === 'coming back') await node.leaving.work()
-    await node.store.close()
-    const database = new Database(node.path)
-    const page = database.prepare('select rootpage from sqlite_schema where name = ?').pluck().get(table)
-    database.close()
-    const file = openSync(node.path, 'r+')
-    writeSync(file, Buffer.alloc(4096, 0xa5), 0, 4096, (Number(page) - 1) * 4096)
-    closeSync(file)
+  t.test(
+    `a damaged page of ${table} keeps blocks from ${what}, and the thread that writes goes on`,
+    async t => {
+      const node = await nodeWithArchive(t, { events: 60 })
+      const ends = node.store.archivable.ends(1, { afterIndex: 0, throughIndex: 60, limit: 1 })
+      if (what === 'coming back') await node.leaving.work()
+      await node.store.close()
+      const database = new Database(node.path)
+      const page = database.prepare('select rootpage from sqlite_schema where name = ?').pluck().get(table)
+      database.close()
+      const file = openSync(node.path, 'r+')
+      writeSync(file, Buffer.alloc(4096, 0xa5), 0, 4096, (Number(page) - 1) * 4096)
+      closeSync(file)
 
-    const store = await openSqliteStore({ path: node.path })
-    t.teardown(() => store.close())
-    const place = { series: 1, increment: 1, textBytes: 1, linesBytes: 1, text: Uint8Array.of(1) }
-    const blocks = ends.map(end => ({ ...end, ...place }))
-    await t.rejects(async () => await store.archivable?.[what === 'leaving' ? 'leave' : 'keep'](blocks), {
-      code: 'STORE_CORRUPT',
-      message: /glyn\.db: the file is damaged/,
-    })
-    await t.resolves(store.write(batchOf({ settings: { goes: 'on' } })))
-  })
+      const store = await openSqliteStore({ path: node.path })
+      t.teardown(() => store.close())
+      const place = { series: 1, increment: 1, textBytes: 1, linesBytes: 1, text: Uint8Array.of(1) }
+      const blocks = ends.map(end => ({ ...end, ...place }))
+      await t.rejects(async () => await store.archivable?.[what === 'leaving' ? 'leave' : 'keep'](blocks), {
+        code: 'STORE_CORRUPT',
+        message: /glyn\.db: the file is damaged/,
+      })
+      await t.resolves(store.write(batchOf({ settings: { goes: 'on' } })))
+    },
+  )

@@ -167,8 +167,8 @@ export function writeArchivedBlocks(
       'delete from fetched_blocks where number = (select min(number) from fetched_blocks) returning length(text)',
     )
     .pluck() as Statement<[], number>
-  /** At most: others delete some, too. */
-  let bytes = readBytes.get() ?? 0
+  /** At most: others delete some, too. Not counted at the start, which a damaged page of this cache must not stop. */
+  let bytes: number | undefined
 
   return {
     leave(leaving) {
@@ -185,6 +185,7 @@ export function writeArchivedBlocks(
       }
     },
     keepFetched(blocks) {
+      bytes ??= readBytes.get() ?? 0
       for (const { number: block, textBytes, linesBytes, text } of blocks) {
         if (isArchived.get(block) === undefined) continue
         insertFetched.run(block, textBytes, linesBytes, text)
