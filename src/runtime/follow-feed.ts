@@ -136,7 +136,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       const until = endingPositions(heads, init)
       const ends = until && own(until)
       if (ends !== null && followed === undefined) copy = { name: 'an export', filter: reading, ends }
-      if (copy !== undefined) await init.copies?.begin(copy)
+      if (copy !== undefined) await init.copies?.begin(copy, ended)
       let isFarBehind = false
       let lacking: unknown
       const onFailure = (error: unknown): void => {

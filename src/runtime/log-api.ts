@@ -115,15 +115,16 @@ export function createLogApi(init: {
       formatToken(await readHeads(parts.logCopy, parts.dataPartitions(), untilClosed(signal))),
     async *backup({ signal } = {}) {
       const copy = backupFrom(parts.feed.heads())
+      const ended = untilClosed(signal)
       try {
-        await init.copies?.begin(copy)
+        await init.copies?.begin(copy, ended)
         yield* writeBackup({
           elsewhere,
           copy: parts.logCopy,
           restorePoints: parts.restorePoints,
           settings: () => ({ ...settings, ...parts.state().settings }),
           timeMs: clock.wallTime(),
-          signal: untilClosed(signal),
+          signal: ended,
         })
       } finally {
         init.copies?.end(copy)

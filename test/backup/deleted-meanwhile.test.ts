@@ -9,6 +9,7 @@ import { backupFrom, createCopies } from '../../src/runtime/removal/copies.ts'
 import { startRemovals } from '../../src/runtime/removal/start-removals.ts'
 import { counter, createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { gather } from '../support/gather.ts'
 import { serveNode } from './served-node.ts'
 
 const settings = { clusterId: 'old', topic: 'test', scope: 'default', partitions: 1, replicas: 1 }
@@ -121,11 +122,13 @@ t.test(
   },
 )
 
-t.test('a copy begins although who has asked is gone, and asks nobody after a while', async t => {
+t.test('a copy begins with a warning when who has asked is gone, and asks nobody after a while', async t => {
   let nowMs = 0
   const asked: string[] = []
+  const warnings: unknown[] = []
+  const log = { ...silentLog, warn: (...all: unknown[]) => void warnings.push(all) }
   const copies = createCopies({
-    ...{ self: 'b', log: silentLog, clock: { ...systemClock, now: () => nowMs }, checkMember() {} },
+    ...{ self: 'b', log, clock: { ...systemClock, now: () => nowMs }, checkMember() {} },
     rpc: {
       serve() {},
       async request(peerId, _method, _body, { timeoutMs }) {
@@ -139,4 +142,41 @@ t.test('a copy begins although who has asked is gone, and asks nobody after a wh
   for (nowMs of [1000, 15_000]) await copies.begin(backupFrom(new Map()))
   t.same(asked, ['a 14000'])
   t.equal(copies.list().length, 2)
+  t.match(warnings, {
+    length: 1,
+    0: [{ peer: 'a', error: /it is gone/ }, /^a backup begins.*only some events/],
+  })
 })
+
+for (const what of ['backup', 'export'] as const)
+  t.test(`an aborted ${what} waits for no deletion`, async t => {
+    const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })
+    t.teardown(() => cluster.stop())
+    const { parts } = await cluster.start('a', { aggregates: [counter] })
+    const aborting = new AbortController()
+    const copies = createCopies({
+      ...{ self: 'a', rpc: parts.rpc, checkMember() {} },
+      log: { ...silentLog, warn: () => void t.fail('nobody gets this copy') },
+      clock: {
+        ...systemClock,
+        after(ms, action) {
+          setImmediate(() => aborting.abort(new Error('not wanted any more')))
+          return systemClock.after(ms, () => {
+            t.fail('it has waited to the end')
+            action()
+          })
+        },
+      },
+    })
+    copies.list('a')
+    void copies.deleting(() => new Promise(() => {}))
+    const closed = new AbortController().signal
+    const api = createLogApi({
+      ...{ parts, clock: systemClock, closed, copies, settings },
+      ...{ elsewhere: null, followed: new Set() },
+    })
+    const { signal } = aborting
+    if (what === 'backup') await t.rejects(gather(api.backup({ signal })))
+    else t.same(await gather(api.subscribe({ from: 'start', until: 'now', signal })), [])
+    t.same(copies.list(), [])
+  })

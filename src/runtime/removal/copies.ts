@@ -2,11 +2,12 @@
 // hole in them, and nothing to say why. So a deletion asks every member for its copies before it is written, and waits for them. A copy that begins
 // just after that question waits for the deletion instead.
 import type { Clock } from '../../core/clock.ts'
+import { fullMessage, GlynError } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
-import { answerOf, encodeJson, type Rpc } from '../../mesh/rpc.ts'
-import { within } from '../../time/waiting.ts'
+import { encodeJson, type Rpc } from '../../mesh/rpc.ts'
+import { withHardDeadline } from '../../time/waiting.ts'
 
 const method = 'removals.settled'
 /** An attempt to delete is over by then: members and replicas have five seconds each to answer. */
@@ -23,8 +24,8 @@ export interface Copy {
 export const backupFrom = (heads: Positions): Copy => ({ name: 'a backup', filter: {}, ends: new Map(heads) })
 
 export interface Copies {
-  /** From now on it holds removals up. Resolves when the deletions that have not seen it are over, or their node does not answer. */
-  begin(copy: Copy): Promise<void>
+  /** From now on it holds removals up. Resolves when the deletions that have not seen it are over, their node does not answer, or the signal is aborted. */
+  begin(copy: Copy, signal?: AbortSignal): Promise<void>
   end(copy: Copy): void
   /** `deleter`: the peer id of a member that deletes if none of them is in the way. */
   list(deleter?: string): readonly Copy[]
@@ -40,7 +41,7 @@ export function createCopies(init: {
   /** Throws unless it is one. */
   readonly checkMember: (peerId: string) => void
 }): Copies {
-  const { self, rpc, clock } = init
+  const { self, rpc, clock, log } = init
   const copies = new Set<Copy>()
   /** By peer id: when each has asked last. */
   const deleters = new Map<string, number>()
@@ -53,22 +54,33 @@ export function createCopies(init: {
   })
 
   /** Gives up without an error: a backup is needed most when a node is in trouble. */
-  const waitFor = (peerId: string, timeoutMs: number): Promise<unknown> =>
-    peerId === self
-      ? within(clock, timeoutMs, Promise.allSettled(attempts))
-      : answerOf(init, peerId, {
-          method,
-          timeoutMs,
-          silence: 'a copy begins while a deletion may be under way',
-        })
+  async function waitFor(
+    peerId: string,
+    { name, timeoutMs, outer }: { name: string; timeoutMs: number; outer: AbortSignal | undefined },
+  ): Promise<void> {
+    const settled = (signal: AbortSignal): Promise<unknown> =>
+      peerId === self
+        ? Promise.allSettled(attempts)
+        : rpc.request(peerId, method, new Uint8Array(), { timeoutMs, signal })
+    const late = (): GlynError => new GlynError('TIMEOUT', `no answer within ${Math.ceil(timeoutMs)} ms`)
+    try {
+      await withHardDeadline(clock, timeoutMs, settled, { late, outer })
+    } catch (error) {
+      if (outer?.aborted === true) return
+      log.warn(
+        { peer: peerId, error: fullMessage(error) },
+        `${name} begins, and a node has not said that its deletion is over. It may have only some events of the deleted aggregate: make another one afterwards`,
+      )
+    }
+  }
 
   return {
-    async begin(copy) {
+    async begin(copy, outer) {
       copies.add(copy)
-      const waits: Promise<unknown>[] = []
+      const waits: Promise<void>[] = []
       for (const [peerId, askedMs] of deleters) {
         const leftMs = askedMs + attemptMsMax - clock.now()
-        if (leftMs > 0) waits.push(waitFor(peerId, leftMs))
+        if (leftMs > 0) waits.push(waitFor(peerId, { name: copy.name, timeoutMs: leftMs, outer }))
         else deleters.delete(peerId)
       }
       await Promise.all(waits)
