@@ -185,11 +185,12 @@ export async function lastPart(
   return low
 }
 
-/** The first place of a reaction that was written down; 0 when none is found. */
+/** The first place of a reaction that was written down; 0 when none is found. `pause` lets others go on between pages. */
 export async function firstPlace(
   store: Pick<ReactionLog, 'readAggregate'>,
   reaction: string,
   { partition, throughIndex }: Readonly<Record<'partition' | 'throughIndex', number>>,
+  pause: () => Promise<void>,
 ): Promise<number> {
   /** In its first entries, or in any of them. */
   async function placeIn(
@@ -200,11 +201,14 @@ export async function firstPlace(
       const range = { partition, fromSequence, throughIndex, limit: pageEntries }
       const rows = await store.readAggregate(checkpointKey(partition, part), range)
       for (const row of rows) {
+        // Most have hundreds of timers, and nothing else. The one that makes a part whole has places, too.
+        if (!row.data.includes('"positions":')) continue
         const { positions = {}, whole } = JSON.parse(row.data) as CheckpointChange
         if (positions[reaction] !== undefined) return positions[reaction]
         if (!isWhole && whole === true) return undefined
       }
       if (rows.length < pageEntries || (part === 1 && !isWhole)) return undefined
+      await pause()
     }
   }
   // A part begins with all places: the last that begins without this one has its first entry.

@@ -267,10 +267,12 @@ export function createCursor(init: CursorInit): Cursor {
   /** True when it is done, or is left undone for good. Otherwise its lane goes on after a while, unless everything is over. */
   async function perform(lane: Lane, row: StoredEvent): Promise<boolean> {
     underWay += 1
-    const urged = lane.isUrged === undefined ? {} : { isUrged: lane.isUrged }
     const context = {
-      ...{ partition, signal, attempt: lane.attempts + 1, restore: restores.before(row.index) },
-      ...urged,
+      partition,
+      signal,
+      attempt: lane.attempts + 1,
+      restore: restores.before(row.index),
+      isUrged: lane.isUrged === true,
       isLate: isLate(row),
     }
     try {

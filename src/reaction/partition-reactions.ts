@@ -11,7 +11,6 @@ import {
   firstPlace,
   type Loss,
   lastPart,
-  type PendingTimer,
   readPart,
   resumedKey,
 } from './checkpoint-aggregate.ts'
@@ -155,7 +154,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
           await pause(clock, lookMs, signal)
           continue
         }
-        await setTimers(known.state.timers.values())
+        await setTimers(known.state.timers)
         if (signal.aborted) return
         const isUnlogged = ([reaction, place]: readonly [string, number]): boolean =>
           place > (logged.state.positions[reaction] ?? 0)
@@ -177,10 +176,10 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
   }
 
   /** There may be a million. */
-  async function setTimers(all: Iterable<PendingTimer>): Promise<void> {
+  async function setTimers(all: Checkpoint['timers']): Promise<void> {
     let count = 0
-    for (const timer of all) {
-      timers.set(timer)
+    for (const [key, timer] of all) {
+      timers.set(timer, key)
       count += 1
       if (count % timersPerTurn === 0) await nextTurn(clock)
     }
@@ -327,7 +326,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     if (reads === undefined) return undefined
     const isUnsaid = startFrom === 'now' && isBeginningUnsaid(positions, key)
     const range = { partition, throughIndex: init.firstIndex }
-    const began = isUnsaid ? await firstPlace(store, key, range) : 0
+    const began = isUnsaid ? await firstPlace(store, key, range, () => nextTurn(clock)) : 0
     return findMissed({ reaction: key, reads, positions, place, began, renamed: environment.renamed })
   }
 

@@ -85,20 +85,20 @@ export function processReactions(
       laneOf: row => (isStep(row) ? '' : null),
       perform(row) {
         const { input, timers: setNow = [], cancelled = [], over = [] } = JSON.parse(row.data) as Reacted
-        const timer = { process: process.name, instance: row.aggregateId }
+        const { aggregateId: instance, sequence: setBy, timeMs } = row
         const names = input.type === 'timer' ? [input.name, ...cancelled] : cancelled
         for (const name of names) {
-          const key = timerKey({ ...timer, name })
+          const key = timerKey({ process: process.name, instance, name })
           timers.gone(key)
           checkpointer.gone(key)
         }
         if (over.length > 0) {
-          const text = `process/${process.name}: ${over.join(', ')} was over when ${row.aggregateId} heard of it, and nothing is sent; late: '1h' would allow it`
-          environment.log.info({ process: process.name, instance: row.aggregateId }, text)
+          const text = `process/${process.name}: ${over.join(', ')} was over when ${instance} heard of it, and nothing is sent; late: '1h' would allow it`
+          environment.log.info({ process: process.name, instance }, text)
         }
         for (const { name, delayMs, dated } of setNow) {
-          const due = { dueMs: row.timeMs + delayMs, delayMs, ...(dated === undefined ? {} : { dated }) }
-          const pending = { ...timer, name, setBy: row.sequence, ...due }
+          const timer = { process: process.name, instance, name, setBy, dueMs: timeMs + delayMs, delayMs }
+          const pending = dated === undefined ? timer : { ...timer, dated }
           timers.set(pending)
           checkpointer.set(pending)
         }
@@ -110,11 +110,12 @@ export function processReactions(
       key: keys.out,
       laneOf: laneOfStep,
       async perform(row, context) {
-        const { sends = [] } = JSON.parse(row.data) as Reacted
+        const step = JSON.parse(row.data) as Reacted
+        const { sends = [] } = step
         for (const [ordinal, one] of sends.entries()) {
           await sendOne(processContext, { row, ordinal, one }, context)
         }
-        await followWaiting(processContext, row, context)
+        await followWaiting(processContext, row, step, context)
       },
     },
     {

@@ -83,9 +83,9 @@ export function whyOf(
 export async function followWaiting(
   context: ProcessContext,
   row: StoredEvent,
+  { why, next }: Reacted,
   performing: PerformContext,
 ): Promise<void> {
-  const { why, next } = JSON.parse(row.data) as Reacted
   if (why !== undefined) await listAside(context, { row, step: row }, why, performing)
   if (next !== undefined && next !== null) await tellOrList(context, row, next, performing)
 }

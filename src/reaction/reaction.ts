@@ -62,7 +62,7 @@ export interface PerformContext {
   /** 1, 2, 3 … */
   readonly attempt: number
   /** Somebody wants it put aside if it fails once more. */
-  readonly isUrged?: true
+  readonly isUrged?: boolean
   /** The number of the last restore before the event: see `restores.ts`. */
   readonly restore: number | undefined
   /** It was missed, and is given after later ones. */

@@ -25,7 +25,8 @@ const refusedMax = 10_000
 const goneMax = 1000
 
 export interface Timers {
-  set(timer: PendingTimer): void
+  /** `key`: its {@link timerKey}, where the caller has it: to make and hash a million anew takes a second. */
+  set(timer: PendingTimer, key?: string): void
   gone(key: string): void
   count(process: string): number
   /** All of them, those that are due included. */
@@ -276,8 +277,7 @@ export function createTimers(init: {
   }
 
   return {
-    set(timer) {
-      const key = timerKey(timer)
+    set(timer, key = timerKey(timer)) {
       gone(key)
       set += 1
       const waiting = { timer, order: set, delayedUntilMs: clock.now() + timer.delayMs, isWaiting: true }
