@@ -51,7 +51,6 @@ import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { watchReadiness } from './readiness.ts'
 import { checkShareable, checkStoreMode, startShared } from './shared-start.ts'
-import { startMesh } from './start-mesh.ts'
 import { chooseStore } from './store-choice.ts'
 import type { StoreGate } from './store-gate.ts'
 import { replicatedStoreOfNode, sharedStoreOfNode } from './store-of-node.ts'
@@ -85,11 +84,16 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
     for (const problem of pluginProblems) log.warn({}, problem)
     await waitForRoom(options.dataDirectory, { clock, log, signal, onProgress })
     const { compressAfter } = options
-    const directory = await openDataDirectory(options.dataDirectory, log, {
+    const opening = openDataDirectory(options.dataDirectory, log, {
       onTaken: ending.fail,
       ...(compressAfter === undefined ? {} : { packing: { ...pace.blocks, newestEvents: compressAfter } }),
     })
+    // libp2p takes as long to load as the thread that writes takes to start.
+    const meshCode = import('./start-mesh.ts')
+    await Promise.allSettled([opening, meshCode])
+    const directory = await opening
     ending.onClose(() => directory.close())
+    const { startMesh } = await meshCode
     ending.onClose(keepReserve(directory.path, { clock, log }))
     const { store } = directory
     if (archive === undefined) checkNothingLeft(store, readClusterSettings(store))
