@@ -88,9 +88,10 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
       onTaken: ending.fail,
       ...(compressAfter === undefined ? {} : { packing: { ...pace.blocks, newestEvents: compressAfter } }),
     })
-    // libp2p takes as long to load as the thread that writes takes to start.
+    // libp2p and the HTTP server take as long to load as the thread that writes takes to start. Who needs them hears if that fails.
     const meshCode = import('./start-mesh.ts')
-    await Promise.allSettled([opening, meshCode])
+    const hasServer = options.certificateEnds !== undefined
+    await Promise.allSettled([opening, meshCode, hasServer && import('../server/control-server.ts')])
     const directory = await opening
     ending.onClose(() => directory.close())
     const { startMesh } = await meshCode

@@ -3,7 +3,7 @@
 import { dirname } from 'node:path'
 import type { NodeApi } from '../api/node-api.ts'
 import { makeDirectory } from '../platform/make-directory.ts'
-import { type ControlServer, type ControlServerOptions, createControlServer } from './control-server.ts'
+import type { ControlServer, ControlServerOptions } from './control-server.ts'
 
 export interface ServedNode<Node> {
   readonly node: Node
@@ -76,5 +76,7 @@ async function openServer(options: Omit<ControlServerOptions, 'node'>): Promise<
   // A node in memory has made no folder.
   if (options.socketPath !== undefined)
     makeDirectory(dirname(options.socketPath), { what: 'the folder of the control socket', mode: 0o700 })
+  // The node has loaded it meanwhile, at a moment when it had to wait anyway.
+  const { createControlServer } = await import('./control-server.ts')
   return await createControlServer(options)
 }
