@@ -201,7 +201,10 @@ async function readAtEveryStep(t: Test, packing: PackingOptions | undefined): Pr
 
   let folds = 0
   let packs = 0
-  for (let step = 1; step <= (packing === undefined ? 120 : 70); step += 1) {
+  const steps = packing === undefined ? 120 : 70
+  // Some seeds take longer until all has happened.
+  const lacks = (): boolean => folds <= 10 || truncations <= 2 || (packing !== undefined && packs <= 3)
+  for (let step = 1; step <= steps || (lacks() && step <= 5 * steps); step += 1) {
     if (packing !== undefined && random() < 0.3) packs += Number(writer.packOn())
     else if (random() < 0.6) folds += Number(writer.foldOn(1))
     else {
