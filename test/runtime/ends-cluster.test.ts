@@ -82,6 +82,8 @@ async function startShop(
   }
   for (const name of ['a', 'b', 'c']) await start(name)
   await settle(cluster)
+  // Books that are closed before that keep their events.
+  await eventually(() => cluster.nodes.every(({ parts }) => parts.state().level >= 4), 'the level has risen')
 
   const leader = (): MemoryNode | undefined =>
     cluster.nodes.find(({ parts }) => parts.engine.status(1)?.canServe)
