@@ -12,9 +12,12 @@ t.setTimeout(120_000)
 
 const unavailable = { code: 'UNAVAILABLE', retryable: true }
 
-function setStandbys(server: PostgresServer, names: string): void {
+/** A reload takes effect later, when the checkpointer has heard of it. */
+async function setStandbys(server: PostgresServer, names: string): Promise<void> {
   server.sql(`alter system set synchronous_standby_names = '${names}'`)
   server.sql('select pg_reload_conf()')
+  await eventually(() => server.sql('show synchronous_standby_names') === names, 'the setting is reloaded')
+  server.sql('checkpoint')
 }
 
 async function restart(server: PostgresServer): Promise<void> {
@@ -34,7 +37,7 @@ t.test('rows that no standby has are no answer to a command that comes again', a
   await store.open(binding)
   const [first, second] = [deposit('a', 0, 'first'), deposit('a', 1, 'second')]
   await store.append([first])
-  setStandbys(server, 'away')
+  await setStandbys(server, 'away')
   const appended = store.append([second])
   const isWaiting = `select count(*) from pg_stat_activity where wait_event = 'SyncRep'`
   await eventually(() => server.sql(isWaiting) === '1', 'a commit waits')
@@ -61,7 +64,7 @@ t.test('rows that no standby has are no answer to a command that comes again', a
   await t.rejects(store.readCommand(second.aggregate, 'second'), unavailable)
   t.same(answers, [], 'nobody was told anything meanwhile')
 
-  setStandbys(server, '')
+  await setStandbys(server, '')
   t.match(await store.readCommand(second.aggregate, 'second'), [{ sequence: 2 }])
   t.match(await again, [{ type: 'duplicate' }])
   t.equal(await claimed, 'c')
@@ -91,11 +94,11 @@ t.test('a node whose database is away, or takes nothing, is not ready, and says 
   server.signal('SIGCONT')
   await eventually(isReady, 'it is back')
 
-  setStandbys(server, 'away')
+  await setStandbys(server, 'away')
   const waiting = add('second')
   await eventually(() => !isReady(), 'a database that answers, and takes nothing')
   t.match((await node.status()).problems.join(), /has not confirmed a commit/)
-  setStandbys(server, '')
+  await setStandbys(server, '')
   t.match(await waiting, { type: 'accepted', sequence: 2 })
   await eventually(isReady, 'it takes commands again')
 })

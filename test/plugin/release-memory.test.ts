@@ -28,8 +28,7 @@ t.test('many threads release memory at once, and nobody else sees how', async t 
 
 t.test('memory is released once nothing is written any more, and not again until there is more', async t => {
   const megabytes = (): number => process.memoryUsage().heapTotal / 1024 ** 2
-  const makeGarbage = (): number =>
-    Array.from({ length: 1_000_000 }, (_, number) => ({ number, list: [number] })).length
+  const makeGarbage = () => Array.from({ length: 1_000_000 }, (_, number) => ({ number, list: [number] }))
   let [written, looks, releases] = [0, 0, 0]
   let isBusy = true
   const stop = releaseMemoryWhenIdle({
@@ -57,6 +56,7 @@ t.test('memory is released once nothing is written any more, and not again until
   const before = looks
   await new Promise(resolve => setTimeout(resolve, 300))
   t.equal(looks, before, 'there is nothing to release')
-  makeGarbage()
-  await until('memory is released again', () => releases === 2)
+  // Kept meanwhile: V8 may collect it by itself, and then the heap has not grown.
+  const kept = makeGarbage()
+  await until('memory is released again', () => releases === 2 && kept.length > 0)
 })
