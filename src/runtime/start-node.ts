@@ -88,7 +88,7 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
       onTaken: ending.fail,
       ...(compressAfter === undefined ? {} : { packing: { ...pace.blocks, newestEvents: compressAfter } }),
     })
-    // libp2p and the HTTP server take as long to load as the thread that writes takes to start. Who needs them hears if that fails.
+    // libp2p and the HTTP server are loaded while the thread that writes starts. A failure is thrown where the module is used.
     const meshCode = import('./start-mesh.ts')
     const hasServer = options.certificateEnds !== undefined
     await Promise.allSettled([opening, meshCode, hasServer && import('../server/control-server.ts')])
