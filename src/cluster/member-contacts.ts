@@ -15,14 +15,22 @@ const lookMs = 1000
 const answerMsMax = 1000
 /** That a member hears another one holds for so long: it is asked again meanwhile. */
 const freshMs = 5000
-/** A link that is away for so long costs the two their leaderships, and one that is back for so long gives them back. */
-const lostMsMin = 2000
+/**
+ * A link that is away at so many looks in a row costs the two their leaderships. Looks are counted, not time: a node that stood still has not
+ * yet read the answers that came meanwhile.
+ */
+const lostLooksMin = 3
+/** The same for a member that has just started: it dials and greets all others while it is busiest. */
+const firstLostLooksMin = 10
+/** A link that is back for so long gives the leaderships back. */
 const backMsMin = 10_000
 
 /** Peer ids of members, as one of them sees them. */
 interface Report {
   readonly heard: readonly string[]
   readonly missed: readonly string[]
+  /** Those of the missed that are so for a while. Only it can tell: its next report may be late. An older release does not say. */
+  readonly lost?: readonly string[] | undefined
 }
 
 /** Two members without contact, though both work. Peer ids, in the order of the alphabet. */
@@ -31,15 +39,18 @@ export type LostLink = readonly [string, string]
 export interface MemberContacts {
   start(): void
   stop(): void
-  /** Something about the contacts of this node is other than a moment ago. */
-  changed(): void
+  /** This node hears a peer again, or not any more. */
+  changed(peerId: string): void
   /** Others that have just said that they hear this member. */
   hearersOf(peerId: string): readonly string[]
   /** This node hears it, or somebody has just said so. */
   isThere(peerId: string): boolean
   /** Between members that both work, as far as anybody has said. */
   lostLinks(): readonly LostLink[]
-  /** How many of them a member has; what comes and goes within seconds does not count. */
+  /**
+   * How many of them a member has; what comes and goes within seconds does not count. Those that are back only just count for others, not for
+   * this node: they are a reason to give no leadership, and none to give one up.
+   */
   lastingLossesOf(peerId: string): number
   /** Grows when any answer here may be another, but for what `isHeard` says. */
   revision(): number
@@ -57,14 +68,14 @@ export function createMemberContacts(init: {
 }): MemberContacts {
   const { mesh, rpc, clock, log, state, isHeard } = init
   const reports = new Map<string, Report & { readonly atMs: number }>()
-  /** Links that are lost, or have been lately. */
-  const losses = new Map<
-    string,
-    { readonly link: LostLink; readonly since: number; readonly lastAt: number }
-  >()
+  /** By member: at how many more looks it has to be missed to be lost. */
+  let looksLeft = new Map<string, number>()
+  /** Links that are lost for a while, or have been lately. */
+  const losses = new Map<string, { readonly link: LostLink; readonly lastAt: number }>()
   /** What follows from the reports, as of the last review. */
   let hearers: ReadonlyMap<string, readonly string[]> = new Map()
   let links: readonly LostLink[] = []
+  let lasting: readonly LostLink[] = []
   let revision = 0
   let cancel: Cancel = () => {}
   let isRunning = false
@@ -75,13 +86,13 @@ export function createMemberContacts(init: {
     members(state()).flatMap(({ peerId }) => (peerId === mesh.peerId ? [] : [peerId]))
   const ownReport = (): Report => {
     const { true: heard = [], false: missed = [] } = Object.groupBy(others(), peerId => `${isHeard(peerId)}`)
-    return { heard, missed }
+    return { heard, missed, lost: missed.filter(peerId => looksLeft.get(peerId) === 0) }
   }
   const isThere = (peerId: string): boolean =>
     peerId === mesh.peerId || isHeard(peerId) || hearers.has(peerId)
 
-  function take(from: string, { heard, missed }: Report): void {
-    reports.set(from, { heard, missed, atMs: clock.now() })
+  function take(from: string, { heard, missed, lost }: Report): void {
+    reports.set(from, { heard, missed, lost, atMs: clock.now() })
     review()
   }
 
@@ -97,17 +108,21 @@ export function createMemberContacts(init: {
       for (const other of now - atMs <= freshMs ? heard : [])
         found.set(other, [...(found.get(other) ?? []), peerId])
     hearers = found
-    links = findLostLinks()
+    links = linksTo(({ missed }) => missed)
+    lasting = linksTo(({ missed, lost }) => lost ?? missed)
     if (JSON.stringify([...hearers, links]) !== before) revision += 1
-    for (const link of links)
-      losses.set(link.join(), { link, since: losses.get(link.join())?.since ?? now, lastAt: now })
+    for (const link of lasting) {
+      if (!losses.has(link.join())) log.debug({ link }, 'cluster: two members have lost each other')
+      losses.set(link.join(), { link, lastAt: now })
+    }
     for (const [name, { lastAt }] of losses) if (now - lastAt >= backMsMin) losses.delete(name)
   }
 
-  function findLostLinks(): readonly LostLink[] {
+  /** From each member to those of its report that work. */
+  function linksTo(endsOf: (report: Report) => readonly string[]): readonly LostLink[] {
     const found = new Map<string, LostLink>()
-    for (const [peerId, { missed }] of [[mesh.peerId, ownReport()] as const, ...reports])
-      for (const other of missed.filter(isThere)) {
+    for (const [peerId, report] of [[mesh.peerId, ownReport()] as const, ...reports])
+      for (const other of endsOf(report).filter(isThere)) {
         const link: LostLink = peerId < other ? [peerId, other] : [other, peerId]
         found.set(link.join(), link)
       }
@@ -121,6 +136,16 @@ export function createMemberContacts(init: {
     } catch (error) {
       log.debug({ peer: peerId, error: String(error) }, 'cluster: a member did not say whom it hears')
     }
+  }
+
+  function countLook(): void {
+    const leftOf = (peerId: string): number => {
+      if (isHeard(peerId)) return lostLooksMin
+      const left = looksLeft.get(peerId) ?? firstLostLooksMin
+      // The longer nobody hears it, the likelier it comes back by a start.
+      return isThere(peerId) ? Math.max(0, left - 1) : Math.min(firstLostLooksMin, left + 1)
+    }
+    looksLeft = new Map(others().map(peerId => [peerId, leftOf(peerId)]))
   }
 
   /** One at a time; what changes meanwhile is told at once after it. */
@@ -141,6 +166,12 @@ export function createMemberContacts(init: {
     isLooking = false
   }
 
+  /** It is heard again, or was until now: a loss begins anew. */
+  function changed(peerId: string): void {
+    looksLeft.set(peerId, lostLooksMin)
+    void look()
+  }
+
   rpc.serve(contactsMethod, (from, body) => {
     checkMember(state(), from)
     take(from, decodeJson(body))
@@ -150,24 +181,25 @@ export function createMemberContacts(init: {
   return {
     start() {
       isRunning = true
-      cancel = repeat(clock, lookMs, look)
-      mesh.onPeerChange((_, isConnected) => {
-        if (!isConnected) void look()
+      cancel = repeat(clock, lookMs, () => {
+        countLook()
+        void look()
+      })
+      mesh.onPeerChange((peerId, isConnected) => {
+        if (!isConnected) changed(peerId)
       })
     },
     stop() {
       isRunning = false
       cancel()
     },
-    changed: () => void look(),
+    changed,
     hearersOf: peerId => hearers.get(peerId) ?? [],
     isThere,
     lostLinks: () => links,
     lastingLossesOf(peerId) {
-      let count = 0
-      for (const { link, since, lastAt } of losses.values())
-        if (link.includes(peerId) && lastAt - since >= lostMsMin) count += 1
-      return count
+      const counted = peerId === mesh.peerId ? lasting : [...losses.values()].map(({ link }) => link)
+      return counted.filter(link => link.includes(peerId)).length
     },
     revision: () => revision,
   }

@@ -16,8 +16,9 @@ const viaMax = 3
 /** Whoever passes a request on answers before its caller gives up. */
 const passedShare = 0.9
 /** A peer that has left a request unanswered is asked for a sign of life, again after this long. */
-const echoMs = 500
-const echoTimeoutMs = 1000
+const echoMs = 1000
+/** A late one counts: the peer is busy, and the way to it is whole. */
+const echoTimeoutMs = 5000
 
 /** Serves and sends as any other. What is served here can also be asked for through others. */
 export interface Detours extends Rpc {
@@ -42,7 +43,7 @@ export function createDetours(init: {
   /** Who has just said that it reaches this peer. */
   readonly ways: (peerId: string) => readonly string[]
   /** Some peer is heard again, or not any more, though it is connected all the time. */
-  readonly onChange: () => void
+  readonly onChange: (peerId: string) => void
 }): Detours {
   const { rpc, mesh, clock, isMember } = init
   const handlers = new Map<string, RpcHandler>()
@@ -70,23 +71,24 @@ export function createDetours(init: {
   function doubt(peerId: string): void {
     if (doubted.has(peerId) || isClosed) return
     doubted.add(peerId)
-    init.onChange()
+    init.onChange(peerId)
     void listenFor(peerId).then(() => {
       doubted.delete(peerId)
-      init.onChange()
+      init.onChange(peerId)
     })
   }
 
   async function listenFor(peerId: string): Promise<void> {
-    while (!isClosed && mesh.isConnected(peerId)) {
-      try {
-        await rpc.request(peerId, echoMethod, nothing, { timeoutMs: echoTimeoutMs })
-        return
-      } catch (error) {
-        // An older release refuses what it does not know, which is an answer, too.
-        if (hasCode(error, 'INVALID_ARGUMENT')) return
-      }
-      await pause(clock, echoMs)
+    const heard = new AbortController()
+    while (!isClosed && mesh.isConnected(peerId) && !heard.signal.aborted) {
+      rpc.request(peerId, echoMethod, nothing, { timeoutMs: echoTimeoutMs }).then(
+        () => heard.abort(),
+        (error: unknown) => {
+          // An older release refuses what it does not know, which is an answer, too.
+          if (hasCode(error, 'INVALID_ARGUMENT')) heard.abort()
+        },
+      )
+      await pause(clock, echoMs, heard.signal)
     }
   }
 

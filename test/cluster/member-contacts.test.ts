@@ -4,13 +4,13 @@ import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { createMemberContacts, type MemberContacts } from '../../src/cluster/member-contacts.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
-import type { RpcHandler } from '../../src/mesh/rpc.ts'
+import { decodeJson, encodeJson, type RpcHandler } from '../../src/mesh/rpc.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 /** So many members, all in contact. `cut` ends that of two; a `silent` one is connected, and does not answer. */
-function start(names: string) {
+function start(names: string, { notMet = '', older = '' } = {}) {
   const clock = createManualClock()
-  const cuts = new Set<string>()
+  const cuts = new Set([notMet])
   const silent = new Set<string>()
   const handlers = new Map<string, RpcHandler>()
   const listeners = new Map<string, (peerId: string, isConnected: boolean) => void>()
@@ -22,6 +22,8 @@ function start(names: string) {
     ]),
   )
   const isCut = (a: string, b: string): boolean => cuts.has(a + b) || cuts.has(b + a)
+  const saidBy = (peerId: string, report: Uint8Array): Uint8Array =>
+    older.includes(peerId) ? encodeJson({ ...decodeJson<object>(report), lost: undefined }) : report
   const contactsOf = (self: string): MemberContacts => {
     const contacts = createMemberContacts({
       mesh: { peerId: self, onPeerChange: listener => void listeners.set(self, listener) },
@@ -31,7 +33,8 @@ function start(names: string) {
         async request(peerId, _, body) {
           asked += 1
           if (silent.has(peerId) || silent.has(self)) throw new GlynError('TIMEOUT', `${peerId} is busy`)
-          return (await handlers.get(peerId)?.(self, body)) ?? new Uint8Array()
+          const answer = await handlers.get(peerId)?.(self, saidBy(self, body))
+          return saidBy(peerId, answer ?? new Uint8Array())
         },
       },
       clock,
@@ -57,6 +60,8 @@ function start(names: string) {
       return found
     },
     cut: (a: string, b: string) => change(a, b, false),
+    /** Of each member, as this one counts them. */
+    lossesAt: (name: string) => [...names].map(other => all[name]?.lastingLossesOf(other)),
     heal: (a: string, b: string) => change(a, b, true),
   }
 }
@@ -122,16 +127,64 @@ t.test(
 )
 
 t.test('a link counts as lost after a while, and as back after a longer one', async t => {
-  const { clock, of, cut, heal } = start('abc')
-  const losses = (): readonly number[] => [...'abc'].map(name => of('c').lastingLossesOf(name))
+  const { clock, lossesAt, cut, heal } = start('abc')
   cut('a', 'b')
   await clock.advance(1500)
-  t.same(losses(), [0, 0, 0])
+  t.same(lossesAt('c'), [0, 0, 0])
   await clock.advance(1500)
-  t.same(losses(), [1, 1, 0])
+  for (const name of 'abc') t.same(lossesAt(name), [1, 1, 0], name)
   heal('a', 'b')
   await clock.advance(8000)
-  t.same(losses(), [1, 1, 0])
+  t.same(lossesAt('c'), [1, 1, 0])
+  t.same(lossesAt('a'), [0, 1, 0], 'what is over makes nobody give up a leadership')
   await clock.advance(5000)
-  t.same(losses(), [0, 0, 0])
+  t.same(lossesAt('c'), [0, 0, 0])
+})
+
+t.test('short gaps do not add up to a lost link', async t => {
+  const { clock, lossesAt, cut, heal } = start('abc')
+  for (let gap = 0; gap < 5; gap += 1) {
+    cut('a', 'b')
+    await clock.advance(1500)
+    heal('a', 'b')
+    await clock.advance(100)
+  }
+  for (const name of 'abc') t.same(lossesAt(name), [0, 0, 0], name)
+})
+
+t.test('a short gap does not become a long one because its end is told late', async t => {
+  const { clock, silent, of, lossesAt, cut, heal } = start('abc')
+  cut('a', 'b')
+  await clock.advance(500)
+  silent.add('c')
+  heal('a', 'b')
+  await clock.advance(4000)
+  t.same(of('c').lostLinks(), [['a', 'b']])
+  t.same(lossesAt('c'), [0, 0, 0])
+})
+
+t.test('members that have never met have more time for it, and a way around meanwhile', async t => {
+  const { clock, of, lossesAt } = start('abc', { notMet: 'ab' })
+  await clock.advance(9000)
+  t.same(of('a').hearersOf('b'), ['c'])
+  t.same(lossesAt('c'), [0, 0, 0])
+  await clock.advance(2000)
+  t.same(lossesAt('c'), [1, 1, 0])
+})
+
+t.test('a member that was away meets the others one by one, and has lost none of them', async t => {
+  const { clock, lossesAt, cut, heal } = start('abc')
+  cut('a', 'b')
+  cut('c', 'b')
+  await clock.advance(20_000)
+  heal('c', 'b')
+  await clock.advance(5000)
+  for (const name of 'abc') t.same(lossesAt(name), [0, 0, 0], name)
+})
+
+t.test('whom members of an older release miss, they have lost', async t => {
+  const { clock, lossesAt, cut } = start('abc', { older: 'ab' })
+  cut('a', 'b')
+  await clock.advance(3000)
+  t.same(lossesAt('c'), [1, 1, 0])
 })

@@ -77,6 +77,15 @@ t.test('a way that is silent is left after one request, and taken again when it 
   t.same(asked, ['a: second', 'a: third'])
 })
 
+t.test('a peer that answers late is heard', async t => {
+  const { clock, network, ask, peer } = await start(t)
+  network.setFate(() => 1000)
+  t.equal(await ask('a', 'b', 'first', 1000), 'TIMEOUT')
+  t.notOk(peer('a').isHeard('b'))
+  await clock.advance(2500)
+  t.ok(peer('a').isHeard('b'))
+})
+
 t.test('what takes long makes no way silent, and is not asked for twice', async t => {
   const { clock, network, asked, ask, peer } = await start(t, { ways: ['c', 'x'] })
   t.equal(await ask('a', 'b', 'never'), 'TIMEOUT')

@@ -59,7 +59,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     clock,
     isMember: peerId => lookup.isMember(peerId),
     ways: peerId => memberContacts.hearersOf(peerId),
-    onChange: () => memberContacts.changed(),
+    onChange: peerId => memberContacts.changed(peerId),
   })
   const init = { ...given, rpc }
   const memberContacts = createMemberContacts({
