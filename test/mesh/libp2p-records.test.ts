@@ -38,6 +38,25 @@ t.test('a put counts who stored it, also when some are gone', async t => {
   t.equal(text(await a.getRecord(key, { signal: soon() })), '7')
 })
 
+t.test('a put goes to few members without a search for them, and searches among many', async t => {
+  const [a] = (await startCluster(t, 3, {}, withRules)) as [Libp2pMesh]
+  await untilStored(a, '5', 2)
+  const { dht } = a.libp2p.services
+  async function sentFor(value: string): Promise<readonly string[]> {
+    const sent: string[] = []
+    for await (const event of dht.put(Buffer.from(key), Buffer.from(value), { signal: soon() }))
+      if (event.name === 'SEND_QUERY') sent.push(event.messageName)
+    return sent
+  }
+  t.same(await sentFor('6'), ['PUT_VALUE', 'PUT_VALUE'])
+  const { routingTable } = dht as unknown as { routingTable: { size: number; kBucketSize: number } }
+  await until('both are in the routing table', () => routingTable.size === 2)
+  routingTable.kBucketSize = 1
+  const sent = await sentFor('7')
+  t.equal(sent[0], 'FIND_NODE')
+  t.equal(sent.filter(name => name === 'PUT_VALUE').length, 1)
+})
+
 t.test('an old record put by one who knows no better replaces nothing', async t => {
   const [a, b] = (await startCluster(t, 2, {}, withRules)) as [Libp2pMesh, Libp2pMesh]
   await untilStored(a, '9', 1)

@@ -16,6 +16,7 @@ import { createGossip, createGossipWatchdog } from './gossip.ts'
 import { createLibp2pNode, type Libp2pNode, reachableAddresses } from './libp2p-node.ts'
 import { createLinks } from './links.ts'
 import { createMemberDialer, type RedialInit, withPeerId } from './member-dialer.ts'
+import { putWithoutSearch } from './patches/dht.ts'
 import { createReachCheck } from './reach-check.ts'
 import { parseSwarmKey } from './swarm-key.ts'
 
@@ -149,10 +150,12 @@ export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh
       await connection.close({ signal })
     },
   })
+  const connectedMembers = (): readonly string[] => dialer.members().filter(links.isUp)
+  putWithoutSearch(libp2p.services.dht, connectedMembers)
   const gossip = createGossip({ libp2p, scope, mode, isAllowed: gate.isAllowed })
   const watchdog = createGossipWatchdog({
     clock,
-    peers: () => (mode === 'client' ? [] : dialer.members().filter(links.isUp)),
+    peers: () => (mode === 'client' ? [] : connectedMembers()),
     isHealthy: gossip.isHealthy,
     repair: gossip.meet,
     hangUp,

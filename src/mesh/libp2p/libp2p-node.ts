@@ -108,6 +108,8 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
         heartbeatInterval: 1000,
         mcacheLength: 10,
         mcacheGossip: 6,
+        // To tell every peer that a message has arrived costs as much as a copy of a small one, and the copy is mostly on its way.
+        idontwantMinDataSize: 16 * 1024,
         // Members may share an address (one machine, one router) and may stall: neither is a fault.
         scoreParams: { IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0 },
         // One RPC may answer for several messages of the largest size.
