@@ -50,6 +50,28 @@ t.test('what was compiled is kept for the next start, where that is possible', a
   }
 })
 
+t.test('a node keeps what was compiled when it is ready: it may never end by itself', async t => {
+  const cwd = await createFolder(t)
+  const cache = join(cwd, 'cache')
+  const args = ['start', '--topic', 'killed', '--store', 'memory', '--partitions', '1']
+  const node = spawn(process.execPath, [executable, ...args], {
+    cwd,
+    env: { ...process.env, NODE_COMPILE_CACHE: cache },
+    stdio: ['ignore', 'pipe', 'ignore'],
+  })
+  const ended = once(node, 'exit')
+  try {
+    await once(node.stdout, 'data', { signal: AbortSignal.timeout(60_000) })
+    // More than threads that have ended can have left.
+    const kept = (): number => readdirSync(cache, { recursive: true }).length
+    await eventually(async () => kept() > 100, 'compiled code is kept', 20_000)
+    t.equal(node.exitCode, null)
+  } finally {
+    node.kill('SIGKILL')
+    await ended
+  }
+})
+
 t.test('a node whose log nobody reads any more goes on, and ends when it is told to', async t => {
   const cwd = await createFolder(t)
   const args = ['start', '--topic', 'unread', '--store', 'memory', '--partitions', '1']

@@ -1,5 +1,6 @@
 // `start` and `dev`: run a node until it is told to stop.
 import { execFile } from 'node:child_process'
+import { flushCompileCache } from 'node:module'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
 import { controlSocketName } from '../../api/control-socket.ts'
@@ -252,6 +253,8 @@ async function runNode(
     const { node, socketPath, url } = served
     await announceReady(io, node, { socketPath, url, isJson: run.isJson })
     notifySystemd(io, log)
+    // Else only a node that ends by itself would leave its compiled code to the next start.
+    flushCompileCache()
     tellIgnored(log, node, run.loaded).catch((error: unknown) => {
       log.debug(
         { error: String(error) },
