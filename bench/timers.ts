@@ -8,6 +8,7 @@ import {
   checkpointKey,
   type PendingTimer,
 } from '../src/reaction/checkpoint-aggregate.ts'
+import { findMissed } from '../src/reaction/missed.ts'
 import { processKeys } from '../src/reaction/names.ts'
 import { instanceType } from '../src/reaction/process-aggregate.ts'
 import { openSqliteStore } from '../src/store/sqlite/sqlite-store.ts'
@@ -33,12 +34,13 @@ const partition = 1
 const timersPerEntry = 400
 const monthMs = 30 * 24 * 60 * 60 * 1000
 const instances = 100
+const filter = { eventTypes: ['CustomerDepositedCash'] }
 
 const definition = `
 import { after, defineProcess, send } from 'glyn-node'
 export default defineProcess({
   name: '${name}',
-  filter: { eventTypes: ['CustomerDepositedCash'] },
+  filter: ${JSON.stringify(filter)},
   emptyState: {},
   correlate: event => event.aggregate.id,
   react: (_, { aggregate }) => [after('30d', send(aggregate.type, aggregate.id, { type: 'CloseAccount' }), { name: 'due' })],
@@ -107,11 +109,17 @@ function* checkpoints(timers: number, lastIndex: number): Generator<FilledEvent>
     )
     const { in: input, timers: own, out } = processKeys(name)
     const place = lastIndex + entries
-    const change: CheckpointChange =
-      sequence < entries ? { set } : { positions: { [input]: place, [own]: place, [out]: place } }
+    const positions = { [input]: place, [own]: place, [out]: place, ...notesOfFilter(input) }
+    const change: CheckpointChange = sequence < entries ? { set } : { positions }
     const event = { type: 'Checkpointed', version: 1, data: JSON.stringify(change) }
     yield { partition, aggregate: checkpointKey(partition, 1), sequence, event }
   }
+}
+
+/** Without them, the start would be the first one after an upgrade, which writes them. */
+function notesOfFilter(reaction: string): Readonly<Record<string, number>> {
+  const reads = { filter, backfill: [] }
+  return findMissed({ reaction, reads, positions: {}, place: 0, renamed: new Map() }).notes
 }
 
 /** Their instances of the process are in the partition. */
