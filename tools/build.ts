@@ -6,11 +6,8 @@ import { join, resolve } from 'node:path'
 import { build, type Metafile } from 'esbuild'
 import { entryPoints } from '../src/core/entry-points.ts'
 
-/**
- * Native code cannot be bundled, and few nodes use PostgreSQL. The API of OpenTelemetry has to be that of the program around a node: its
- * SDK registers there.
- */
-const notBundled = ['better-sqlite3', 'pg', '@opentelemetry/api']
+/** Native code cannot be bundled, and few nodes use PostgreSQL. */
+const notBundled = ['better-sqlite3', 'pg']
 
 const outdir = resolve(process.argv[2] ?? join(import.meta.dirname, '..'), 'dist')
 process.chdir(join(import.meta.dirname, '..'))

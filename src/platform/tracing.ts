@@ -1,15 +1,7 @@
 // Spans of OpenTelemetry, for programs that have its SDK. Where there is none, nothing is made, and the `traceparent` of a caller goes on
 // as it came: through commands, events and what they lead to.
-import {
-  type Attributes,
-  context,
-  ProxyTracerProvider,
-  type SpanContext,
-  SpanKind,
-  SpanStatusCode,
-  type Tracer,
-  trace,
-} from '@opentelemetry/api'
+import { createRequire } from 'node:module'
+import type * as Api from '@opentelemetry/api'
 import type { CommandEnvelope } from '../core/command.ts'
 import { isGlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
@@ -17,28 +9,39 @@ import { packageVersion } from './version.ts'
 
 /** The names of attributes begin so. */
 const scope = 'glyn'
-let known: Tracer | undefined
+/** Where an SDK is registered, for all copies of the API of this major version. */
+const registry = Symbol.for('opentelemetry.js.api.1')
 
-/** Undefined until somebody has registered an SDK. */
-function findTracer(): Tracer | undefined {
-  if (known !== undefined) return known
-  const provider = trace.getTracerProvider()
+interface Tracing {
+  readonly api: typeof Api
+  readonly tracer: Api.Tracer
+}
+
+let api: typeof Api | undefined
+let known: Tracing | undefined
+
+/** Undefined until somebody has registered an SDK. The API has some forty files, which no start without one has to load. */
+function findTracing(): Tracing | undefined {
+  if (known !== undefined || !(registry in globalThis)) return known
+  // Not a bundled copy: it has to be that of the program around the node, or it may be too new for its SDK.
+  api ??= createRequire(import.meta.url)('@opentelemetry/api') as typeof Api
+  const provider = api.trace.getTracerProvider()
   const isIdle =
-    provider instanceof ProxyTracerProvider && provider.getDelegateTracer('glyn-node') === undefined
-  if (!isIdle) known = trace.getTracer('glyn-node', packageVersion)
+    provider instanceof api.ProxyTracerProvider && provider.getDelegateTracer('glyn-node') === undefined
+  if (!isIdle) known = { api, tracer: api.trace.getTracer('glyn-node', packageVersion) }
   return known
 }
 
-export const isTracing = (): boolean => findTracer() !== undefined
+export const isTracing = (): boolean => findTracing() !== undefined
 
 interface SpanFacts {
   readonly kind: 'entry' | 'leader' | 'handler'
   /** W3C: `00-<trace id>-<span id>-<flags>`. */
   readonly parent: string | undefined
-  readonly attributes: Attributes
+  readonly attributes: Api.Attributes
 }
 
-const kinds = { entry: SpanKind.INTERNAL, leader: SpanKind.SERVER, handler: SpanKind.CONSUMER } as const
+const kinds = { entry: 'INTERNAL', leader: 'SERVER', handler: 'CONSUMER' } as const
 
 /** `act` gets the `traceparent` of the span, or that of its parent when nobody traces. */
 export function traced<Result>(
@@ -46,14 +49,15 @@ export function traced<Result>(
   { kind, parent, attributes }: SpanFacts,
   act: (traceparent: string | undefined) => Promise<Result>,
 ): Promise<Result> {
-  const tracer = findTracer()
-  if (tracer === undefined) return act(parent)
+  const tracing = findTracing()
+  if (tracing === undefined) return act(parent)
+  const { context, trace, SpanKind, SpanStatusCode } = tracing.api
   const active = context.active()
   const above = parseTraceparent(parent)
   // Whoever traces the program itself has a span of the same trace that is nearer.
   const isNear = above === undefined || trace.getSpanContext(active)?.traceId === above.traceId
   const outer = isNear ? active : trace.setSpanContext(active, above)
-  const span = tracer.startSpan(name, { kind: kinds[kind], attributes }, outer)
+  const span = tracing.tracer.startSpan(name, { kind: SpanKind[kinds[kind]], attributes }, outer)
   return context.with(trace.setSpan(outer, span), async () => {
     try {
       return await act(formatTraceparent(span.spanContext()))
@@ -89,7 +93,7 @@ export function tracedCommand(
     const outcome = await send(
       traceparent === undefined ? command : { ...command, metadata: { ...metadata, traceparent } },
     )
-    trace.getActiveSpan()?.setAttribute(`${scope}.outcome`, outcome.type)
+    known?.api.trace.getActiveSpan()?.setAttribute(`${scope}.outcome`, outcome.type)
     return outcome
   })
 }
@@ -105,6 +109,8 @@ export interface TracedBatch {
 }
 
 export function traceBatch({ query, partition, events, tookMs, traceparents }: TracedBatch): void {
+  const tracing = findTracing()
+  if (tracing === undefined) return
   const links = traceparents.flatMap(text => {
     const linked = parseTraceparent(text)
     return linked === undefined ? [] : [{ context: linked }]
@@ -115,9 +121,9 @@ export function traceBatch({ query, partition, events, tookMs, traceparents }: T
     [`${scope}.partition`]: partition,
     [`${scope}.events`]: events,
   }
-  findTracer()
-    ?.startSpan(`query ${query}`, {
-      kind: SpanKind.CONSUMER,
+  tracing.tracer
+    .startSpan(`query ${query}`, {
+      kind: tracing.api.SpanKind.CONSUMER,
       root: true,
       startTime: endTime - tookMs,
       attributes,
@@ -130,12 +136,12 @@ const traceparentPattern = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]
 
 export const isTraceparent = (text: string): boolean => traceparentPattern.test(text)
 
-function parseTraceparent(text: string | undefined): SpanContext | undefined {
+function parseTraceparent(text: string | undefined): Api.SpanContext | undefined {
   const [, traceId, spanId, flags] = traceparentPattern.exec(text ?? '') ?? []
   return traceId === undefined || spanId === undefined || flags === undefined
     ? undefined
     : { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true }
 }
 
-const formatTraceparent = ({ traceId, spanId, traceFlags }: SpanContext): string =>
+const formatTraceparent = ({ traceId, spanId, traceFlags }: Api.SpanContext): string =>
   `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, '0')}`
