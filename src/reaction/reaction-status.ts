@@ -120,7 +120,8 @@ export function createStatusOf({
   }
 }
 
-export const byName = (a: OwnReactionStatus, b: OwnReactionStatus): number => (a.name < b.name ? -1 : 1)
+export const byName = (a: { readonly name: string }, b: { readonly name: string }): number =>
+  a.name < b.name ? -1 : 1
 
 function worstOf(statuses: readonly CursorStatus[]): ReactionStatus['state'] {
   for (const state of ['stopped', 'retrying'] as const)

@@ -67,6 +67,8 @@ export interface Reactions
   lastReader(partition: number): LastReader | undefined
   /** Sorted by kind and name. */
   status(): readonly OwnReactionStatus[]
+  /** Sorted by name. `formerly`: the first one, which may be the same. Unlike `status`, it looks at no partition. */
+  processNames(): readonly { readonly name: string; readonly formerly: string }[]
   /** Timers of the partitions that this node leads, which do not fire. */
   stuckTimers(): readonly StuckTimers[]
   /**
@@ -268,6 +270,11 @@ export function createReactions(init: ReactionsInit): Reactions {
       if (all.some(({ state }) => state === 'loading' || state === 'failed')) return all
       return withLeftBehind(all, new Set([...led.values()].flatMap(one => one.formerOwners() ?? [])))
     },
+    processNames: () =>
+      hosted
+        .facts()
+        .flatMap(({ facts }) => (facts.kind === 'process' ? [facts] : []))
+        .sort(byName),
     stuckTimers() {
       const all = Map.groupBy(
         [...led.values()].flatMap(partition => partition.stuckTimers()).filter(isMissed),

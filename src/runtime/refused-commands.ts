@@ -61,12 +61,12 @@ export function createProcessesApi(
 
   /** Its first name, under which everything is stored. */
   const storedName = (name: string): string =>
-    reactions.status().find(each => each.kind === 'process' && each.name === name)?.formerly ?? name
+    reactions.processNames().find(each => each.name === name)?.formerly ?? name
 
   async function load(name: string, options: ParkedOptions): Promise<readonly RefusedCommand[]> {
     const { type, id } = refusedKey(storedName(name))
     const { state, sequence } = await aggregates.loadAggregate(type, id, options)
-    const known = reactions.status().filter(({ kind }) => kind === 'process')
+    const known = reactions.processNames()
     if (sequence === 0 && !known.some(process => process.name === name || process.formerly === name)) {
       const allowed = known.map(process => process.name)
       throw new GlynError(
@@ -274,8 +274,7 @@ export function createRefusedCounts(
   }
 
   return async () => {
-    const processes = parts.reactions.status().filter(({ kind }) => kind === 'process')
-    const counts = processes.map(async ({ name, formerly = name }) => {
+    const counts = parts.reactions.processNames().map(async ({ name, formerly }) => {
       const partition = partitionOf(refusedKey(formerly), partitions)
       const isHere = !init.isShared && parts.isLocal(partition)
       return [name, isHere ? countHere(formerly, partition) : await countElsewhere(formerly)] as const

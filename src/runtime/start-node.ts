@@ -306,8 +306,7 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
     tellProcess = process => {
       if (canPark({ level: () => parts.state().level })) void tellAgain(process, telling)
     }
-    for (const { kind, name: process } of parts.reactions.status())
-      if (kind === 'process') tellProcess(process)
+    for (const { name: process } of parts.reactions.processNames()) tellProcess(process)
     return { ...withDefinitions(api), control: null, http: null }
   } catch (error) {
     await ending.giveUp()
