@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { type LoadFnOutput, registerHooks } from 'node:module'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { entryPointUrl } from '../core/entry-points.ts'
+import { entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
 import { type CodePart, hashBytes, type PluginPart } from './plugin-parts.ts'
 import { stripTypes, type TypeStripper } from './type-stripper.ts'
 
@@ -20,6 +20,8 @@ export function installPluginResolution(): void {
   registerHooks({
     resolve(specifier, context, nextResolve) {
       const parent = context.parentURL
+      const chunk = ownChunk(specifier, parent)
+      if (chunk !== undefined) return { url: chunk, format: 'module', shortCircuit: true }
       const installed = installation.get(specifier)
       if (installed !== undefined && !isInPackage(parent)) return nextResolve(installed, context)
       const kept = keptPart(specifier, parent)
@@ -128,6 +130,14 @@ const installation: ReadonlyMap<string, string> = new Map([
   ['glyn-node/testing', entryPointUrl('testing/index').href],
   ['glyn-node/zod', entryPointUrl('zod').href],
 ])
+
+const chunks = ownFileUrl('chunks/').href
+
+/** The files of our bundle import each other a thousand times in one start, and Node would look at the disk each time. */
+const ownChunk = (specifier: string, parent: string | undefined): string | undefined =>
+  specifier.startsWith('./chunk-') && parent?.startsWith(chunks)
+    ? chunks + specifier.slice('./'.length)
+    : undefined
 
 const formats: ReadonlyMap<string, string> = new Map([
   ['.ts', 'module-typescript'],
