@@ -17,6 +17,17 @@ import { stripTypes, type TypeStripper } from './type-stripper.ts'
 export function installPluginResolution(): void {
   if (isInstalled) return
   isInstalled = true
+  installResolveHook()
+  installLoadHook()
+}
+
+/**
+ * The half that may come before the code of the node is loaded, which is faster with it. The other may not: with it and a loader of
+ * `module.register`, Node 22.18 imports no CommonJS package.
+ */
+export function installResolveHook(): void {
+  if (hasResolveHook) return
+  hasResolveHook = true
   registerHooks({
     resolve(specifier, context, nextResolve) {
       const parent = context.parentURL
@@ -48,6 +59,11 @@ export function installPluginResolution(): void {
       note(specifier, parent, url)
       return { ...resolved, url, format }
     },
+  })
+}
+
+function installLoadHook(): void {
+  registerHooks({
     load(url, context, nextLoad) {
       // Below node_modules Node says what it does not run.
       if (!pluginParts.has(url) || (recorder === undefined && isInPackage(url))) return nextLoad(url, context)
@@ -209,6 +225,7 @@ let recorder: Recorder | undefined
 const isInPackage = (url: string | undefined): boolean => url?.includes('/node_modules/') === true
 
 let isInstalled = false
+let hasResolveHook = false
 /** URLs of plugins and of their own files. Bounded by the files that are there, times their contents over time. */
 const pluginParts = new Set<string>()
 /** Those of them that were loaded anew while the node runs. */

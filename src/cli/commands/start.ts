@@ -7,7 +7,7 @@ import { controlSocketName } from '../../api/control-socket.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import { installPluginResolution } from '../../plugin/resolve-hook.ts'
+import { installResolveHook } from '../../plugin/resolve-hook.ts'
 import type { NodeOptions } from '../../runtime/node-options.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
 import type { TlsFiles } from '../../server/tls-files.ts'
@@ -50,8 +50,7 @@ type StartSettings = LoadedSettings<(typeof nodeSettingNames)[number]>
 export type CreateNode = (options: NodeOptions) => Promise<NodeApi>
 
 const createRealNode: CreateNode = async options => {
-  // Before the code of the node is loaded, which is faster with it.
-  installPluginResolution()
+  installResolveHook()
   return (await import('../../runtime/create-node.ts')).createNode(options)
 }
 
