@@ -22,6 +22,8 @@ const freshMs = 5000
 const lostLooksMin = 3
 /** The same for a member that has just started: it dials and greets all others while it is busiest. */
 const firstLostLooksMin = 10
+/** Members of an older release do not count: what they miss for so long is lost. */
+const olderLostMsMin = 2000
 /** A link that is back for so long gives the leaderships back. */
 const backMsMin = 10_000
 
@@ -35,6 +37,8 @@ interface Report {
 
 /** Two members without contact, though both work. Peer ids, in the order of the alphabet. */
 export type LostLink = readonly [string, string]
+
+const linkOf = (one: string, other: string): LostLink => (one < other ? [one, other] : [other, one])
 
 export interface MemberContacts {
   start(): void
@@ -75,6 +79,7 @@ export function createMemberContacts(init: {
   /** What follows from the reports, as of the last review. */
   let hearers: ReadonlyMap<string, readonly string[]> = new Map()
   let links: readonly LostLink[] = []
+  let linksSince: ReadonlyMap<string, number> = new Map()
   let lasting: readonly LostLink[] = []
   let revision = 0
   let cancel: Cancel = () => {}
@@ -109,7 +114,9 @@ export function createMemberContacts(init: {
         found.set(other, [...(found.get(other) ?? []), peerId])
     hearers = found
     links = linksTo(({ missed }) => missed)
-    lasting = linksTo(({ missed, lost }) => lost ?? missed)
+    linksSince = new Map(links.map(link => [link.join(), linksSince.get(link.join()) ?? now]))
+    const isOld = (link: LostLink): boolean => now - (linksSince.get(link.join()) ?? now) >= olderLostMsMin
+    lasting = linksTo(({ missed, lost }, from) => lost ?? missed.filter(to => isOld(linkOf(from, to))))
     if (JSON.stringify([...hearers, links]) !== before) revision += 1
     for (const link of lasting) {
       if (!losses.has(link.join())) log.debug({ link }, 'cluster: two members have lost each other')
@@ -119,11 +126,11 @@ export function createMemberContacts(init: {
   }
 
   /** From each member to those of its report that work. */
-  function linksTo(endsOf: (report: Report) => readonly string[]): readonly LostLink[] {
+  function linksTo(endsOf: (report: Report, from: string) => readonly string[]): readonly LostLink[] {
     const found = new Map<string, LostLink>()
     for (const [peerId, report] of [[mesh.peerId, ownReport()] as const, ...reports])
-      for (const other of endsOf(report).filter(isThere)) {
-        const link: LostLink = peerId < other ? [peerId, other] : [other, peerId]
+      for (const other of endsOf(report, peerId).filter(isThere)) {
+        const link = linkOf(peerId, other)
         found.set(link.join(), link)
       }
     return [...found.values()].sort((a, b) => (a.join() < b.join() ? -1 : 1))
@@ -166,9 +173,10 @@ export function createMemberContacts(init: {
     isLooking = false
   }
 
-  /** It is heard again, or was until now: a loss begins anew. */
+  /** They have met. An answer begins the count anew; a connection that is made and breaks between two looks does not. */
   function changed(peerId: string): void {
-    looksLeft.set(peerId, lostLooksMin)
+    const left = isHeard(peerId) ? lostLooksMin : (looksLeft.get(peerId) ?? lostLooksMin)
+    looksLeft.set(peerId, Math.min(left, lostLooksMin))
     void look()
   }
 

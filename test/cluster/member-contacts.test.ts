@@ -142,14 +142,28 @@ t.test('a link counts as lost after a while, and as back after a longer one', as
 })
 
 t.test('short gaps do not add up to a lost link', async t => {
-  const { clock, lossesAt, cut, heal } = start('abc')
+  const { clock, of, lossesAt, cut, heal } = start('abc')
   for (let gap = 0; gap < 5; gap += 1) {
     cut('a', 'b')
     await clock.advance(1500)
     heal('a', 'b')
+    // A late answer.
+    of('a').changed('b')
+    of('b').changed('a')
     await clock.advance(100)
   }
   for (const name of 'abc') t.same(lossesAt(name), [0, 0, 0], name)
+})
+
+t.test('a link whose connections break as soon as they are made is lost', async t => {
+  const { clock, lossesAt, cut, heal } = start('abc')
+  for (let gap = 0; gap < 4; gap += 1) {
+    heal('a', 'b')
+    await clock.advance(50)
+    cut('a', 'b')
+    await clock.advance(950)
+  }
+  for (const name of 'abc') t.same(lossesAt(name), [1, 1, 0], name)
 })
 
 t.test('a short gap does not become a long one because its end is told late', async t => {
@@ -182,9 +196,11 @@ t.test('a member that was away meets the others one by one, and has lost none of
   for (const name of 'abc') t.same(lossesAt(name), [0, 0, 0], name)
 })
 
-t.test('whom members of an older release miss, they have lost', async t => {
+t.test('whom members of an older release miss for a while, they have lost', async t => {
   const { clock, lossesAt, cut } = start('abc', { older: 'ab' })
   cut('a', 'b')
-  await clock.advance(3000)
+  await clock.advance(1500)
+  t.same(lossesAt('c'), [0, 0, 0])
+  await clock.advance(1500)
   t.same(lossesAt('c'), [1, 1, 0])
 })
