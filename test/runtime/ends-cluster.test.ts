@@ -3,6 +3,7 @@ import t, { type Test } from 'tap'
 import { sendCommand } from '../../src/client/remote-aggregates.ts'
 import type { AnyAggregate } from '../../src/core/aggregate.ts'
 import type { Clock } from '../../src/core/clock.ts'
+import { hasCode } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { peerIdOf } from '../../src/core/replica-id.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
@@ -125,8 +126,17 @@ async function startShop(
       }, 'another node leads')
     },
     async retention(): Promise<RetentionState> {
-      await eventually(() => leader() !== undefined, 'somebody leads')
-      return (await leader()?.parts.host.load(1, retentionKey(1)))?.state as RetentionState
+      let state: unknown
+      await eventually(async () => {
+        try {
+          state = (await leader()?.parts.host.load(1, retentionKey(1)))?.state
+        } catch (error) {
+          // After `changeLeader`, the leadership goes back to its preferred place at any moment.
+          if (!hasCode(error, 'NOT_LEADER')) throw error
+        }
+        return state !== undefined
+      }, 'a leader answers')
+      return state as RetentionState
     },
     async pass(days: number): Promise<void> {
       const before = (await shop.retention()).ageMs
