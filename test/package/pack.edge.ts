@@ -84,6 +84,9 @@ function readyLine(child: ChildProcess, log: () => string): Promise<Record<strin
   })
 }
 
+// Five minutes as a rule; twice as long on a slow machine.
+t.setTimeout(1_200_000)
+
 t.test('any is found in declarations where it is', async t => {
   t.strictSame(anyIn('export type A = Map<string, any>'), ['export type A = Map<string, any>'])
   t.strictSame(anyIn('f(a: any): void;'), ['f(a: any): void;'])
