@@ -99,16 +99,17 @@ t.test('two programs in Python share the events, through killed nodes and killed
   }
 
   const total = accounts + rounds * depositsPerRound
-  await eventually(async () => new Set(handled()).size >= total, `${total} events are handled`).catch(
-    async (error: unknown) => {
-      const ofPrograms = programs.map(({ said, isRunning }) => ({
-        isRunning: isRunning(),
-        said: said.join(''),
-      }))
-      const found = { ofPrograms, consumers: await client.consumers.list(), status: await client.status() }
-      throw new Error(`${String(error)}; ${JSON.stringify(found)}`)
-    },
-  )
+  // A program acknowledges after its work, and what a killed one had done comes again when its lease has ended.
+  const isDone = async (): Promise<boolean> =>
+    new Set(handled()).size >= total && (await client.consumers.list())[0]?.lag === 0
+  await eventually(isDone, `${total} events are handled and acknowledged`).catch(async (error: unknown) => {
+    const ofPrograms = programs.map(({ said, isRunning }) => ({
+      isRunning: isRunning(),
+      said: said.join(''),
+    }))
+    const found = { ofPrograms, consumers: await client.consumers.list(), status: await client.status() }
+    throw new Error(`${String(error)}; ${JSON.stringify(found)}`)
+  })
   const seen = new Set<string>()
   const sequences = new Map<string, number>()
   const wrong: string[] = []
