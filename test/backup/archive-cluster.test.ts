@@ -43,9 +43,14 @@ t.test('three nodes, of which the one that copies dies', async t => {
   async function check(text: string): Promise<void> {
     const before = [...acknowledged]
     await eventually(async () => {
+      // A node hears a moment later what another one has acknowledged, and a round may fail in an election.
+      const informed = [...copying].filter(([{ parts }]) =>
+        before.every(({ partition, index }) => index <= (parts.feed.heads().get(partition) ?? 0)),
+      )
+      const began = new Date().toISOString()
       for (const archiver of copying.values()) await archiver.work()
-      return [...copying.values()].some(one => one.state().isWriter && one.state().completeUntil !== null)
-    }, 'somebody copies')
+      return informed.some(([, one]) => one.state().isWriter && (one.state().completeUntil ?? '') >= began)
+    }, 'somebody has copied')
     const { token, events } = await restored(place)
     const positions = parseToken(token)
     t.ok(before.length > 0 && events >= before.length, `${text}: ${events} events`)
@@ -74,8 +79,9 @@ t.test('a user starts a node with an archive, and restores it', { timeout: 120_0
   const { node, close } = await serveNode(t, join(folder, 'data'), { archive })
   const add = (id: string) => node.execute('counter', id, { type: 'Add', data: { by: 1 } })
   await add('a')
+  const added = new Date().toISOString()
   const complete = async () => (await node.status()).archive?.completeUntil ?? ''
-  await eventually(async () => (await complete()) !== '', 'it is copied', 20_000)
+  await eventually(async () => (await complete()) > added, 'it is copied', 20_000)
   const before = new Date().toISOString()
   await add('b')
   const after = new Date().toISOString()

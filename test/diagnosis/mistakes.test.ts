@@ -182,7 +182,9 @@ t.test('status names each mistake, and what to do', { timeout: 120_000 }, async 
   await placeOrder(first, 'one')
   await eventually(async () => {
     const { reactions } = await first.status()
-    return reactions.some(({ timers }) => timers === 1) && reactions.every(({ lag }) => lag === 0)
+    // One that is still loading is not behind either, and has no place yet.
+    const isThrough = reactions.every(({ state, lag }) => state === 'running' && lag === 0)
+    return isThrough && reactions.some(({ timers }) => timers === 1)
   }, 'a timer waits for the payment')
   t.same((await first.status()).problems, [], 'all is in order')
   await first.close()
@@ -202,6 +204,6 @@ t.test('status names each mistake, and what to do', { timeout: 120_000 }, async 
     `not named: ${missing()
       .map(([what]) => what)
       .join(', ')}; named:\n${[...told].join('\n')}`
-  await eventually(isTold, found, 30_000)
+  await eventually(isTold, found)
   t.same(missing(), [])
 })

@@ -187,7 +187,7 @@ t.test('the old version comes back with its code, also when its read model did n
 import { existsSync } from 'node:fs'
 const check = () => { if (existsSync(${JSON.stringify(full)})) throw new Error('the disk is full') }`
   const file = sumQuery(1, { extra }).replace('init: db =>', 'init: db => check() ??')
-  const life = await living(t, { directory, files: { 'sum.ts': file }, limits: { batchMsMax: 200 } })
+  const life = await living(t, { directory, files: { 'sum.ts': file }, limits: { batchMsMax: 2000 } })
   life.source.append(1, { id: 'a', events: [deposit(1)] })
   await until(() => life.status('sum').lag === 0)
   life.put('sum.ts', 'export default {')

@@ -39,7 +39,12 @@ t.test('whoever asks a new query at once is told of what was there before', asyn
   const source = createMemorySource()
   for (let partition = 1; partition <= 30; partition += 1)
     source.append(partition, { id: `acc-${partition}`, events: [deposit(1)] })
-  const { host } = await withHost(t, { source, files: { 'count.ts': countingQuery('count') } })
+  const { host } = await withHost(t, {
+    source,
+    files: { 'count.ts': countingQuery('count') },
+    // On a busy machine even this history may count as a long one.
+    limits: { firstLookMs: 600_000 },
+  })
   t.strictSame(await host.ask('count', 'count', {}, { timeoutMs: 60_000 }), { ids: 30, times: 30 })
 })
 

@@ -131,6 +131,10 @@ t.test('in the library', async t => {
     handlers: [async function audit() {}],
   })
   t.teardown(() => node.close())
+  await eventually(
+    async () => (await node.status()).reactions.every(({ state }) => state !== 'loading'),
+    'both have their places',
+  )
   t.match((await node.status()).reactions, [
     { kind: 'handler', name: 'audit', state: 'running' },
     { kind: 'process', name: 'welcome', state: 'running' },

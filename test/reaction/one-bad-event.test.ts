@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { silentLog } from '../../src/core/log.ts'
+import { systemClock } from '../../src/platform/system-clock.ts'
 import { after, cancel, send } from '../../src/reaction/actions.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
@@ -39,6 +40,8 @@ async function start(t: Test, reactions: Pick<Parameters<typeof createNode>[0], 
 }
 
 t.test('an instance waits with its timers while the others go on, and is told in order', async t => {
+  let aheadMs = 0
+  t.intercept(systemClock, 'wallTime', { value: () => Date.now() + aheadMs })
   let isCorrect = false
   const payment = defineProcess<{ paid: boolean }>({
     name: 'payment',
@@ -48,7 +51,7 @@ t.test('an instance waits with its timers while the others go on, and is told in
     emptyState: { paid: false },
     react(_, { type, aggregate: { id }, data }) {
       if (type === 'Placed')
-        return [after('150ms', send('order', id, { type: 'Cancelled' }), { name: 'unpaid' })]
+        return [after('2m', send('order', id, { type: 'Cancelled' }), { name: 'unpaid' })]
       if (type !== 'Paid') return
       const { method } = data as { method?: { name: string } }
       if (!isCorrect && method === undefined) throw new Error('no method')
@@ -68,6 +71,7 @@ t.test('an instance waits with its timers while the others go on, and is told in
   t.match(await problems(), [
     /a command or an event of process payment was refused: .*processes refused payment/,
   ])
+  aheadMs = 120_000
   await eventually(async () => {
     const { state } = await node.loadAggregate('glyn.process.payment', 'bad')
     return (state as { waiting: unknown[] }).waiting.length === 2
@@ -103,6 +107,10 @@ t.test('what waits behind an event that is dropped is told, and may fail itself'
   for (const type of ['Broken', 'Placed', 'Broken', 'Placed']) await say('a', type)
   const refused = async () => (await node.processes.refused('echo')).map(({ entry }) => entry).join(' ')
   await eventually(async () => (await refused()) === '1.0/a', 'the first is listed')
+  await eventually(async () => {
+    const { state } = await node.loadAggregate('glyn.process.echo', 'a')
+    return (state as { waiting: unknown[] }).waiting.length === 4
+  }, 'the others wait behind it')
   t.match(await node.processes.dropRefused('echo', { of: '1.0/a' }), { dropped: 1, left: 0 })
   await eventually(async () => (await refused()) === '3.0/a', 'the second one is next')
   t.match(await seen('a'), /^Broken Placed Broken Placed Confirmed$/, 'what lay between was told')

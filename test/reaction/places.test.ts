@@ -12,6 +12,7 @@ import { createReactionPlaces } from '../../src/runtime/parts/reaction-places.ts
 import type { StoreBatch } from '../../src/store/store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
+import { settle } from '../runtime/settle.ts'
 
 type Served = (from: string, body: Uint8Array) => Promise<Uint8Array> | Uint8Array
 
@@ -130,6 +131,7 @@ t.test('a new leader does not do again what was done', async t => {
     handle: event => void handled.push(event.id),
   })
   for (const name of ['a', 'b', 'c']) await cluster.start(name, { handlers: [mail] })
+  await settle(cluster)
   const leader = () => cluster.nodes.find(({ parts }) => parts.engine.status(1)?.canServe === true)
   await eventually(() => leader()?.parts.engine.status(1)?.configuration.voters.length === 3, 'three voters')
   await leader()?.execute('one', { type: 'Add', data: { by: 1 } })

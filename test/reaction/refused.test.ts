@@ -65,7 +65,7 @@ t.test('a command that is refused waits for somebody, also after a restart', asy
   t.match(problems, [
     /^2 commands or events of process packing were refused: glyn-node processes refused packing /,
   ])
-  const [one] = await first.processes.refused('packing')
+  const one = (await first.processes.refused('packing')).find(({ instance }) => instance === 'o-1')
   t.match(one, {
     entry: '1.0/o-1',
     instance: 'o-1',
@@ -93,6 +93,10 @@ t.test('a command that is refused waits for somebody, also after a restart', asy
   })
   t.teardown(() => server.close())
   const cli = (line: string) => runCli(place.folder, line.split(' '))
+  await eventually(async () => {
+    const status = await reactionOf(second, 'packing')
+    return status?.state === 'running' && status.lag === 0
+  }, 'it has caught up')
   t.match((await cli('processes')).out, /^process .* refused .*\npacking +running +0 +0 +1 +0/)
   const listed = await cli('processes refused')
   t.match(

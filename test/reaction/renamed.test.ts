@@ -1,11 +1,12 @@
 // A process or a handler gets another name: whatever it was responsible for stays its own.
 import t from 'tap'
+import { systemClock } from '../../src/platform/system-clock.ts'
 import { after, cancel, send } from '../../src/reaction/actions.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { eventually } from '../runtime/memory-cluster.ts'
 import { add, createPlace, noteHere, type Place, reactionOf } from './on-a-node.ts'
 
-/** Sends 10 to `<id>-late` after an hour, or two seconds for `soon`, unless the second event comes before. */
+/** Sends 10 to `<id>-late` after an hour, or two minutes for `soon`, unless the second event comes before. */
 const deadline = (name: string, formerly?: string) =>
   defineProcess({
     name,
@@ -19,7 +20,7 @@ const deadline = (name: string, formerly?: string) =>
         seen === 0
           ? [
               after(
-                id === 'soon' ? '2s' : '1h',
+                id === 'soon' ? '2m' : '1h',
                 send('counter', `${id}-late`, { type: 'Add', data: { by: 10 } }),
                 {
                   name: 'late',
@@ -31,6 +32,8 @@ const deadline = (name: string, formerly?: string) =>
   })
 
 t.test('timers and instances of a renamed process go on under its new name', async t => {
+  let aheadMs = 0
+  t.intercept(systemClock, 'wallTime', { value: () => Date.now() + aheadMs })
   const place = createPlace(t)
   const first = await place.start({ processes: [deadline('payment')] })
   for (const id of ['soon', 'b']) await add(first, id)
@@ -39,14 +42,15 @@ t.test('timers and instances of a renamed process go on under its new name', asy
 
   const second = await place.start({ processes: [deadline('payment-deadline', 'payment')] })
   await add(second, 'b')
+  aheadMs = 120_000
   await eventually(
     async () => (await second.loadAggregate('counter', 'soon-late')).sequence === 1,
     'a timer of before fires',
   )
-  await eventually(
-    async () => (await reactionOf(second, 'payment-deadline'))?.timers === 0,
-    'its instance cancels the other one',
-  )
+  await eventually(async () => {
+    const status = await reactionOf(second, 'payment-deadline')
+    return status?.state !== 'loading' && status?.timers === 0
+  }, 'its instance cancels the other one')
   t.match(await reactionOf(second, 'payment-deadline'), { formerly: 'payment', state: 'running' })
   t.same(await second.processes.refused('payment-deadline'), [])
   t.same(await second.processes.refused('payment'), [], 'the old name is known, too')

@@ -2,6 +2,7 @@
 import fs, { copyFileSync, existsSync, renameSync, rmSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
 import { watchOpenFiles } from '../../src/store/sqlite/open-files.ts'
@@ -25,7 +26,10 @@ for (const [suffix, what] of [
     t.teardown(() => child.process.kill('SIGKILL'))
     await child.line('ok')
     rmSync(`${path}${suffix}`)
-    const deletedAt = child.lines.length
+    // What it has printed until now may still be in the pipe, which is read between two turns.
+    await nextTurn()
+    await nextTurn()
+    const deletedAt = child.lines.filter(line => line === 'ok').length
     const isOver = (): boolean =>
       child.lines.at(-1) !== 'ok' || (suffix === '-wal' && child.lines.length > deletedAt + unnoticed)
     await until('it is noticed', isOver)
