@@ -61,8 +61,10 @@ t.test('any node takes appends; leaders die meanwhile; every event is there once
   const results = await done
   t.equal(results.length, all.length)
   for (const { type } of results) if (type === 'conflict') t.fail('a conflict where nobody else appends')
-  for (const id of ids)
-    t.same(await first.load(id), { ...(await first.load(id)), sequence: 200, state: { total: 200 } })
+  for (const id of ids) {
+    const { sequence, state } = await first.load(id)
+    t.same({ id, sequence, state }, { id, sequence: 200, state: { total: 200 } })
+  }
   t.ok(requests.length < all.length / 4, `${requests.length} requests for ${all.length} appends`)
   const again = await appender.append(all, { timeoutMs: 60_000 })
   t.ok(again.every(({ type }) => type === 'duplicate'))

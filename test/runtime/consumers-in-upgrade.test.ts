@@ -35,9 +35,12 @@ t.test('where an earlier release leads, a lease has ended, and errors say what t
     maxAttempts: 3,
     created: '',
   }
+  // The answer is waited for, however short the deadline of the call is.
+  const request: typeof here.rpc.request = (peerId, method, body) =>
+    here.rpc.request(peerId, method, body, { timeoutMs: 60_000 })
   const given = {
     self: 'new',
-    rpc: here.rpc,
+    rpc: { ...here.rpc, request },
     clock: realClock,
     log: silentLog,
     isShared: true,

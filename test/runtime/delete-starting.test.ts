@@ -13,10 +13,12 @@ t.test('a leader that does not know the question yet is named as who holds it up
   await leader.execute('x', { type: 'Add', data: { by: 1 } })
   const { parts } = await cluster.start('b', { releaseLevel: 4, role: 'query' })
   await eventually(() => parts.state().level === 4, 'the level has risen')
+  // The one attempt is waited for, however short the deadline of the call is.
+  const route: typeof parts.router.route = given => parts.router.route({ ...given, timeoutMs: 60_000 })
   const remove = createDeleteAggregate({
     rpc: parts.rpc,
     clock: systemClock,
-    parts,
+    parts: { ...parts, router: { ...parts.router, route } },
     holders: {} as Holders,
     copies: { deleting: attempt => attempt() },
   })

@@ -58,12 +58,13 @@ t.test('an aggregate is deleted when everybody has handled its events', async t 
     async () => (await node.queries.list()).every(({ state, lag }) => state === 'running' && lag === 0),
     'queries have handled all events',
   )
-  const held = await node.deleteAggregate('till', 'a', { timeoutMs: 300 })
+  // The longest deadline that is all for one attempt.
+  const held = await node.deleteAggregate('till', 'a', { timeoutMs: 500 })
   t.match(held, {
     isDeleted: false,
     waitsFor: [{ text: 'handler mail has not handled all events of till/a' }],
   })
-  t.match(await cli(['delete', 'till', 'a', '--yes', '--timeout', '300ms']), {
+  t.match(await cli(['delete', 'till', 'a', '--yes', '--timeout', '500ms']), {
     code: 4,
     out: /till\/a is not deleted yet.*handler mail/s,
   })

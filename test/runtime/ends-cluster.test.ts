@@ -66,8 +66,11 @@ async function startShop(
         return systemClock.after(Math.min(20, delayMs / haste), action)
       },
     }
+    // What is left of a deadline by this clock is no measure for the router, which has that of the node.
+    const route: typeof parts.router.route = given => parts.router.route({ ...given, timeoutMs: 30_000 })
     const started = startRemovals({
-      ...{ self: name, rpc: parts.rpc, parts, clock, log: silentLog, closed: closed.signal },
+      ...{ self: name, rpc: parts.rpc, clock, log: silentLog, closed: closed.signal },
+      parts: { ...parts, router: { ...parts.router, route } },
       store: { ...store, compresses },
       aggregates: world.files,
       consumers: async () => [],
@@ -139,6 +142,8 @@ async function startShop(
       return state as RetentionState
     },
     async pass(days: number): Promise<void> {
+      // Days that a leader has not written down are lost when the leadership goes back to its preferred place.
+      await settle(cluster)
       const before = (await shop.retention()).ageMs
       await shop.someRounds()
       world.skippedMs += days * 86_400_000

@@ -144,10 +144,15 @@ import { defineQuery } from 'glyn-node'
 export default defineQuery({ name: 'revenue', filter: { aggregateTypes: [${filter}] }, handle() { ${handle} } })
 `
 
+/** A start waits only three seconds for queries. */
+const loaded = (node: NodeApi): Promise<void> =>
+  eventually(async () => (await node.queries.list())[0]?.state === 'running', 'the query has loaded')
+
 t.test('a query whose file is gone keeps what has ended, for as long as its read model is kept', async t => {
   const place = createPlace(t)
   place.write({ 'queries/revenue.ts': revenue("'order'") })
   const node = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
+  await loaded(node)
   await tell(node, 'order', 'o1', 'Delivered')
   await tell(node, 'order', 'o2', 'Placed')
   rmSync(join(place.folder, 'config', 'queries', 'revenue.ts'))
@@ -163,6 +168,7 @@ t.test('the next version of a query keeps the events of a type that only it read
   const place = createPlace(t)
   place.write({ 'queries/revenue.ts': revenue("'account'") })
   const node = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
+  await loaded(node)
   await tell(node, 'order', 'o1', 'Placed')
   const failing = revenue("'account', 'order'", "throw new Error('no price')")
   place.write({ 'queries/revenue.ts': failing.replace('handle()', "onError: 'retry', handle()") })

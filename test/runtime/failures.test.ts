@@ -252,11 +252,12 @@ t.test('commands have their turn while a long history is looked through for what
     node: {} as never,
     refusedCounts: async () => new Map(),
   })
-  const count = setInterval(() => {
+  let next = setImmediate(function count() {
     turns += 1
-  }, 0)
+    next = setImmediate(count)
+  })
   const { owners } = await api.list()
-  clearInterval(count)
+  clearImmediate(next)
   t.match(owners, [{ name: 'list', failures: [{ entry: '1:1000000', behind: [] }] }])
   t.ok(turns > 5, `${turns} turns`)
   t.ok(pages < 1000, `${pages} pages`)

@@ -121,8 +121,13 @@ t.test('a type that has events stays as it is', async t => {
 t.test('while a member runs an older release, nothing is written that it would not understand', async t => {
   const cluster = createMemoryCluster({ partitions: 1 })
   t.teardown(() => cluster.stop())
-  const node = await cluster.start('a', { aggregates: [purse], releaseLevel: 3 })
+  // Upgraded only when the other one is there: alone it would raise the level within a second.
+  const before = await cluster.start('a', { aggregates: [purse], releaseLevel: 2 })
   await cluster.start('old', { aggregates: [purse], releaseLevel: 2, role: 'query' })
+  await eventually(() => before.parts.state().nodes.has('old'), 'it is a member')
+  before.crash()
+  const node = await cluster.start('a', { store: before.store, aggregates: [purse], releaseLevel: 3 })
+  await eventually(() => node.parts.state().nodes.get('a')?.level === 3, 'the upgrade is known')
   await t.rejects(send(node, 'ann', give(['ann/rent'], 1)), {
     code: 'INVALID_ARGUMENT',
     message: /group-type is new, and old \(old\) still runs a release that does not understand it/,

@@ -45,11 +45,13 @@ t.test('queries are built again, subscriptions end, and aggregates go on from wh
   const node = await start()
   const sum = (id: string) => node.query('total', 'of', { id })
   const subscription = node.subscribe({ from: 'now' })
+  let read = 0
   const ended = (async () => {
-    for await (const _ of subscription);
+    for await (const { sequence } of subscription) read = sequence
   })()
   for (const by of [1, 2, 4, 8]) await add(node, 'a', by)
   await eventually(async () => (await sum('a')) === 15, 'the query has seen them')
+  await eventually(() => read === 4, 'and so has the subscription')
 
   loseEntries(memory, 1, 2)
   await t.rejects(ended, { code: 'HISTORY_TRUNCATED', details: { keptIndex: 2, lostIndex: 4 } })

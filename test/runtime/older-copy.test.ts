@@ -61,6 +61,10 @@ t.test('what two of three acknowledged survives that one of them is put back to 
   const older = copyOf(b)
   await cluster.start('b', { store: b })
   await settle(cluster)
+  await eventually(
+    () => isOlderCopy({ peerId: 'b', store: older }, { peerId: 'c', store: c }),
+    'c has heard that b has gone on',
+  )
   find(cluster, 'c').crash()
   await addToAll(find(cluster, 'a'))
   find(cluster, 'a').crash()

@@ -121,7 +121,8 @@ t.test('what fails too often is parked with what follows in its aggregate, and c
   })
   await node.consumers.reset('mail', { from: 'start' })
   const behind = 'consumer mail has not handled all events of counter/a'
-  t.match(await node.deleteAggregate('counter', 'a', { timeoutMs: 100 }), {
+  // The longest deadline that is all for one attempt.
+  t.match(await node.deleteAggregate('counter', 'a', { timeoutMs: 500 }), {
     isDeleted: false,
     waitsFor: [{ text: behind }],
   })

@@ -45,6 +45,10 @@ async function start(t: Test): Promise<{ cluster: MemoryCluster; one: MemoryNode
   for (const name of ['b', 'c']) await cluster.start(name, { releaseLevel })
   const other = await cluster.start('reader', { role: 'query', releaseLevel })
   await settle(cluster)
+  await eventually(
+    () => cluster.nodes.every(({ parts }) => parts.state().level === releaseLevel),
+    'the level has risen',
+  )
   return { cluster, one, other }
 }
 

@@ -13,6 +13,7 @@ import {
 } from '../../src/store/memory/memory-shared-store.ts'
 import type { SharedStore } from '../../src/store/shared-store.ts'
 import { createMemoryCluster, eventually, type MemoryNode } from './memory-cluster.ts'
+import { settle } from './settle.ts'
 
 const partitions = 4
 const range = (count: number): number[] => Array.from({ length: count }, (_, n) => n + 1)
@@ -125,6 +126,8 @@ t.test('handlers and processes run where their partition leads, and go on from w
     return true
   }
   await eventually(() => isMirrored(3), 'every event is mirrored once')
+  // While it is one of two voters, the others cannot go on without it.
+  await settle(cluster)
   second.crash()
   for (const id of ['a', 'b', 'c', 'd']) await first.execute(id, add(1))
   await eventually(() => isMirrored(4), 'the next leader goes on')

@@ -75,11 +75,11 @@ t.test('an order tells what became of it, and what comes next', async t => {
 
   await t.test('one that was paid, with what a handler sent because of it', async t => {
     await send('order', 'o-300', 'PayOrder')
-    const isWhole = async (): Promise<boolean> =>
-      lines(await node.story('order/o-300'))
-        .join()
-        .includes('stock/for-o-300: Restocked')
-    await eventually(isWhole, 'the handler has reacted')
+    const isWhole = async (): Promise<boolean> => {
+      const told = lines(await node.story('order/o-300')).join()
+      return told.includes('stock/for-o-300: Restocked') && told.includes('fulfilment: OrderConfirmed')
+    }
+    await eventually(isWhole, 'the handler and the process have reacted')
     t.same(
       new Set(lines(await node.story('order/o-300')).slice(4)),
       new Set([
