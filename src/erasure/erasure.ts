@@ -61,8 +61,8 @@ export function createErasure(init: ErasureInit): Erasure {
     onDestroyed(keys) {
       init.onForgotten(keys.map(({ aggregate }) => aggregate))
       for (const listener of listeners) listener()
-      tombstones.wake()
     },
+    onUntold: tombstones.wake,
   })
   const isUsed = (): boolean => init.hasSubjects || !store.isEmpty()
   const gate = createKeyGate({ self, exchange, clock, isUsed })

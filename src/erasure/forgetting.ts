@@ -7,7 +7,7 @@ import { referenceOf } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import { pause } from '../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
-import type { Tombstones } from './tombstones.ts'
+import type { ToldLog, Tombstones } from './tombstones.ts'
 
 const forgetMethod = 'subject.forget'
 const statusMethod = 'subject.status'
@@ -25,7 +25,10 @@ export interface MemberMemory {
   readonly state: 'forgotten' | 'remembers' | 'unknown'
   /** Keys of the subject, destroyed or not: one for each aggregate. Null when it did not answer. */
   readonly keys: number | null
-  /** Aggregates that it leads whose log does not say yet that they are forgotten. Null when it did not answer when it was asked last. */
+  /**
+   * Aggregates whose log does not say yet that they are forgotten: those that it leads, or those that nobody leads just now. Null when it did not
+   * answer when it was asked last.
+   */
   readonly untold: number | null
   /** Why it did not answer when it was asked last. */
   readonly error: string | null
@@ -77,7 +80,28 @@ export interface Forgetting {
   ): Promise<KeysReport>
 }
 
-type Answer = Pick<MemberMemory, 'state' | 'keys' | 'untold'>
+interface Answer extends Pick<MemberMemory, 'state' | 'keys' | 'untold'> {
+  /** Members before 0.4.0 do not say. */
+  readonly logs?: readonly ToldLog[]
+}
+
+type Heard = MemberMemory & Answer
+
+/**
+ * During an election, or while a leadership is handed over, each member has done all that is its own, and a log still lacks its tombstones. They
+ * are there when one member knows of as many as any has keys.
+ */
+function countUnled(heard: readonly Heard[]): readonly MemberMemory[] {
+  const isIdle = heard.every(({ untold, logs }) => untold === 0 && logs !== undefined)
+  const written = new Map<number, number>()
+  for (const { partition, told } of heard.flatMap(({ logs = [] }) => logs))
+    written.set(partition, Math.max(told, written.get(partition) ?? 0))
+  const lacking = (sum: number, { partition, keys }: ToldLog): number =>
+    sum + Math.max(0, keys - (written.get(partition) ?? 0))
+  return heard.map(({ logs = [], ...member }) =>
+    isIdle ? { ...member, untold: logs.reduce(lacking, 0) } : member,
+  )
+}
 
 /**
  * Keys that are destroyed do not come back: who confirmed that, and does not answer when it is asked again, has forgotten.
@@ -105,7 +129,7 @@ export function createForgetting(init: {
   const here = (reference: string): Answer => ({
     state: store.isForgotten(reference) ? 'forgotten' : 'remembers',
     keys: store.keysOf(reference).length,
-    untold: tombstones.pending(reference),
+    ...tombstones.progress(reference),
   })
 
   async function forgetHere(reference: string): Promise<Answer> {
@@ -118,7 +142,7 @@ export function createForgetting(init: {
     reference: string,
     member: { readonly peerId: string; readonly name: string },
     options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
-  ): Promise<MemberMemory> {
+  ): Promise<Heard> {
     const { timeoutMs, signal } = options
     try {
       if (member.peerId === self) {
@@ -149,10 +173,9 @@ export function createForgetting(init: {
     reference: string,
     options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
   ): Promise<readonly MemberMemory[]> {
-    return await Promise.all(
-      members().map(member =>
-        ask(method, reference, member, { timeoutMs: options.timeoutMs, signal: options.signal }),
-      ),
+    const { timeoutMs, signal } = options
+    return countUnled(
+      await Promise.all(members().map(member => ask(method, reference, member, { timeoutMs, signal }))),
     )
   }
 

@@ -43,6 +43,8 @@ export interface KeyExchangeInit {
   readonly hasSubjects: boolean
   /** They were here until now. Called before anyone is told that they are destroyed. */
   readonly onDestroyed: (keys: readonly SubjectKey[]) => void
+  /** There are more destroyed keys than before: also such as never were here whole. */
+  readonly onUntold?: () => void
 }
 
 export interface KeyExchange {
@@ -114,8 +116,11 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
   }
 
   async function join(known: KnownKeys): Promise<void> {
+    const fresh = known.keys.filter(({ id }) => store.find(id) === undefined)
     const destroyed = await store.join(known)
     if (destroyed.length > 0) init.onDestroyed(destroyed)
+    const isGone = ({ key, subject }: SubjectKey): boolean => key === null || store.isForgotten(subject)
+    if (destroyed.length > 0 || fresh.some(isGone)) init.onUntold?.()
   }
 
   function confirm(key: string, peerId: string): void {

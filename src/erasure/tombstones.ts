@@ -13,11 +13,18 @@ const againMs = 1000
 /** Commands under way at the same time. */
 const lanesMax = 8
 
+/** The destroyed keys that a subject has in one partition, and for how many of them this node knows that the log has a tombstone. */
+export interface ToldLog {
+  readonly partition: number
+  readonly keys: number
+  readonly told: number
+}
+
 export interface Tombstones {
   /** Keys were destroyed, or this node leads something more. */
   wake(): void
-  /** Of a subject: destroyed keys of aggregates that this node leads and whose log does not say so yet. */
-  pending(subject: string): number
+  /** Of a subject. `untold`: destroyed keys of aggregates that this node leads and whose log does not say so yet. */
+  progress(subject: string): { readonly untold: number; readonly logs: readonly ToldLog[] }
   stop(): void
 }
 
@@ -103,9 +110,17 @@ export function createTombstones(init: {
 
   return {
     wake,
-    pending: subject => {
-      const told = new Set(store.untold().map(({ id }) => id))
-      return store.keysOf(subject).filter(key => told.has(key.id) && isMine(key)).length
+    progress(subject) {
+      const untold = new Set(store.untold().map(({ id }) => id))
+      const destroyed = store.keysOf(subject).filter(({ key }) => key === null)
+      const logs = [...Map.groupBy(destroyed, ({ aggregate }) => init.partitionOf(aggregate))].map(
+        ([partition, keys]) => ({
+          partition,
+          keys: keys.length,
+          told: keys.filter(({ id }) => !untold.has(id)).length,
+        }),
+      )
+      return { untold: destroyed.filter(key => untold.has(key.id) && isMine(key)).length, logs }
     },
     stop() {
       isStopped = true

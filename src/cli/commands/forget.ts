@@ -162,5 +162,7 @@ function sumUp(report: SubjectReport, isStatus: boolean): string {
   if (complete) return `${subject} is forgotten on all ${members.length} members`
   const count = members.filter(({ state }) => state === 'forgotten').length
   if (count === 0 && isStatus) return `${subject} is not forgotten`
+  if (count === members.length)
+    return `the keys of ${subject} are destroyed on all ${count} members; the logs that tell read models follow by themselves: \`glyn-node forget ${subject} --status\``
   return `${subject} is forgotten on ${count} of ${members.length} members; the others follow by themselves: \`glyn-node forget ${subject} --status\``
 }
