@@ -108,6 +108,8 @@ export function createCursor(init: CursorInit): Cursor {
   let isPumping = false
   let isParkedOpen = parked === undefined
   let released: StoredParkedEvent | undefined
+  /** Of events that are being put aside: a process lists them for people first. */
+  const parking = new Set<Promise<void>>()
   let isDraining = false
   let isStopped = false
   const lastError = createErrorMemory(clock)
@@ -340,12 +342,17 @@ export function createCursor(init: CursorInit): Cursor {
       tellTrouble(new Error(`${parkedMax} events of partition ${partition} are parked, and no more can be`))
       return false
     }
+    const { promise: over, resolve: end } = Promise.withResolvers<void>()
+    parking.add(over)
     try {
       await reaction.onPark?.(row, { message, attempts }, { signal, restore: restores.before(row.index) })
       await parked.park(row, { message, attempts })
     } catch (error) {
       if (!signal.aborted) tellTrouble(error)
       return false
+    } finally {
+      parking.delete(over)
+      end()
     }
     const later = lane.rows.splice(1)
     for (const one of later) {
@@ -382,6 +389,7 @@ export function createCursor(init: CursorInit): Cursor {
     },
     async handleParked(action, isChosen) {
       await parked?.open()
+      await Promise.all(parking)
       const isFree = ({ aggregate }: ParkedEvent): boolean =>
         released === undefined || !isSame(aggregate, released.aggregate)
       const count = (await parked?.handle(action, one => isChosen(one) && isFree(one))) ?? 0

@@ -20,7 +20,7 @@ import {
   type StoredParkedEvent,
 } from '../../src/reaction/parked-events.ts'
 import { processReactions } from '../../src/reaction/process-reactions.ts'
-import type { ReactionEnvironment } from '../../src/reaction/reaction.ts'
+import type { Reaction, ReactionEnvironment } from '../../src/reaction/reaction.ts'
 import { restoresIn } from '../../src/reaction/restores.ts'
 import { createPartition, createPromptClock } from './one-partition.ts'
 
@@ -41,7 +41,7 @@ interface Facts {
 }
 
 /** The next leader gets the facts of the one before. */
-function lead(facts: Facts, position = 0) {
+function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
   const clock = createPromptClock()
   const over = new AbortController()
   const environment = {
@@ -76,10 +76,13 @@ function lead(facts: Facts, position = 0) {
   })
   const positions: number[] = []
   const cursor = createCursor({
-    reaction: handlerReaction(
-      () => handler,
-      async ({ event }) => void (await handler.handle(event, {} as never)),
-      { renamed: new Map() },
+    reaction: Object.assign(
+      handlerReaction(
+        () => handler,
+        async ({ event }) => void (await handler.handle(event, {} as never)),
+        { renamed: new Map() },
+      ),
+      more,
     ),
     partition: 3,
     restores: restoresIn([]),
@@ -131,6 +134,20 @@ t.test('one bad address holds up its own aggregate, and is parked after its atte
   facts.rows = historyOf('a1 b1 c1 b2 a2 b3 c2 b4')
   cursor.advance()
   t.equal(await settle(), 'b4')
+})
+
+t.test('an event that people see in a list can be retried, also before it is parked', async t => {
+  const facts = factsOf('b1 b2', ['b1'])
+  const listed = Promise.withResolvers<void>()
+  const { cursor, settle } = lead(facts, 0, { afterFailure: () => 'park', onPark: () => listed.promise })
+  await settle()
+  t.equal(facts.parked.length, 0)
+  facts.bad.clear()
+  const retried = cursor.handleParked('retry', () => true)
+  await settle()
+  listed.resolve()
+  t.equal(await retried, 1)
+  t.equal(await settle(), 'b1 b2')
 })
 
 t.test('what is given up is never handled, and the next leader goes on with the list', async t => {
