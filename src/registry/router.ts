@@ -258,8 +258,7 @@ class Request<T> implements Waiting {
     const { table, clock, random } = this.#shared
     const { partition } = this.#route
     const target = this.#target
-    // That the last attempt had no time left says less.
-    if (error.code !== 'TIMEOUT' || this.#last?.code !== 'QUERY_LAGGING') this.#last = error
+    if (!this.#saysLess(error)) this.#last = error
     this.#failures += 1
     if (target !== undefined) {
       this.#isRetry ||= mayHaveArrived(error)
@@ -273,6 +272,12 @@ class Request<T> implements Waiting {
     const now = clock.now()
     const left = Math.max(1, this.#deadline - now)
     this.#begin('pausing', Math.min(left, backoffMs(this.#failures, backoff, random)), now)
+  }
+
+  /** That the last attempt had no time left says less than the reason before. But OVERLOADED promises that nothing has arrived. */
+  #saysLess({ code }: GlynError): boolean {
+    if (code !== 'TIMEOUT' || this.#last === undefined || this.#last.code === 'OVERLOADED') return false
+    return this.#last.code === 'QUERY_LAGGING' || this.#stepMs < backoff.backoffMsMax
   }
 
   #reject(error: unknown): void {

@@ -219,7 +219,8 @@ export function createConsumerLeaders(init: {
           for (const partition of one.partitions) missing.delete(partition)
         } catch (error) {
           if (!hasCode(error, ...passing)) throw error
-          failure = error
+          // A question that the deadline cut off says less than the one before it.
+          if (failure === undefined || clock.now() < untilMs) failure = error
         }
       }
       if (missing.size === 0) return found

@@ -159,6 +159,18 @@ t.test('after the deadline it says so, with the last reason', async t => {
   })
 })
 
+t.test('a last attempt that had hardly any time does not hide the reason', async t => {
+  const failWith = (silentFromMs: number): Promise<string> => {
+    const { ask, clock } = setting(undefined, ['a'])
+    const untilMs = clock.now() + silentFromMs
+    const answer = ask({ a: () => (clock.now() < untilMs ? Promise.reject(unreachable('a')) : silent()) })
+    answer.catch(() => {})
+    return clock.advance(5100).then(() => answer)
+  }
+  await t.rejects(failWith(4750), { code: 'UNAVAILABLE', message: /: a is not connected$/ })
+  await t.rejects(failWith(3000), { code: 'UNAVAILABLE', message: /: a did not answer within 1\d{3} ms$/ })
+})
+
 t.test('each request has a deadline of its own', async t => {
   const { ask, clock, table } = setting()
   table.learn(1, { leader: 'a', term: 1 })

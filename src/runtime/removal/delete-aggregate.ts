@@ -112,10 +112,11 @@ export function createDeleteAggregate(init: {
         there: (peerId, { timeoutMs: attemptMs }) => deleteThere(peerId, aggregate, attemptMs),
       })
       // An attempt that runs out of time names nobody: there has to be time for one like the last, and some to spare.
-      const nextEndsMs = clock.now() + 2 * askAgainMs + (clock.now() - beganMs)
-      if (attempt.isDeleted || nextEndsMs >= untilMs) return { aggregate, ...attempt }
+      const lastBeginMs = untilMs - (clock.now() - beganMs) - askAgainMs
+      if (attempt.isDeleted || clock.now() + askAgainMs >= lastBeginMs) return { aggregate, ...attempt }
       await pause(clock, askAgainMs, signal)
       signal?.throwIfAborted()
+      if (clock.now() >= lastBeginMs) return { aggregate, ...attempt }
     }
   }
 }
