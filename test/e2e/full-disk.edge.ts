@@ -1,12 +1,15 @@
 // The disk of one of three nodes is full: it hands over what it leads, says why, and ends. The others do not fail one
 // command. When it is started again it waits for room, and then comes back.
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { whyNoMount } from '../support/small-disk.ts'
 import { createWorkplace, eventually, settled } from './real-node.ts'
+
+/** Of a disk of 32 MiB. */
+const reserveBytes = 512 * 1024
 
 const mount = (...rest: string[]): boolean => spawnSync('mount', rest).status === 0
 
@@ -22,7 +25,8 @@ t.test(
       spawnSync('umount', ['-l', disk])
       await place.close()
     })
-    const a = await place.start('a', ['--partitions', '8'])
+    // Leaderships go by the hash of random ids: of a few partitions, it may be given none.
+    const a = await place.start('a', ['--partitions', '20'])
     const contact = a.ready.addresses[0] ?? ''
     const b = await place.start('b', ['--bootstrap', contact])
     await place.start('c', ['--bootstrap', contact])
@@ -31,7 +35,7 @@ t.test(
     t.teardown(() => client.close())
     const ledByA = async (): Promise<number> =>
       (await client.status()).partitions.filter(({ leader }) => leader === a.ready.peerId).length
-    t.ok((await ledByA()) > 0, 'it leads something')
+    await eventually(async () => (await ledByA()) > 0, 'it leads something')
 
     const ended = new Promise<number | null>(resolve => a.process.once('close', code => resolve(code)))
     const filler = join(disk, 'filler')
@@ -60,6 +64,10 @@ t.test(
     await eventually(async () => (await ledByA()) === 0, 'others lead what it led')
     t.ok(longestMs < 20_000, 'no command waited long')
 
+    // A database that can still be closed gives its write-ahead log free, which may be room enough. No more than the reserve stays.
+    const { bavail, bsize } = statfsSync(disk)
+    t.comment(`${bavail * bsize} bytes are free after its end`)
+    appendFileSync(filler, Buffer.alloc(Math.max(0, bavail * bsize - reserveBytes)))
     const restarted = a.restart()
     await eventually(async () => /waiting for room on the disk of/.test(a.log()), 'it waits for room')
     t.equal(await ledByA(), 0, 'and leads nothing meanwhile')

@@ -3,6 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import type { PlacementStatus } from '../../src/api/node-api.ts'
 import { run as runCommand } from '../../src/cli/main.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { createPeerClient } from '../../src/client/create-peer-client.ts'
@@ -142,6 +143,11 @@ t.test(
 )
 
 t.test('commands go on through one node while another stops, and while another is killed', async t => {
+  // Leaderships go by the hash of random ids, and one of three may be given none: that one stays.
+  const placement = await ask<PlacementStatus>(['placement', '--data-dir', nodeAt(0).dataDir])
+  const wantedLeadsOf = ({ ready }: RealNode): number =>
+    placement.nodes.find(({ peerId }) => peerId === ready.peerId)?.wantedLeads ?? 0
+  nodes = nodes.toSorted((one, other) => wantedLeadsOf(one) - wantedLeadsOf(other))
   const [a, b, c] = [nodeAt(0), nodeAt(1), nodeAt(2)]
   const client = createControlClient({ socketPath: a.ready.control })
   t.teardown(() => client.close())
