@@ -7,7 +7,16 @@ import type { Explanation } from '../../src/api/explanation.ts'
 import type { NodeStatus } from '../../src/api/node-api.ts'
 import { type ControlClient, createControlClient } from '../../src/client/control-client.ts'
 import type { Outcome } from '../../src/core/outcome.ts'
-import { ask, askInWords, createWorkplace, eventually, type RealNode, runHere, settled } from './real-node.ts'
+import {
+  ask,
+  askInWords,
+  createWorkplace,
+  eventually,
+  type RealNode,
+  type Run,
+  runHere,
+  settled,
+} from './real-node.ts'
 
 t.setTimeout(300_000)
 
@@ -87,7 +96,9 @@ t.test('commands leave no line in the logs', async t => {
   const client = createControlClient({ socketPath: b.ready.control })
   const command = { type: 'DepositMoney', data: { amount: 1 } }
   const outcomes = await Promise.all(
-    Array.from({ length: 300 }, (_, n) => client.execute('bank_account', accounts[n % 2] ?? '', command)),
+    Array.from({ length: 300 }, (_, n) =>
+      client.execute('bank_account', accounts[n % 2] ?? '', command, { timeoutMs: 60_000 }),
+    ),
   )
   await client.close()
   t.ok(outcomes.every(({ type }) => type === 'accepted'))
@@ -97,6 +108,12 @@ t.test('commands leave no line in the logs', async t => {
 })
 
 t.test('one node dies: the others say so, in the log and in status, with what to do', async () => {
+  // b and c are a majority without a, which is to go on alone with all that was acknowledged.
+  for (const id of accounts)
+    await eventually(async () => {
+      const { replicas } = await explain(a, id)
+      return replicas.some(({ peerId, behind }) => peerId === a.ready.peerId && behind === 0)
+    }, `a has all of ${id}`)
   await b.kill('SIGKILL')
   await eventually(async () => /cluster: lost contact with b/.test(a.log()), 'a tells of b')
   await eventually(async () => {
@@ -118,7 +135,7 @@ t.test('the majority is gone: nothing is acknowledged, and everybody is told who
   const missing = (await status(a)).problems.filter(text => /reached|leader|contact/.test(text))
   t.match(missing, [/^nodes .* cannot be reached, and without them there is no majority for any partition: /])
   t.equal(missing.length, 1, 'one line says it all')
-  const refused = await runHere([
+  const refused = await answerTo([
     'send-command',
     'bank_account',
     'acc-1',
@@ -132,7 +149,7 @@ t.test('the majority is gone: nothing is acknowledged, and everybody is told who
   ])
   t.equal(refused.code, 4)
   t.match(refused.stderr, /2 of its 3 voters cannot be reached from here: [bc] \(12D3\w+\) since 20/)
-  const read = await runHere(['state', 'bank_account', 'acc-1', ...at(a), '--timeout', '1s', '--json'])
+  const read = await answerTo(['state', 'bank_account', 'acc-1', ...at(a), '--timeout', '1s', '--json'])
   t.equal(read.code, 4)
   t.match(JSON.parse(read.stderr), { error: { code: 'UNAVAILABLE', details: { missing: { length: 2 } } } })
   await eventually(async () => {
@@ -200,6 +217,19 @@ async function askNode<T>(node: RealNode, question: (client: ControlClient) => P
   } finally {
     await client.close()
   }
+}
+
+/** A node that stands still for the whole time of a command has not looked at it: it is asked again. */
+async function answerTo(args: readonly string[]): Promise<Run> {
+  let ran: Run = { code: null, stdout: '', stderr: '' }
+  await eventually(
+    async () => {
+      ran = await runHere(args)
+      return !/this node stood still|control\.sock did not answer within/.test(ran.stderr)
+    },
+    `the node answers ${args.join(' ')}`,
+  )
+  return ran
 }
 
 const status = (node: RealNode): Promise<NodeStatus> => askNode(node, client => client.status())

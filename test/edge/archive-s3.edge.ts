@@ -4,6 +4,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
+import type { Clock } from '../../src/core/clock.ts'
+import { systemClock } from '../../src/platform/system-clock.ts'
 import { serveNode } from '../backup/served-node.ts'
 import { growingLog, restored, startArchiver, tokenOf } from '../backup/some-archive.ts'
 import { eventually } from '../runtime/memory-cluster.ts'
@@ -37,13 +39,17 @@ t.test('a bucket', { timeout: 300_000 }, async t => {
     t.teardown(() => service.stop())
     const place = await openObjectStore(`${wanted}?endpoint=${service.endpoint}`)
     const log = growingLog()
-    const limits = { callMsMax: 1500 }
+    // Only a call that is never answered has little time: the others may take long on a busy machine.
+    const clock: Clock = {
+      ...systemClock,
+      after: (ms, action) => systemClock.after(service.fault === 'stalls' ? 1500 : ms, action),
+    }
     service.fault = 'overwrites'
-    const refused = startArchiver(place, log, { limits })
+    const refused = startArchiver(place, log, { clock })
     await refused.work()
     t.match(refused.state().problem, /lets an object be created twice/)
     service.fault = 'none'
-    const archiver = startArchiver(place, log, { limits })
+    const archiver = startArchiver(place, log, { clock })
     await archiver.work()
     t.match(archiver.state(), { problem: null, restorePoint: String })
     const { restorePoint } = archiver.state()

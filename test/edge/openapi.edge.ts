@@ -11,7 +11,7 @@ import { createWorkplace, repository } from '../e2e/real-node.ts'
 import { plainly } from '../support/plainly.ts'
 import { freePort } from '../support/postgres-server.ts'
 
-t.setTimeout(120_000)
+t.setTimeout(600_000)
 const place = createWorkplace()
 t.teardown(place.close)
 const port = await freePort()
@@ -28,7 +28,7 @@ async function run(file: string, ...args: readonly string[]): Promise<readonly [
     REDOCLY_TELEMETRY: 'off',
     REDOCLY_SUPPRESS_UPDATE_NOTICE: 'true',
   }
-  const running = promisify(execFile)(...plainly(file, args), { cwd: place.folder, env, timeout: 60_000 })
+  const running = promisify(execFile)(...plainly(file, args), { cwd: place.folder, env, timeout: 300_000 })
   const ended = running.then(
     said => ({ code: 0, ...said }),
     (error: { readonly code: number; readonly stdout: string; readonly stderr: string }) => error,

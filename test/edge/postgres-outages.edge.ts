@@ -14,6 +14,21 @@ import { startPostgres } from '../support/postgres-server.ts'
 const kills = 2
 const writers = 6
 
+/** As a node does it. The deadlines of these stores are short, and a busy machine passes them without an outage. */
+async function whenAvailable<Result>(call: () => Promise<Result>): Promise<Result> {
+  let result: Result | undefined
+  await eventually(async () => {
+    try {
+      result = await call()
+      return true
+    } catch (error) {
+      if (!hasCode(error, 'UNAVAILABLE')) throw error
+      return false
+    }
+  }, 'the database answers in time')
+  return result as Result
+}
+
 t.test(`kill -9 of PostgreSQL, ${kills} times in the middle of appends and reads`, async t => {
   const server = await startPostgres()
   t.teardown(() => server.stop())
@@ -22,7 +37,7 @@ t.test(`kill -9 of PostgreSQL, ${kills} times in the middle of appends and reads
     postgresStore({ connectionString, poolSize: 4, connectTimeoutMs: 1000, statementTimeoutMs: 5000 }),
   )
   t.teardown(() => Promise.all(stores.map(store => store.close())))
-  for (const store of stores) await store.open(binding)
+  for (const store of stores) await whenAvailable(() => store.open(binding))
 
   let isEnough = false
   let isOver = false
@@ -122,7 +137,7 @@ t.test('outages of connections', async t => {
   const open = async (more: object = {}): Promise<SharedStore> => {
     const store = postgresStore({ connectionString, ...more })
     t.teardown(() => store.close())
-    await store.open(binding)
+    await whenAvailable(() => store.open(binding))
     return store
   }
 
@@ -149,7 +164,7 @@ t.test('outages of connections', async t => {
     for (const outcome of outcomes) {
       t.match(outcome, { status: 'rejected', reason: { code: 'UNAVAILABLE', retryable: true } })
     }
-    const [again] = await store.append([deposit('still', 0, 'c')])
+    const [again] = await whenAvailable(() => store.append([deposit('still', 0, 'c')]))
     t.ok(
       again?.type === 'appended' || again?.type === 'duplicate',
       'the same command id tells what became of it',

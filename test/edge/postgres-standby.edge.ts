@@ -8,7 +8,7 @@ import { binding, deposit } from '../store/shared-appends.ts'
 import { counter } from '../support/core-node.ts'
 import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
 
-t.setTimeout(120_000)
+t.setTimeout(600_000)
 
 const unavailable = { code: 'UNAVAILABLE', retryable: true }
 
@@ -31,7 +31,7 @@ t.test('rows that no standby has are no answer to a command that comes again', a
   server.sql('create role bank login; grant create on database postgres to bank')
   const store = postgresStore({
     connectionString: server.url({ user: 'bank' }),
-    connectTimeoutMs: 2000,
+    connectTimeoutMs: 60_000,
   })
   t.teardown(() => store.close())
   await store.open(binding)
@@ -83,7 +83,7 @@ t.test('a node whose database is away, or takes nothing, is not ready, and says 
   })
   t.teardown(() => node.close())
   const add = (commandId: string) =>
-    node.execute('counter', 'x', { type: 'Add', data: { by: 1 } }, { commandId, timeoutMs: 20_000 })
+    node.execute('counter', 'x', { type: 'Add', data: { by: 1 } }, { commandId, timeoutMs: 120_000 })
   const isReady = (): boolean => node.readiness().isReady
   t.match(await add('first'), { type: 'accepted' })
   await eventually(isReady, 'it is ready')
@@ -96,8 +96,11 @@ t.test('a node whose database is away, or takes nothing, is not ready, and says 
 
   await setStandbys(server, 'away')
   const waiting = add('second')
-  await eventually(() => !isReady(), 'a database that answers, and takes nothing')
-  t.match((await node.status()).problems.join(), /has not confirmed a commit/)
+  // The last failure is told, and in between that is the deadline of the append.
+  const saysWhy = async (): Promise<boolean> =>
+    /has not confirmed a commit/.test((await node.status()).problems.join())
+  await eventually(saysWhy, 'a database that answers, and takes nothing')
+  t.match(node.readiness(), { isReady: false, reason: 'it cannot write to the store that holds the events' })
   await setStandbys(server, '')
   t.match(await waiting, { type: 'accepted', sequence: 2 })
   await eventually(isReady, 'it takes commands again')

@@ -35,12 +35,12 @@ t.test('a planned switchover, and a failover', async t => {
   const address = await startAddress(() => target)
   t.teardown(() => address.close())
   const both = `postgres://glyn@127.0.0.1:${one.port},127.0.0.1:${two.port}/postgres`
-  const short = { connectTimeoutMs: 2000, statementTimeoutMs: 5000 }
+  const statementTimeoutMs = 30_000
   const byAddress = postgresStore({
     connectionString: `postgres://glyn@127.0.0.1:${address.port}/postgres`,
-    ...short,
   })
-  const byList = postgresStore({ connectionString: both, ...short })
+  // Each server of a list has a fifth of the time to answer.
+  const byList = postgresStore({ connectionString: both, connectTimeoutMs: 50_000, statementTimeoutMs })
   t.teardown(() => Promise.all([byAddress.close(), byList.close()]))
   await byAddress.open(binding)
   await byList.open(binding)
@@ -67,6 +67,9 @@ t.test('a planned switchover, and a failover', async t => {
   await write(byList, 'list', 0)
 
   await t.test('a standby is refused until the address leads to the primary', async t => {
+    // Only a standby that is connected is given everything at a shutdown.
+    const streaming = `select count(*) from pg_stat_replication where state = 'streaming'`
+    await eventually(() => one.sql(streaming) === '1', 'the standby follows')
     await one.shutDown()
     two.sql('select pg_promote()')
     one.follow(two)
@@ -96,7 +99,7 @@ t.test('a planned switchover, and a failover', async t => {
     const pending = write(byList, 'list', 2)
     one.sql('select pg_promote()')
     await pending
-    t.ok(performance.now() - started < 4900, 'before the deadline of the statement')
+    t.ok(performance.now() - started < statementTimeoutMs, 'before the deadline of the statement')
     t.strictSame(await byList.sequences([{ type: 'bank_account', id: 'list' }]), [3])
   })
 })

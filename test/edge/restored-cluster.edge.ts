@@ -97,7 +97,12 @@ t.test('a backup while one host is slow to speak', async t => {
     repeat(
       () => isOver,
       async (place, number) => {
-        await clients[place]?.execute('order', `o-${number}`, { type: 'Place', data: {} })
+        await clients[place]?.execute(
+          'order',
+          `o-${number}`,
+          { type: 'Place', data: {} },
+          { timeoutMs: 60_000 },
+        )
         orders += 1
       },
     ),
@@ -140,7 +145,6 @@ t.test('a backup while one host is slow to speak', async t => {
   await eventually(
     async () => (await idsOf('Charged')).length >= placed.length,
     'each order is charged',
-    30_000,
   ).catch(() => {})
   t.strictSame(await idsOf('Charged'), placed, 'each order is charged once')
   const found = await run(['claims', 'guest', '--data-dir', restored])

@@ -321,7 +321,8 @@ t.test('the packed tarball works in an empty directory', async t => {
     t.match(JSON.parse(stdout), { type: 'accepted', sequence: 2 })
     const state = await glyn('state', 'bank_account', 'acc-1', '--json')
     t.match(JSON.parse(state.stdout), { state: { balance: 100 } })
-    const balance = await glyn('query', 'balance', 'get', 'id=acc-1', '--json')
+    const { token } = JSON.parse(stdout) as { readonly token: string }
+    const balance = await glyn('query', 'balance', 'get', 'id=acc-1', '--after', token, '--json')
     t.match(JSON.parse(balance.stdout), { amount: 100 })
     t.match((await glyn('sql', 'balance', 'select amount from balance')).stdout, /^100$/m)
     // README.md, as it is printed.
