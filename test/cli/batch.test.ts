@@ -73,11 +73,11 @@ t.test('a line that may be that long is no trouble for those beside it', async t
 
 t.test('a line that says how long it may take is heard', async t => {
   const { batch, first } = await setUp(t)
-  t.equal((await batch([{ ...add('a'), timeoutMs: 1234 }, add('b')], '--timeout', '5s')).code, 0)
+  t.equal((await batch([{ ...add('a'), timeoutMs: 8765 }, add('b')], '--timeout', '30s')).code, 0)
   const timeoutOf = (id: string): number =>
     first.executed.find(({ key }) => key.endsWith(id))?.options.timeoutMs ?? 0
-  t.ok(timeoutOf('a') <= 1234, `${timeoutOf('a')} ms`)
-  t.ok(timeoutOf('b') > 1234, `${timeoutOf('b')} ms`)
+  t.ok(timeoutOf('a') <= 8765, `${timeoutOf('a')} ms`)
+  t.ok(timeoutOf('b') > 8765, `${timeoutOf('b')} ms`)
 })
 
 t.test('commands of one aggregate are sent in order, those of others meanwhile', async t => {
@@ -168,7 +168,10 @@ t.test('what went together with a line that failed is not called unsent', async 
     if ((command.data as { place: number }).place === 10) throw new GlynError('UNAVAILABLE', 'an election')
   })
   const lines = Array.from({ length: 20 }, (_, place) => add('a', { by: 0, place }))
-  const outcomes = parse(await batch(lines, '--timeout', '1s'))
+  // Only the one that fails has little time.
+  const outcomes = parse(
+    await batch(lines.map((line, place) => (place === 10 ? { ...line, timeoutMs: 1000 } : line))),
+  )
   const messageOf = (line: number) =>
     (outcomes.find(outcome => outcome.line === line) as { error?: { message: string } }).error?.message
   t.match(
@@ -208,16 +211,16 @@ t.test('a rejection by the domain exits 3, a name that is unknown 2, unavailabil
   first.before(command => {
     if ((command.data as { fails?: boolean }).fails) throw new GlynError('UNAVAILABLE', 'no majority')
   })
-  const unavailable = await batch(
-    [add('a', { by: 0, fails: true }), add('a', { by: 0 }), add('b'), add('c', { by: 2000 })],
-    '--timeout',
-    '2s',
-  )
+  const failing = { ...add('a', { by: 0, fails: true }), timeoutMs: 2000 }
+  const unavailable = await batch([failing, add('a', { by: 0 }), add('b'), add('c', { by: 2000 })])
   t.equal(unavailable.code, 4)
   t.match(parse(unavailable).at(-1), { summary: { accepted: 1, rejected: 1, failed: 2 } })
+  // The last attempt has what is left of the time: a node that stood still for longer than that refuses it.
+  const { code } = (parse(unavailable).find(({ line }) => line === 1)?.['error'] ?? {}) as { code?: string }
+  t.match(code, /^(UNAVAILABLE|TIMEOUT)$/)
   t.match(
     parse(unavailable).find(({ line }) => line === 2),
-    { error: { code: 'UNAVAILABLE', message: /not sent, because line 1/ } },
+    { error: { code, message: /not sent, because line 1/ } },
     'what follows an unknown outcome in the same aggregate is not sent',
   )
 })

@@ -1,5 +1,4 @@
 // `start` around a node: what it hands over, what it prints, how it ends.
-import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -7,6 +6,7 @@ import { createStartCommand } from '../../src/cli/commands/start.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
+import { eventually } from '../e2e/real-node.ts'
 import { type CoreNode, createCoreNode } from '../support/core-node.ts'
 import { createFolder, createMemoryIo, runCli } from '../support/memory-io.ts'
 
@@ -167,8 +167,8 @@ t.test('systemd is told when the node is ready', async t => {
   const env = { NOTIFY_SOCKET: '/run/notify', PATH: `${folder}:${process.env['PATH']}` }
   const { io, ready, ended } = await start(t, ['--topic', 'bank'], () => {}, env)
   await ready()
-  const deadline = performance.now() + 60_000
-  while (!existsSync(told) && performance.now() < deadline) await new Promise(done => setTimeout(done, 5))
+  // The shell makes the file before it writes to it.
+  await eventually(async () => (await readFile(told, 'utf8')).endsWith('\n'), 'the line is written')
   t.equal((await readFile(told, 'utf8')).trim(), '/run/notify --ready')
   io.signal('SIGTERM')
   t.equal(await ended, 0)

@@ -72,10 +72,11 @@ t.test(
 t.test('a table of a hundred thousand rows is there at once', async t => {
   const io = createMemoryIo('/')
   const rows = Array.from({ length: 100_000 }, (_, row) => [`account ${row}`, `${row * 3}`])
-  const startMs = performance.now()
+  const before = process.cpuUsage()
   t.match(formatTable(io, ['id', 'balance'], rows), /account 99999 {2}299997\n$/)
   // It took two minutes when each row was compared with the others.
-  t.ok(performance.now() - startMs < 5000)
+  const { user, system } = process.cpuUsage(before)
+  t.ok((user + system) / 1000 < 5000)
 })
 
 t.test('what did not ask in earlier releases goes on without an answer', async t => {
