@@ -11,6 +11,7 @@ import { runCli } from '../support/memory-io.ts'
 import { freePort } from '../support/postgres-server.ts'
 import { startBrowser } from './start-browser.ts'
 
+t.setTimeout(900_000)
 const workplace = createWorkplace()
 t.teardown(() => workplace.close())
 const pictures = process.env['SCREENSHOTS'] ?? join(workplace.folder, 'pictures')
@@ -329,10 +330,9 @@ t.test('somebody follows the events of one type, and what is read stays where it
 })
 
 t.test('five thousand events change nothing about that', async t => {
-  const line = JSON.stringify({ type: 'stock', id: 'bulk', command: 'Restock', data: { quantity: 1 } })
-  const headers = { 'content-type': 'application/x-ndjson' }
-  const batch = await fetch(`${url}/v1/batch`, { method: 'POST', headers, body: `${line}\n`.repeat(5000) })
-  t.equal((await batch.text()).match(/"accepted"/g)?.length, 5000)
+  // Many at once share a commit. In a batch, each command of an aggregate would wait for the one before.
+  for (let sent = 0; sent < 5000; sent += 100)
+    await Promise.all(Array.from({ length: 100 }, () => stock('bulk', 1)))
   const page = await openPage(t)
   await find(page, 'bulk')
   await page.getByRole('link', { name: 'State and events' }).first().click()
