@@ -32,12 +32,17 @@ t.test('a planned switchover, and a failover', async t => {
   const two = await startPostgres({ standbyOf: one })
   t.teardown(() => two.stop())
   let target = one.port
-  const address = await startAddress(() => target)
+  let connections = 0
+  const address = await startAddress(() => {
+    connections += 1
+    return target
+  })
   t.teardown(() => address.close())
   const both = `postgres://glyn@127.0.0.1:${one.port},127.0.0.1:${two.port}/postgres`
-  const statementTimeoutMs = 30_000
+  const statementTimeoutMs = 60_000
   const byAddress = postgresStore({
     connectionString: `postgres://glyn@127.0.0.1:${address.port}/postgres`,
+    statementTimeoutMs,
   })
   // Each server of a list has a fifth of the time to answer.
   const byList = postgresStore({ connectionString: both, connectTimeoutMs: 50_000, statementTimeoutMs })
@@ -93,10 +98,19 @@ t.test('a planned switchover, and a failover', async t => {
   })
 
   await t.test('a primary that says nothing more does not hold up who can reach the new one', async t => {
+    await byAddress.heads()
     two.signal('SIGSTOP')
     t.teardown(() => two.signal('SIGCONT'))
+    target = one.port
+    const before = connections
     const started = performance.now()
-    const pending = write(byList, 'list', 2)
+    const pending = Promise.all([write(byList, 'list', 2), write(byAddress, 'address', 2)])
+    // A failover takes its time.
+    await eventually(
+      () => connections >= before + 2,
+      'two looks for a new primary have found a standby',
+      120_000,
+    )
     one.sql('select pg_promote()')
     await pending
     t.ok(performance.now() - started < statementTimeoutMs, 'before the deadline of the statement')

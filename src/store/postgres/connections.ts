@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import type { PoolClient } from 'pg'
 import { GlynError, isGlynError } from '../../core/errors.ts'
-import { backoffMs, pause, realTimers } from '../../time/waiting.ts'
+import { backoffMs, pause, realTimers, repeat } from '../../time/waiting.ts'
 import { cut, idleInTransactionMs, openPool, type ServerFacts, type ServerPool } from './open-pool.ts'
 import {
   isForeignName,
@@ -43,7 +43,7 @@ const attemptsMax = 20
 const backoff = { backoffMsMin: 25, backoffMsMax: 1000 }
 /** Callers that wait for a connection; a node has fewer unless the database stands still. */
 const waitingMax = 10_000
-/** A statement that takes longer may have lost its server without a word: another look at the address tells. */
+/** A statement that takes longer may have lost its server without a word: another look at the address tells, and so on, since a failover takes its time. */
 const doubtMs = 3000
 
 export function createConnections(settings: PostgresSettings): Connections {
@@ -117,11 +117,11 @@ export function createConnections(settings: PostgresSettings): Connections {
     let isGood = true
     const query = async <Row>(text: string, values: readonly unknown[] = []): Promise<readonly Row[]> => {
       let isWaiting = true
-      const doubt = setTimeout(async () => {
+      const endDoubt = repeat(realTimers, doubtMs, async () => {
         if (!(await hasMoved(server, facts)) || !isWaiting) return
         distrust(made)
         cut(client)
-      }, doubtMs)
+      })
       try {
         const { rows } = await client.query({ ...nameOf(text, values), text, values: [...values] })
         if (settings.needsPrimary && rows[0]?.isStandby === true) throw standbyError(location)
@@ -133,7 +133,7 @@ export function createConnections(settings: PostgresSettings): Connections {
         throw error
       } finally {
         isWaiting = false
-        clearTimeout(doubt)
+        endDoubt()
       }
     }
     const transaction = async <R>(inner: () => Promise<R>): Promise<R> => {
