@@ -240,6 +240,9 @@ export interface RetryOptions {
   readonly onRetry?: (error: GlynError) => void
 }
 
+/** That an attempt with less time than this was not answered says nothing. */
+const tellingMsMin = 100
+
 /**
  * Tries until it succeeds, fails in a way that another attempt does not cure, or another one would begin after the deadline; then
  * throws the last error. Throws the reason of the signal when that is aborted.
@@ -252,14 +255,21 @@ export async function retrying<Result>(
   const { mayRetry = ({ retryable }) => retryable } = options
   const deadline = clock.now() + options.timeoutMs
   let isRetry = false
+  let before: GlynError | undefined
   for (let attempt = 1; ; attempt += 1) {
+    const leftMs = Math.max(1, Math.ceil(deadline - clock.now()))
     try {
-      const leftMs = Math.max(1, Math.ceil(deadline - clock.now()))
       return await act({ timeoutMs: Math.min(leftMs, attemptMsMax), isRetry })
     } catch (error) {
       signal?.throwIfAborted()
       const delayMs = backoffMs(attempt, options.backoff, random)
-      if (!isGlynError(error) || !mayRetry(error) || clock.now() + delayMs >= deadline) throw error
+      if (!isGlynError(error) || !mayRetry(error)) throw error
+      if (clock.now() + delayMs >= deadline) {
+        // Both leave the outcome open, and the one before says why.
+        const isCutOff = error.code === 'TIMEOUT' && leftMs < tellingMsMin && before?.code === 'UNAVAILABLE'
+        throw isCutOff ? before : error
+      }
+      before = error
       isRetry ||= mayHaveArrived(error)
       options.onRetry?.(error)
       await pause(clock, delayMs, signal)

@@ -225,6 +225,20 @@ t.test('after an attempt that may have arrived, all later ones are retries', asy
   ])
 })
 
+t.test('a last attempt that had hardly any time does not hide the reason', async t => {
+  const noMajority = new GlynError('UNAVAILABLE', 'no majority')
+  const late = new GlynError('TIMEOUT', 'no answer')
+  const endOf = async (first: GlynError, timeoutMs: number): Promise<unknown> => {
+    const clock = createManualClock()
+    const { result } = attempts(clock, [first, late], { timeoutMs })
+    await clock.advance(1000)
+    return await result.catch((error: unknown) => error)
+  }
+  t.equal(await endOf(noMajority, 110), noMajority)
+  t.equal(await endOf(noMajority, 290), late, 'one that had time is the reason')
+  t.equal(await endOf(unreachable, 110), late, 'and so is the only one that may have arrived')
+})
+
 t.test('it ends with the last error where another attempt would come too late or cure nothing', async t => {
   const clock = createManualClock()
   const told: string[] = []
