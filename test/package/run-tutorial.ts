@@ -1,13 +1,12 @@
 // docs/tutorial.md, from top to bottom, as somebody follows it: its files are written, its commands run, with the installed package.
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Test } from 'tap'
 import { eventually } from '../e2e/real-node.ts'
 import { plainly } from '../support/plainly.ts'
+import { freePort } from '../support/postgres-server.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
 
 interface Running {
@@ -103,7 +102,8 @@ export async function runTutorial(
         if (line === 'npm test') t.notMatch(out, /^\S* ?tests 0$/m, 'there are tests')
         if (line.includes('JoinLibrary'))
           await t.rejects(runOnce(line.replace('member ann', 'member bob')), { code: 3, stdout: /claimed/ })
-        if (line.endsWith('query shelf all')) t.match(out, /dune-1 +Dune +ann/)
+        if (line.endsWith('query shelf all'))
+          await eventually(async () => /dune-1 +Dune +ann/.test((await runOnce(line)).stdout), 'ann has Dune')
       }
     }
   }
@@ -126,12 +126,4 @@ async function usePage(t: Test, address: string): Promise<void> {
   t.match(await post('/return', { book: 'dune-1' }), /Dune [^/]*placeholder="member"/)
   t.match(await post('/lend', { book: 'dune-1', member: '<b>bob</b>' }), /&#60;b&#62;bob&#60;\/b&#62; has it/)
   t.match(await post('/lend', { book: 'dune-1', member: 'cyd' }), /<p>.*bob.* has it<\/p>/)
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer()
-  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
-  const { port } = server.address() as AddressInfo
-  await new Promise(resolve => server.close(resolve))
-  return port
 }
