@@ -274,7 +274,7 @@ class Request<T> implements Waiting {
     this.#begin('pausing', Math.min(left, backoffMs(this.#failures, backoff, random)), now)
   }
 
-  /** That the last attempt had no time left says less than the reason before. But OVERLOADED promises that nothing has arrived. */
+  /** That the last attempt had no time left says less than the reason before. But OVERLOADED is thrown as it is, and would hide that it may have arrived. */
   #saysLess({ code }: GlynError): boolean {
     if (code !== 'TIMEOUT' || this.#last === undefined || this.#last.code === 'OVERLOADED') return false
     return this.#last.code === 'QUERY_LAGGING' || this.#stepMs < backoff.backoffMsMax

@@ -77,6 +77,19 @@ t.test('the table, JSON, and the exit code by what is complete', async t => {
   t.match(JSON.parse(json.out), { subject: 'customer-7', complete: true, members: [{ state: 'forgotten' }] })
 })
 
+t.test('where only a log is behind, no member is said to be missing', async t => {
+  const { node, cli } = await setUp(t)
+  const report = await node.forget('customer-7')
+  const members = report.members.map(member => ({ ...member, untold: 2 }))
+  node.forgetStatus = async () => ({ ...report, complete: false, members })
+  const { code, out } = await cli('forget customer-7 --status')
+  t.equal(code, 4)
+  t.match(
+    out,
+    /2 aggregates whose log does not say so yet\nthe keys of customer-7 are destroyed on all 1 members; the logs/,
+  )
+})
+
 t.test('over HTTP a body that is wrong is refused by its field', async t => {
   const { server } = await setUp(t)
   const post = async (body: unknown) => {
