@@ -3,6 +3,7 @@ import t from 'tap'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { startQueryNode } from '../support/query-node.ts'
 import { eventually } from './memory-cluster.ts'
+import { tryToDelete } from './shop.ts'
 
 const tills = `
 import { defineQuery } from 'glyn-node'
@@ -58,9 +59,7 @@ t.test('an aggregate is deleted when everybody has handled its events', async t 
     async () => (await node.queries.list()).every(({ state, lag }) => state === 'running' && lag === 0),
     'queries have handled all events',
   )
-  // The longest deadline that is all for one attempt.
-  const held = await node.deleteAggregate('till', 'a', { timeoutMs: 500 })
-  t.match(held, {
+  t.match(await tryToDelete(node, 'till', 'a'), {
     isDeleted: false,
     waitsFor: [{ text: 'handler mail has not handled all events of till/a' }],
   })

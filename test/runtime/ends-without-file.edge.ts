@@ -9,7 +9,7 @@ import { defineProcess } from '../../src/reaction/define-process.ts'
 import type { Reacted } from '../../src/reaction/process-aggregate.ts'
 import { createPlace, type Place } from '../reaction/on-a-node.ts'
 import { eventually } from './memory-cluster.ts'
-import { accountKeptFor, orderKeptFor } from './shop.ts'
+import { accountKeptFor, orderKeptFor, tryToDelete } from './shop.ts'
 
 t.jobs = 4
 
@@ -20,12 +20,13 @@ const tell = (node: NodeApi, type: string, id: string, command: string) =>
 const caughtUp = (node: NodeApi): Promise<void> =>
   eventually(async () => (await node.status()).reactions.every(({ lag }) => lag === 0), 'all is handled')
 
-/** What `status` says of the aggregate, once it says that its events stay, or the first of them is gone. */
+/** What `status` says of the aggregate, once it knows why its events stay, or the first of them is gone. */
 async function whyItStays(node: NodeApi, type: string, id: string): Promise<string> {
   let text: string | undefined
   await eventually(async () => {
     text = (await node.status()).problems.find(one => one.includes(`events of ${type} ${id} stay`))
-    return text !== undefined || (await typesOf(node, type, id)).startsWith('glyn.Removed')
+    if (text !== undefined) return !text.includes('not known yet')
+    return (await typesOf(node, type, id)).startsWith('glyn.Removed')
   }, 'it is held up, or gone')
   return text ?? 'they are gone'
 }
@@ -45,7 +46,6 @@ t.test('a process whose file is gone keeps the events of its timers', async t =>
   await first.close()
 
   const node = await place.start({ aggregates: [accountKeptFor('0s')] })
-  await eventually(async () => !/not known yet/.test(await whyItStays(node, 'account', 'a')), 'it is known')
   t.match(await whyItStays(node, 'account', 'a'), /process reminder has no file on this node.*left-behind/)
   await node.leftBehind.drop('process', 'reminder')
   await eventually(async () => (await typesOf(node, 'account', 'a')) === 'glyn.Removed Carried', 'they go')
@@ -68,7 +68,7 @@ t.test('nor is an event deleted that waits in one of its instances', async t => 
   await first.close()
 
   const node = await place.start({ aggregates })
-  t.match(await node.deleteAggregate('order', 'o1', { timeoutMs: 1000 }), {
+  t.match(await tryToDelete(node, 'order', 'o1'), {
     isDeleted: false,
     waitsFor: [{ text: /process billing has no file on this node/ }],
   })
@@ -99,7 +99,7 @@ async function handOver(place: Place, { fails }: { readonly fails: boolean }) {
 t.test('a handler that has done what another one left holds up nothing', async t => {
   const node = await handOver(createPlace(t), { fails: false })
   await tell(node, 'order', 'later', 'Placed')
-  t.match(await node.deleteAggregate('order', 'later', { timeoutMs: 3000 }), { isDeleted: true })
+  t.match(await node.deleteAggregate('order', 'later', { timeoutMs: 60_000 }), { isDeleted: true })
 })
 
 t.test('what it has not done of that stays when its own file goes', async t => {
@@ -108,7 +108,7 @@ t.test('what it has not done of that stays when its own file goes', async t => {
   await eventually(async () => (await before.handlers.parked('letters'))[0]?.attempts === 2, 'it fails, too')
   await before.close()
   const node = await place.start({ aggregates: [orderKeptFor('1d')] })
-  t.match(await node.deleteAggregate('order', 'unsent', { timeoutMs: 1000 }), {
+  t.match(await tryToDelete(node, 'order', 'unsent'), {
     isDeleted: false,
     waitsFor: [{ text: /handler letters has no file on this node/ }],
   })
@@ -205,7 +205,7 @@ t.test('the file of a process that has never loaded holds up everything, until i
   const node = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1, reload: true })
   await tell(node, 'order', 'o1', 'Delivered')
   await tell(node, 'order', 'o2', 'Placed')
-  t.match(await node.deleteAggregate('order', 'o2', { timeoutMs: 1000 }), {
+  t.match(await tryToDelete(node, 'order', 'o2'), {
     isDeleted: false,
     waitsFor: [{ text: /billing\.ts has not loaded/ }],
   })

@@ -7,6 +7,7 @@ import { silentLog } from '../../src/core/log.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
 import { counter, createMemoryCluster, eventually, testTiming } from './memory-cluster.ts'
+import { tryToDelete } from './shop.ts'
 
 const start = async (t: Test, dataDirectory: string | null = null): Promise<GlynNode> => {
   const node = await createNode({
@@ -121,8 +122,7 @@ t.test('what fails too often is parked with what follows in its aggregate, and c
   })
   await node.consumers.reset('mail', { from: 'start' })
   const behind = 'consumer mail has not handled all events of counter/a'
-  // The longest deadline that is all for one attempt.
-  t.match(await node.deleteAggregate('counter', 'a', { timeoutMs: 500 }), {
+  t.match(await tryToDelete(node, 'counter', 'a'), {
     isDeleted: false,
     waitsFor: [{ text: behind }],
   })

@@ -1,6 +1,10 @@
 // An application whose history need not stay for ever: orders end, and accounts close their books.
+import type { Deletion } from '../../src/api/deletion.ts'
+import type { NodeApi } from '../../src/api/node-api.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import type { Command } from '../../src/core/command.ts'
+import { hasCode } from '../../src/core/errors.ts'
+import { eventually } from './memory-cluster.ts'
 
 /** A command is the event that it wants. */
 export const orderKeptFor = (keepFor: string) =>
@@ -25,3 +29,21 @@ export const accountKeptFor = (keepFor: string, snapshotEvery?: number) =>
     apply: ({ balance }, { type, data }) => ({ balance: data.amount + (type === 'Carried' ? 0 : balance) }),
     carry: { events: ['Carried'], keepFor },
   })
+
+/** What a deletion that is held up answers, once the node knows by whom: that takes a moment after its start, and a slow one misses a short deadline. */
+export async function tryToDelete(node: NodeApi, type: string, id: string): Promise<Deletion | undefined> {
+  let answer: Deletion | undefined
+  await eventually(
+    async () => {
+      try {
+        answer = await node.deleteAggregate(type, id, { timeoutMs: 1000 })
+      } catch (error) {
+        if (!hasCode(error, 'UNAVAILABLE')) throw error
+        return false
+      }
+      return !answer.waitsFor.some(({ text }) => /not known yet|is starting/.test(text))
+    },
+    () => `it is known who holds up ${type}/${id}: ${JSON.stringify(answer)}`,
+  )
+  return answer
+}
