@@ -3,6 +3,7 @@ import type { Worker } from 'node:worker_threads'
 import { Command, Help } from 'commander'
 import { GlynError } from '../core/errors.ts'
 import { packageVersion } from '../platform/version.ts'
+import { endThread } from '../plugin/end-thread.ts'
 import { realTimers, within } from '../time/waiting.ts'
 import { asCalled } from './as-called.ts'
 import { findPath } from './clean-value.ts'
@@ -382,8 +383,9 @@ function watchThreads(): (code: number, complain: (text: string) => Promise<unkn
     worker.once('exit', () => threads.delete(worker))
   })
   return async (code, complain) => {
-    const ended = Promise.all([...threads].map(worker => worker.terminate()))
-    await within(realTimers, endMsMax, ended)
+    const exits = [...threads].map(worker => new Promise(resolve => worker.once('exit', resolve)))
+    for (const worker of threads) endThread(worker)
+    await within(realTimers, endMsMax, Promise.all(exits))
     if (threads.size > 0) {
       await complain('a thread is inside of a SQL statement and does not end: the process is killed\n')
       process.kill(process.pid, 'SIGKILL')

@@ -1,6 +1,7 @@
 // The side of the thread, for the entry file of each kind of people's code: see start-thread.ts.
 import { parentPort, workerData } from 'node:worker_threads'
 import { InvariantError } from '../core/assert.ts'
+import { useGuard } from './end-thread.ts'
 import { checkDefinition, importPlugin } from './import-plugin.ts'
 import { stemOf } from './plugin-files.ts'
 import type { ThreadData } from './start-thread.ts'
@@ -21,7 +22,8 @@ export function insideThread<ToThread, FromThread, Data = object>(): InsideThrea
 } {
   if (parentPort === null) throw new InvariantError('this is the code of a thread')
   const port = parentPort
-  const { plugin, importTimeoutMs, types, data } = workerData as ThreadData<Data>
+  const { plugin, importTimeoutMs, types, guard, data } = workerData as ThreadData<Data>
+  useGuard(guard)
   takeOutput(output => port.postMessage({ output } satisfies OutputMessage))
   return {
     data,

@@ -1,6 +1,7 @@
 // Starts a thread for people's code: whatever that does, it does to this thread only. The one place where such threads begin.
 import { Worker } from 'node:worker_threads'
 import { type entryPoints, entryPointUrl } from '../core/entry-points.ts'
+import { type EndGuard, endThread, startGuarded } from './end-thread.ts'
 import { type ErrorText, toErrorText } from './error-text.ts'
 import { limitMemory } from './memory-limit.ts'
 import type { PluginFile } from './plugin-files.ts'
@@ -38,6 +39,7 @@ export interface ThreadData<Data> {
   readonly plugin: PluginFile
   readonly importTimeoutMs: number
   readonly types: TypeStripper
+  readonly guard: EndGuard
   readonly data: Data
 }
 
@@ -53,17 +55,20 @@ export function startThread<ToThread, FromThread, Data = object>(
   const { types, release } = shareTypeStripper()
   let worker: Worker
   try {
-    worker = new Worker(entryPointUrl(code.entry), {
-      workerData: { plugin, importTimeoutMs, types, data } satisfies ThreadData<Data>,
-      transferList: [types.port],
-      env,
-      execArgv: [],
-      resourceLimits: { maxOldGenerationSizeMb: memoryMbMax },
-      name: code.name,
-      // The thread sends what it prints as messages. Nobody reads these.
-      stdout: true,
-      stderr: true,
-    })
+    worker = startGuarded(
+      guard =>
+        new Worker(entryPointUrl(code.entry), {
+          workerData: { plugin, importTimeoutMs, types, guard, data } satisfies ThreadData<Data>,
+          transferList: [types.port],
+          env,
+          execArgv: [],
+          resourceLimits: { maxOldGenerationSizeMb: memoryMbMax },
+          name: code.name,
+          // The thread sends what it prints as messages. Nobody reads these.
+          stdout: true,
+          stderr: true,
+        }),
+    )
   } catch (error) {
     release()
     throw error
@@ -83,7 +88,7 @@ export function startThread<ToThread, FromThread, Data = object>(
   })
   limitMemory(worker, memoryMbMax, error => {
     crash = error
-    void worker.terminate()
+    endThread(worker)
   })
   worker.on('exit', code => {
     release()
@@ -92,6 +97,6 @@ export function startThread<ToThread, FromThread, Data = object>(
   })
   return {
     post: message => worker.postMessage(message),
-    terminate: () => void worker.terminate(),
+    terminate: () => endThread(worker),
   }
 }

@@ -35,12 +35,12 @@ export function shareTypeStripper(): { readonly types: TypeStripper; readonly re
       if (isReleased) return
       isReleased = true
       users -= 1
-      if (users === 0) ending = setTimeout(endThread, keepMs).unref()
+      if (users === 0) ending = setTimeout(endShared, keepMs).unref()
     },
   }
 }
 
-function endThread(): void {
+function endShared(): void {
   void shared?.terminate()
   shared = undefined
 }

@@ -21,6 +21,10 @@ t.test('the same text is the same statement, unless that could be seen', async t
   const one = (): Sqlite.Statement => db.prepare('select n from a where n = ?')
   t.strictSame([one().bind(1).get(), one().bind(2).get(), one().get(3)], [{ n: 1 }, { n: 2 }, { n: 3 }])
 
+  const expanded = one().expand().expand()
+  const row = { a: { n: 2 } }
+  t.strictSame([expanded.get(2), expanded.all(2), [...expanded.iterate(2)]], [row, [row], [row]])
+
   const pairs: unknown[] = []
   for (const outer of select().iterate()) for (const inner of select().iterate()) pairs.push([outer, inner])
   t.equal(pairs.length, 9, 'iterations within each other')

@@ -1,6 +1,7 @@
 // Handlers prepare the same few statements for every aggregate: they are kept, and cost their compilation once.
 import type { Database, Statement } from 'better-sqlite3'
 import { LRUCache } from 'lru-cache'
+import { uninterrupted } from '../../plugin/end-thread.ts'
 
 /** Statements kept per read model. */
 const statementsMax = 200
@@ -21,6 +22,7 @@ export function cachePrepare(db: Database): void {
       Object.defineProperty(statement, name, {
         value: (...values: unknown[]) => {
           if (kept.peek(source) === statement) kept.delete(source)
+          if (name === 'expand') guardRows(statement)
           return change(...values)
         },
       })
@@ -37,4 +39,20 @@ export function cachePrepare(db: Database): void {
     kept.clear()
     return defaultSafeIntegers(toggle)
   }
+}
+
+/** Its thread must not be ended while an expanded row is made: see end-thread.ts. */
+function guardRows(statement: Statement): void {
+  const { get, all, iterate } = Object.getPrototypeOf(statement) as Statement
+  const guarded: Pick<Statement, 'get' | 'all' | 'iterate'> = {
+    get: (...values) => uninterrupted(() => get.apply(statement, values)),
+    all: (...values) => uninterrupted(() => all.apply(statement, values)),
+    iterate(...values) {
+      const rows = iterate.apply(statement, values)
+      const next = rows.next.bind(rows)
+      return Object.defineProperty(rows, 'next', { value: () => uninterrupted(next) })
+    },
+  }
+  for (const [name, value] of Object.entries(guarded))
+    Object.defineProperty(statement, name, { value, configurable: true })
 }
