@@ -19,12 +19,12 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { type BuildOptions, build } from 'esbuild'
 import t from 'tap'
-import { eventually } from '../e2e/real-node.ts'
+import { anyIn, anyInTypes } from '../package/any-in-types.ts'
+import { runTutorial } from '../package/run-tutorial.ts'
 import { plainly } from '../support/plainly.ts'
 import { postgresIsMissing, startPostgres } from '../support/postgres-server.ts'
 import { snippetsOf } from '../support/snippets.ts'
-import { anyIn, anyInTypes } from './any-in-types.ts'
-import { runTutorial } from './run-tutorial.ts'
+import { eventually } from './real-node.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const tools = join(root, 'node_modules', '.bin')
@@ -84,7 +84,8 @@ function readyLine(child: ChildProcess, log: () => string): Promise<Record<strin
   })
 }
 
-// Five minutes as a rule; twice as long on a slow machine.
+// Five minutes as a rule, and three times as long on a slow machine. tap starts files in the order of their names, and this one must
+// not be among the last.
 t.setTimeout(1_200_000)
 
 t.test('any is found in declarations where it is', async t => {
