@@ -14,6 +14,7 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import type { EventBatch, EventEnvelope } from '../core/event.ts'
 import { formatOpen, parsePlace } from '../core/event-cursor.ts'
 import type { EventFilter } from '../core/event-filter.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { formatToken, orderOf, parseToken } from '../core/token.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -108,7 +109,7 @@ export function serveClients(
     throw new GlynError('UNAVAILABLE', 'this node is not ready yet')
   }
   rpc.serve(callMethod, async (from, body) => {
-    const { method, args, options } = decode<MemberCall>(body)
+    const { method, args, options } = decodeJson<MemberCall>(body)
     const node = ready()
     // The operations bring schemas along: they are loaded with the first call.
     const { memberCalls } = await import('../api/operations.ts')
@@ -129,9 +130,9 @@ export function serveClients(
   })
   for (const [method, { name, toCall, ...form }] of Object.entries(firstForms))
     rpc.serve(name, async (_from, body) =>
-      answer(ready(), { ...form, method: method as MemberMethod }, toCall(decode(body))),
+      answer(ready(), { ...form, method: method as MemberMethod }, toCall(decodeJson(body))),
     )
-  rpc.serve(eventsMethod, async (_from, body) => encode(await readPage(ready(), decode(body), clock)))
+  rpc.serve(eventsMethod, async (_from, body) => encodeJson(await readPage(ready(), decodeJson(body), clock)))
   return {
     attach(node) {
       attached = node
@@ -144,7 +145,7 @@ async function answer(
   call: Pick<Call, 'method' | 'jsonMethod' | 'needsEvents'>,
   given: Omit<MemberCall, 'method'>,
 ): Promise<Uint8Array> {
-  if (call.jsonMethod === undefined) return encode(await callNode(node, call, given))
+  if (call.jsonMethod === undefined) return encodeJson((await callNode(node, call, given)) ?? null)
   return (await callNode(node, { method: call.jsonMethod }, given)) as Uint8Array
 }
 
@@ -178,7 +179,7 @@ export function createClientCalls(rpc: Rpc): ClientCalls {
   ): Promise<Answer> => {
     const { timeoutMs, signal } = request.options
     const options = signal === undefined ? { timeoutMs } : { timeoutMs, signal }
-    return decode<Answer>(await rpc.request(peerId, method, encode(request.body), options))
+    return decodeJson<Answer>(await rpc.request(peerId, method, encodeJson(request.body), options))
   }
   return {
     call(peerId, call, options) {
@@ -271,8 +272,3 @@ function toListed(place: string): string {
   const { token } = parsePlace(place)
   return `${formatToken(parseToken(token))}${orderOf(token)}${place.slice(token.length)}`
 }
-
-const encoder = new TextEncoder()
-const decoder = new TextDecoder()
-const encode = (value: unknown): Uint8Array => encoder.encode(JSON.stringify(value ?? null))
-const decode = <T>(body: Uint8Array): T => JSON.parse(decoder.decode(body)) as T

@@ -4,6 +4,7 @@ import { refuseOwnNames } from '../api/check-arguments.ts'
 import { leaderOptions } from '../api/execute-options.ts'
 import { type AggregateKey, asRetry, type CommandEnvelope } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { decodeJson } from '../core/json.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -97,7 +98,7 @@ export async function collectPages(
 
 export function createRemoteAggregates(rpc: Rpc): RemoteAggregates {
   const ask = async <T>(peerId: string, method: string, body: unknown, timeoutMs: number): Promise<T> =>
-    decode<T>(await rpc.request(peerId, method, encode(body), { timeoutMs }))
+    decodeJson<T>(await rpc.request(peerId, method, encode(body), { timeoutMs }))
   return {
     async execute(peerId, partition, command, timeoutMs) {
       const newest = leaderOptions.findLast(([name]) => command[name] !== undefined)
@@ -188,18 +189,18 @@ export function serveAggregates(
   servePlaces(rpc, init)
   for (const method of [executeMethod, ...leaderOptions.map(([, { request }]) => request)])
     rpc.serve(method, async (from, body) => {
-      const { partition, command } = decode<{ partition: number; command: CommandEnvelope }>(body)
+      const { partition, command } = decodeJson<{ partition: number; command: CommandEnvelope }>(body)
       if (!isMember(from)) refuseWhatNodesSend(command)
       checkPartition(partition, command.aggregate)
       return encode(await leaderWait.run(partition, () => host.execute(partition, command)))
     })
   rpc.serve(loadMethod, async (_from, body) => {
-    const { partition, aggregate } = decode<{ partition: number; aggregate: AggregateKey }>(body)
+    const { partition, aggregate } = decodeJson<{ partition: number; aggregate: AggregateKey }>(body)
     checkPartition(partition, aggregate)
     return encode(await leaderWait.run(partition, () => host.load(partition, aggregate)))
   })
   rpc.serve(eventsMethod, async (_from, body) => {
-    const { partition, aggregate, fromSequence, limit } = decode<
+    const { partition, aggregate, fromSequence, limit } = decodeJson<
       { partition: number; aggregate: AggregateKey } & EventRange
     >(body)
     checkPartition(partition, aggregate)
@@ -216,12 +217,12 @@ function servePlaces(
   { host, checkPartition, leaderWait }: Parameters<typeof serveAggregates>[1],
 ): void {
   rpc.serve(sequenceMethod, async (_from, body) => {
-    const { partition, aggregate } = decode<{ partition: number; aggregate: AggregateKey }>(body)
+    const { partition, aggregate } = decodeJson<{ partition: number; aggregate: AggregateKey }>(body)
     checkPartition(partition, aggregate)
     return encode(await leaderWait.run(partition, () => host.sequenceOf(partition, aggregate)))
   })
   rpc.serve(commandMethod, async (_from, body) => {
-    const { partition, aggregate, commandId } = decode<{
+    const { partition, aggregate, commandId } = decodeJson<{
       partition: number
       aggregate: AggregateKey
       commandId: string
@@ -242,7 +243,5 @@ function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome }: CommandEnve
   throw new GlynError('INVALID_ARGUMENT', 'keepsOutcome is set; allowed: from nodes of the cluster')
 }
 
-const decoder = new TextDecoder()
-/** Small ones share a buffer, which a TextEncoder cannot do. They are copied into their frame at once. */
+/** For every command that goes to another node: small ones share a buffer, unlike those of `encodeJson`. They are copied into their frame at once. */
 const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value))
-const decode = <T>(body: Uint8Array): T => JSON.parse(decoder.decode(body)) as T

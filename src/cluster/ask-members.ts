@@ -1,6 +1,8 @@
 // One question that every member of a cluster answers for itself: whoever is asked asks all others, and names those that say nothing.
+
+import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
-import { answerOf, decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import { answerOf, type Rpc } from '../mesh/rpc.ts'
 import { type ClusterState, checkMember } from './cluster-state.ts'
 
 export interface MembersInit {

@@ -2,7 +2,8 @@
 // something does not exist.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import { pause, sharingNext } from '../time/waiting.ts'
 import { checkMember } from './cluster-state.ts'
 import { type ControllerLog, isPassing } from './controller-log.ts'

@@ -1,10 +1,11 @@
 // The controller's log on this node: folds what is committed into the cluster state, and takes new commands.
 import type { Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError, hasCode } from '../core/errors.ts'
+import { encodeJson } from '../core/json.ts'
 import { firstLevel } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import { encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import type { Raft, RoleChange } from '../raft/raft.ts'
 import { decodeRecord, encodeRecord } from '../store/record-codec.ts'
 import { pause, withHardDeadline } from '../time/waiting.ts'

@@ -1,8 +1,9 @@
 // An empty node among others that wait to form a cluster with it: it tells them what it has promised, hears what they have, and keeps
 // its own promises on disk. `forming.ts` decides.
 import { GlynError, isGlynError } from '../core/errors.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Mesh } from '../mesh/mesh.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterDescription, ClusterNode, ClusterSettings, WantedCluster } from './cluster-state.ts'
 import type { Finder } from './finder.ts'
 import { type FormingView, nextFormingStep, type PromiseRecord, type WaitingNode } from './forming.ts'

@@ -2,8 +2,9 @@
 // how many nodes form the cluster also waits for others like it.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Mesh } from '../mesh/mesh.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import { pause, withDeadline } from '../time/waiting.ts'
 import type { ClusterDescription, ClusterNode, WantedCluster } from './cluster-state.ts'
 import { isPassing } from './controller-log.ts'

@@ -1,9 +1,10 @@
 // Whom this node takes for a member: those in the controller's log, and those that one of them, or the operator, vouches
 // for. A node that was away for long may know the log only up to a time when its present leaders had not joined yet.
 import type { Clock } from '../core/clock.ts'
+import { decodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh, PeerAddress } from '../mesh/mesh.ts'
-import { decodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterNode } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
 

@@ -2,8 +2,9 @@
 // controller's leader knows since when all members run a newer release.
 import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 import { formatDuration } from '../core/format.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import { levelOf } from '../core/level.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import { type ClusterState, checkMember, members } from './cluster-state.ts'
 
 const method = 'cluster.level-left'

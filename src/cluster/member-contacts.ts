@@ -4,9 +4,10 @@
 //
 // A member that does not answer has said nothing: it neither hears the missing one nor misses it.
 import type { Cancel, Clock } from '../core/clock.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import { repeat } from '../time/waiting.ts'
 import { type ClusterState, checkMember, members } from './cluster-state.ts'
 

@@ -1,10 +1,11 @@
 // Who belongs to the cluster: forming, joining, coming back, saying hello, refusing strangers.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterDescription, ClusterNode, ClusterSettings } from './cluster-state.ts'
 import { type ControllerLog, isPassing } from './controller-log.ts'
 import { createFinder, type Finder } from './finder.ts'

@@ -2,9 +2,10 @@
 // and their operators would look for a fault of the network.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import type { ControllerLog } from './controller-log.ts'
 
 const removedMethod = 'cluster.removed'

@@ -10,10 +10,11 @@
 // counts only while this node leads the controller, and looks without a pause: who was cut off, or stood still, knows nothing of the others.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { formatDuration } from '../core/format.ts'
+import { encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Placement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
-import { answerOf, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import { answerOf, type Rpc } from '../mesh/rpc.ts'
 import { majorityOf } from '../raft/quorum.ts'
 import { repeat } from '../time/waiting.ts'
 import {

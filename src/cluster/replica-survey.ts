@@ -1,8 +1,10 @@
 // Which replicas each group has, asked of those who know: the leaders. The controller's log says what is wanted; only the
 // groups themselves say what is.
+
+import { encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import { answerOf, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import { answerOf, type Rpc } from '../mesh/rpc.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 

@@ -1,6 +1,13 @@
 // What JSON can say, and what it would say otherwise. `JSON.stringify` makes null of NaN and {} of a Set, `JSON.parse` rounds
 // 9007199254740993: what rests for ever would not be what was meant, and nobody would be told.
 
+const encoder = /* @__PURE__ */ new TextEncoder()
+const decoder = /* @__PURE__ */ new TextDecoder()
+
+/** JSON in UTF-8, as it goes to other nodes and threads. The bytes have a buffer of their own. */
+export const encodeJson = (value: unknown): Uint8Array<ArrayBuffer> => encoder.encode(JSON.stringify(value))
+export const decodeJson = <T = unknown>(bytes: Uint8Array): T => JSON.parse(decoder.decode(bytes)) as T
+
 /** Something that JSON, or JavaScript reading it, would change. The message names it: `data.tags is a Set; allowed: JSON`. */
 export class NotJson extends Error {
   override readonly name = 'NotJson'

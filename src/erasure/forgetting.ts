@@ -1,8 +1,9 @@
 // Forgets a subject on every member, and says who has confirmed. Who is away hears of it when it comes back.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import { checkName } from '../core/names.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import { referenceOf } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import { pause } from '../time/waiting.ts'

@@ -5,9 +5,10 @@
 // request whose answer is lost is as unknown as ever.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { encodeJson } from '../core/json.ts'
 import { pause } from '../time/waiting.ts'
 import type { Mesh } from './mesh.ts'
-import { encodeJson, type RequestOptions, type Rpc, type RpcHandler } from './rpc.ts'
+import type { RequestOptions, Rpc, RpcHandler } from './rpc.ts'
 
 const passMethod = 'rpc.pass'
 const echoMethod = 'rpc.echo'

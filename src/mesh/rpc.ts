@@ -1,5 +1,6 @@
 // Requests and answers over the `rpc` channel of a mesh, with deadlines. Works the same on every adapter.
 import type { Clock } from '../core/clock.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Standstill } from '../core/standstill.ts'
 import type { Mesh } from './mesh.ts'
@@ -21,10 +22,6 @@ export interface Rpc {
   serve(method: string, handler: RpcHandler): void
   close(): void
 }
-
-/** A body that is JSON. */
-export const encodeJson = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value))
-export const decodeJson = <T>(body: Uint8Array): T => JSON.parse(new TextDecoder().decode(body)) as T
 
 /** What a member says when it is asked for something that it may not know; null when it does not answer, which the log has as `silence`. */
 export async function answerOf<Answer>(

@@ -6,10 +6,11 @@
 
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import type { RaftMessage } from '../raft/message.ts'
 import { readElsewhere } from '../store/read-elsewhere.ts'
 import { decodeBlocks, encodeBlocks } from '../store/sent-blocks.ts'

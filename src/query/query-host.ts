@@ -5,6 +5,7 @@ import { basename, join, resolve } from 'node:path'
 import { InvariantError } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { decodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { QueryMessage } from '../core/query-message.ts'
 import { type StartTurns, startTurns } from '../plugin/start-turns.ts'
@@ -27,7 +28,6 @@ import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runne
 import type { QueryPlugin } from './load-queries.ts'
 import type { EventSource, QueryStatus } from './query.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
-import { parseAnswer } from './runner-messages.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
 import { listReadModels, placesOf, removeReadModels } from './thread/read-model-files.ts'
 
@@ -348,7 +348,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       })
       await within(clock, limits.startMsMax, loaded)
     },
-    ask: async (...question) => parseAnswer(await askJson(...question)),
+    ask: async (...question) => decodeJson(await askJson(...question)),
     askJson,
     deliver(message) {
       for (const life of lives) life.deliver(message)

@@ -182,9 +182,6 @@ export type FromRunner =
   | { readonly type: 'answer'; readonly id: number; readonly json: Uint8Array<ArrayBuffer> }
   | { readonly type: 'answer-failed'; readonly id: number; readonly error: ErrorBody }
 
-/** What an `answer` says. */
-export const parseAnswer = (json: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(json))
-
 /** The runner's end of the line. */
 export interface RunnerPort {
   post(message: FromRunner): void

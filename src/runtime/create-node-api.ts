@@ -21,6 +21,7 @@ import { type ClusterSettings, checkMember, replaceAfterMsDefault } from '../clu
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
+import { decodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Positions } from '../core/position.ts'
 import { checkMessage, type NewQueryMessage } from '../core/query-message.ts'
@@ -41,7 +42,6 @@ import type { DataDirectory } from '../platform/data-directory.ts'
 import type { MessageInbox } from '../pubsub/message-inbox.ts'
 import type { Publisher } from '../pubsub/publisher.ts'
 import type { QueryHost } from '../query/query-host.ts'
-import { parseAnswer } from '../query/runner-messages.ts'
 import { createSqlRunner } from '../query/sql/run-sql.ts'
 import { sqlLimits } from '../query/sql/sql-limits.ts'
 import { resumedKey } from '../reaction/checkpoint-aggregate.ts'
@@ -287,7 +287,7 @@ export function createNodeApi(init: {
       ? createNodeInspection({ ...init, store })
       : createSharedInspection({ ...init, store: gate.store })),
 
-    query: async (...question) => parseAnswer(await queryJson(...question)),
+    query: async (...question) => decodeJson(await queryJson(...question)),
     queryJson,
     ...parkedByAll,
     leftBehind: createLeftBehindApi({ leaders, parts, aggregates: aggregateApi, canPark: mayPark }),

@@ -2,7 +2,8 @@
 import type { NodeSubscribers } from '../api/node-api.ts'
 import { type ClusterState, checkMember } from '../cluster/cluster-state.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { decodeJson, encodeJson, type Rpc } from '../mesh/rpc.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import type { QueryStatus } from '../query/query.ts'
 
 const queriesMethod = 'node.queries'

@@ -3,8 +3,9 @@ import t from 'tap'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { createMemberContacts, type MemberContacts } from '../../src/cluster/member-contacts.ts'
 import { GlynError } from '../../src/core/errors.ts'
+import { decodeJson, encodeJson } from '../../src/core/json.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { decodeJson, encodeJson, type RpcHandler } from '../../src/mesh/rpc.ts'
+import type { RpcHandler } from '../../src/mesh/rpc.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 /** So many members, all in contact. `cut` ends that of two; a `silent` one is connected, and does not answer. */

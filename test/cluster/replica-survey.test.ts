@@ -2,8 +2,8 @@
 import t from 'tap'
 import { createReplicaSurvey, type GroupConfiguration } from '../../src/cluster/replica-survey.ts'
 import { GlynError } from '../../src/core/errors.ts'
+import { encodeJson } from '../../src/core/json.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { encodeJson } from '../../src/mesh/rpc.ts'
 
 /** `isSure`: it leads. Otherwise it knows of no leader, and has what it had when it last heard one. */
 const seating = (partition: number, voters: readonly string[], isSure: boolean): GroupConfiguration => ({

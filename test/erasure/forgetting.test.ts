@@ -1,9 +1,10 @@
 // What `forget` says of members that do not answer, and of logs that nobody leads just now.
 import t from 'tap'
+import { encodeJson } from '../../src/core/json.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createErasure, type ErasureInit } from '../../src/erasure/erasure.ts'
 import { formatKnownKeys } from '../../src/erasure/known-keys-codec.ts'
-import { encodeJson, type Rpc } from '../../src/mesh/rpc.ts'
+import type { Rpc } from '../../src/mesh/rpc.ts'
 import { referenceOf } from '../../src/store/event-cipher.ts'
 import { createMemoryKeyStore } from '../../src/store/memory/memory-key-store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'

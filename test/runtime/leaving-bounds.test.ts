@@ -1,7 +1,7 @@
 // A voter that keeps all events lets others leave theirs to the archive only while it is meant to stay one.
 import t from 'tap'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
-import { decodeJson, encodeJson } from '../../src/mesh/rpc.ts'
+import { decodeJson, encodeJson } from '../../src/core/json.ts'
 import { createLeavingBounds } from '../../src/runtime/leaving-bounds.ts'
 
 type Init = Parameters<typeof createLeavingBounds>[0]

@@ -1,5 +1,6 @@
 // What a runner is asked, and its replies: questions of the plugin, and what people want done with dead letters.
 import { GlynError, isGlynError, toErrorBody } from '../../core/errors.ts'
+import { encodeJson } from '../../core/json.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { answerQuestion } from './answer-question.ts'
@@ -10,9 +11,6 @@ export type AskMessage = Extract<ToRunner, { type: 'ask' }>
 type Reply = Extract<FromRunner, { type: 'answer' | 'answer-failed' }>
 
 type Json = Extract<FromRunner, { type: 'answer' }>['json']
-
-const encoder = new TextEncoder()
-const encode = (value: unknown): Json => encoder.encode(JSON.stringify(value))
 
 export interface RunnerAsksInit {
   readonly query: NormalQuery
@@ -65,18 +63,18 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
         const end = init.begin(id)
         try {
           const json = await answerQuestion({ query, model: init.model }, { question, parameters })
-          return checkSize(question, encoder.encode(json))
+          return checkSize(question, new TextEncoder().encode(json))
         } finally {
           end()
         }
       }
       case 'seen':
-        return encoder.encode('null')
+        return encodeJson(null)
       case 'parked':
-        return encode(operations(id).list((parameters as { readonly limit: number }).limit))
+        return encodeJson(operations(id).list((parameters as { readonly limit: number }).limit))
       case 'retry':
       case 'drop':
-        return encode(await operations(id)[kind](parameters as ParkedSelection))
+        return encodeJson(await operations(id)[kind](parameters as ParkedSelection))
     }
   }
 

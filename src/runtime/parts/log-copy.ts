@@ -2,8 +2,9 @@
 // committed, and its hash chain is checked; a replica that is damaged is passed over for another.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
-import { decodeJson, encodeJson, type Rpc } from '../../mesh/rpc.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
 import type { AggregateHost } from '../../partition/aggregate-host.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import { decodeEntries, encodeEntries } from '../../pubsub/topic-message.ts'

@@ -3,8 +3,9 @@
 // has no note.
 
 import { hasCode } from '../../core/errors.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
-import { decodeJson, encodeJson, type Rpc } from '../../mesh/rpc.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import type { ReactionPlaces } from '../../reaction/reaction.ts'

@@ -1,9 +1,10 @@
 // Events that are gone: each replica tells its store of every committed event that says so. That event is the only truth. How far the log was
 // looked through is kept now and then; after a crash the same is told again.
 import type { Clock } from '../../core/clock.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import { removedEventType } from '../../core/system-types.ts'
-import { decodeJson, encodeJson, type Rpc } from '../../mesh/rpc.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import { readElsewhere } from '../../store/read-elsewhere.ts'
 import { removalsOf, removingTypes } from '../../store/removed-events.ts'

@@ -2,7 +2,8 @@
 // fires: what the process has not heard of yet may cancel it.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { decodeJson, encodeJson, type Rpc } from '../../mesh/rpc.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
 import type { Reactions } from '../../reaction/reactions.ts'
 import type { Router } from '../../registry/router.ts'
 import { pause } from '../../time/waiting.ts'

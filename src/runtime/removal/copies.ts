@@ -4,9 +4,10 @@
 import type { Clock } from '../../core/clock.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
+import { encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
-import { encodeJson, type Rpc } from '../../mesh/rpc.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 
 const method = 'removals.settled'
