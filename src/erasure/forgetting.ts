@@ -115,6 +115,15 @@ function keepConfirmation(confirmed: Map<string, MemberMemory>, answer: MemberMe
   return state === 'unknown' && earlier !== undefined ? { ...earlier, untold: null, error } : answer
 }
 
+const isUnheardOf = (known: readonly MemberMemory[]): boolean =>
+  known.every(({ state, keys }) => state !== 'forgotten' && (keys ?? 0) === 0)
+
+const answerCount = (known: readonly MemberMemory[]): number =>
+  known.filter(({ state }) => state !== 'unknown').length
+
+/** A key is on a majority before its first event is stored: fewer who have none do not know that there is none. */
+const isMajority = (known: readonly MemberMemory[]): boolean => 2 * answerCount(known) > known.length
+
 export function createForgetting(init: {
   readonly self: string
   readonly scope: string
@@ -208,11 +217,14 @@ export function createForgetting(init: {
       const deadline = clock.now() + timeoutMs
       const leftMs = (): number => Math.max(1, deadline - clock.now())
       if (!force) {
-        const known = await askAll(statusMethod, reference, { timeoutMs: Math.min(2000, leftMs()), signal })
-        if (known.every(({ state, keys }) => state !== 'forgotten' && (keys ?? 0) === 0)) {
-          const count = known.filter(({ state }) => state !== 'unknown').length
-          // A key is on a majority before its first event is stored: fewer who have none do not know that there is none.
-          if (2 * count <= known.length) {
+        const survey = (waitMs: number): Promise<readonly MemberMemory[]> =>
+          askAll(statusMethod, reference, { timeoutMs: Math.min(waitMs, leftMs()), signal })
+        let known = await survey(2000)
+        // The others may only be busy, or this node was.
+        if (isUnheardOf(known) && !isMajority(known)) known = await survey(5000)
+        if (isUnheardOf(known)) {
+          const count = answerCount(known)
+          if (!isMajority(known)) {
             throw new GlynError(
               'UNAVAILABLE',
               `only ${count} of ${known.length} members said whether anything is encrypted for the subject ${JSON.stringify(subject)}; start the others, or force it`,

@@ -82,7 +82,11 @@ t.test('the data rest encrypted, are read as they are, and are gone when they ar
   const snapshots = snapshotsOf(keepers)
   t.ok(snapshots.length > 0 && snapshots.every(state => state.startsWith('{"$encrypted":')), 'sealed states')
 
-  await t.rejects(a.forget('person-l'), { code: 'ENTITY_NOT_FOUND' }, 'a subject that is misspelt')
+  await t.rejects(
+    a.forget('person-l', { timeoutMs: 60_000 }),
+    { code: 'ENTITY_NOT_FOUND' },
+    'a subject that is misspelt',
+  )
   const report = await b.forget('person-1', { timeoutMs: 60_000 })
   t.match(report, { complete: true, subject: 'person-1' })
   t.same(

@@ -65,6 +65,20 @@ t.test('who has confirmed has forgotten, also when it does not answer later', as
   ])
 })
 
+t.test('a subject that it has no key of: members that are silent are asked once more', async t => {
+  const forgetAfter = (silences: number) => {
+    let asked = 0
+    const { erasure } = startMember(['other'], () => {
+      asked += 1
+      if (asked <= silences) throw new Error('too slow')
+      return { state: 'remembers', keys: 0, untold: 0 }
+    })
+    return erasure.forget('person', { timeoutMs: 600 })
+  }
+  await t.rejects(forgetAfter(1), { code: 'ENTITY_NOT_FOUND', message: /on the 2 of 2 members/ })
+  await t.rejects(forgetAfter(2), { code: 'UNAVAILABLE', message: /^only 1 of 2 members said/ })
+})
+
 t.test('while nobody leads an aggregate, its log does not say so yet', async t => {
   const other = { state: 'forgotten', keys: 1, untold: 0, logs: [{ partition: 1, keys: 1, told: 0 }] }
   const { erasure, store, facts, forget } = startMember(['other'], () => other)
