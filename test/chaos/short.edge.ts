@@ -2,7 +2,7 @@
 import t from 'tap'
 import { pairCalls } from './calls.ts'
 import { archiveFaultKinds } from './chaos-archive.ts'
-import { isNemesis } from './history.ts'
+import { type HistoryLine, isNemesis } from './history.ts'
 import type { FaultKind, FaultReport } from './nemesis.ts'
 import { missingForNetwork } from './network.ts'
 import { once, split, withArchiveFaults } from './plans.ts'
@@ -31,8 +31,41 @@ const kinds: readonly FaultKind[] = [
   'leave',
 ]
 
+/** For each time that the nodes were split: the commands that the minority was sent, and those that anybody accepted. */
+function splitsOf(lines: readonly HistoryLine[]) {
+  const marks = lines.filter(isNemesis).filter(({ op }) => op === 'isolate-leader')
+  const ends = marks.filter(({ value }) => value.phase === 'end')
+  const calls = pairCalls(lines).filter(({ commandId }) => commandId !== null)
+  return marks
+    .filter(({ value }) => value.phase === 'begin')
+    .map(({ time, value: { cutOff = [] } }, place) => {
+      const endTime = ends[place]?.time ?? Number.POSITIVE_INFINITY
+      const during = lines.filter(line => line.time > time && line.time < endTime)
+      return {
+        cutOff,
+        asked: during.filter(
+          line =>
+            !isNemesis(line) &&
+            line.type === 'invoke' &&
+            line.commandId !== null &&
+            cutOff.includes(line.node),
+        ),
+        // Of a command that was acknowledged before, anybody may tell: that decides nothing.
+        accepted: calls.filter(
+          ({ invokedAt, endedAt, end }) =>
+            end.type === 'ok' && end.replayed !== true && invokedAt > time && endedAt < endTime,
+        ),
+      }
+    })
+}
+
 async function* planForNodes(world: ChaosWorld): AsyncGenerator<FaultReport> {
-  yield* split(world, splitMs)
+  // Six clients may all be waiting for one side, and on a busy machine an election may take the whole time.
+  for (let count = 0; count < 3; count += 1) {
+    yield* split(world, splitMs)
+    const { asked = [], accepted = [] } = splitsOf(world.history.lines).at(-1) ?? {}
+    if (asked.length > 0 && accepted.length > 0) break
+  }
   yield* once(world, kinds)
 }
 
@@ -83,31 +116,16 @@ t.test('the short run', { skip }, async t => {
   await t.test(
     'of two sides that were split the minority acknowledged nothing, the majority went on',
     async t => {
-      const [begin, end] = lines
-        .filter(isNemesis)
-        .filter(({ op, value }) => op === 'isolate-leader' && value.phase !== 'note')
-      if (begin === undefined || end === undefined) throw new Error('the nemesis wrote nothing down')
-      const { cutOff = [] } = begin.value
-      t.equal(cutOff.length, 1)
-      const during = lines.filter(({ time }) => time > begin.time && time < end.time)
-      const asked = during.filter(
-        line =>
-          !isNemesis(line) && line.type === 'invoke' && line.commandId !== null && cutOff.includes(line.node),
-      )
+      const splits = splitsOf(lines)
+      for (const { cutOff, accepted } of splits) {
+        t.equal(cutOff.length, 1)
+        t.same(
+          accepted.filter(({ node }) => cutOff.includes(node)),
+          [],
+        )
+      }
+      const { asked = [], accepted = [] } = splits.at(-1) ?? {}
       t.ok(asked.length > 0, `the minority was asked: ${asked.length} commands`)
-      // Of a command that was acknowledged before, anybody may tell: that decides nothing.
-      const accepted = calls.filter(
-        ({ commandId, invokedAt, endedAt, end: told }) =>
-          commandId !== null &&
-          told.type === 'ok' &&
-          told.replayed !== true &&
-          invokedAt > begin.time &&
-          endedAt < end.time,
-      )
-      t.same(
-        accepted.filter(({ node }) => cutOff.includes(node)),
-        [],
-      )
       t.ok(accepted.length > 0, `the majority acknowledged ${accepted.length} commands`)
     },
   )
