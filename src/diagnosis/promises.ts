@@ -400,7 +400,7 @@ export const testedPromises: readonly TestedPromise[] = [
     tests: [
       'test/query/crash-at-every-step.test.ts',
       'test/e2e/query-kill.edge.ts',
-      'test/sim/reactions.edge.ts',
+      'test/sim/reactions.long.ts',
     ],
   },
   {
@@ -413,7 +413,7 @@ export const testedPromises: readonly TestedPromise[] = [
     name: 'isolation',
     holds: 'A query that fails, loops or needs too much memory affects nobody else',
     promisedIn: ['G6'],
-    tests: ['test/query/query-isolation.edge.ts', 'test/runtime/poisonous-queries.test.ts'],
+    tests: ['test/query/query-isolation.long.ts', 'test/runtime/poisonous-queries.test.ts'],
   },
   {
     name: 'closed',
@@ -438,10 +438,10 @@ export const testedPromises: readonly TestedPromise[] = [
     holds: 'What a backup or an export contains comes back as it was, or is refused',
     promisedIn: ['moving.md'],
     tests: [
-      'test/backup/backup-cluster.edge.ts',
+      'test/backup/backup-cluster.long.ts',
       'test/backup/backup-file.test.ts',
       'test/backup/export-file.test.ts',
-      'test/sim/restores.edge.ts',
+      'test/sim/restores.long.ts',
     ],
   },
   {
@@ -462,7 +462,7 @@ export const testedPromises: readonly TestedPromise[] = [
     tests: [
       'test/repository/documents.test.ts',
       'test/repository/readme.test.ts',
-      'test/repository/library-document.edge.ts',
+      'test/repository/library-document.long.ts',
       'test/repository/first-years-document.test.ts',
       'test/repository/settings-page.test.ts',
       'test/testing/document.test.ts',

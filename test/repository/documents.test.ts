@@ -130,7 +130,7 @@ t.test('the rules of consensus that the code cites are explained, with checks th
   t.ok(cited.size > 10)
   for (const rule of cited) t.match(rules, `### ${rule}: `)
   const scripts = readdirSync(join(root, 'test/raft/scripts')).map(name => name.replace('.txt', ''))
-  const inClusters = read('test/raft/planted-bugs.edge.ts').matchAll(/bug: '([a-z-]+)'/g)
+  const inClusters = read('test/raft/planted-bugs.long.ts').matchAll(/bug: '([a-z-]+)'/g)
   const checks = new Set([
     ...scripts,
     ...plantedBugs.map(({ name }) => name),

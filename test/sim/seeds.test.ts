@@ -1,5 +1,5 @@
 // A fixed set of seeds: anything may break, nothing wrong may happen, and all comes right. More of them, and every seed that ever failed, are in
-// seeds.edge.ts.
+// seeds.long.ts.
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
 

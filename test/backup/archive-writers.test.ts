@@ -58,15 +58,15 @@ t.test('a writer that was held up while another one wrote and joined', async t =
   }
   log.grow(1, 2)
   const { promise, resolve } = Promise.withResolvers<void>()
-  let isHeld = false
+  const held = Promise.withResolvers<void>()
   place.fault.create = async (_name, bytes) => {
-    if (isHeld) return bytes
-    isHeld = true
+    place.fault = {}
+    held.resolve()
     await promise
     return bytes
   }
   const late = old.work()
-  await pause(5)
+  await held.promise
   log.grow(2, 2)
   await next.work()
   t.strictSame([...place.objects.keys()], [nameOf(1, 8)])
