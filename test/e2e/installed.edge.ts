@@ -86,7 +86,7 @@ function readyLine(child: ChildProcess, log: () => string): Promise<Record<strin
 
 // Five minutes as a rule, and three times as long on a slow machine. tap starts files in the order of their names, and this one must
 // not be among the last.
-t.setTimeout(1_200_000)
+t.setTimeout(1_600_000)
 
 t.test('any is found in declarations where it is', async t => {
   t.strictSame(anyIn('export type A = Map<string, any>'), ['export type A = Map<string, any>'])
@@ -275,17 +275,21 @@ t.test('the packed tarball works in an empty directory', async t => {
     t.equal(stdout, '1\n'.repeat(1 + stores.length))
   })
 
-  for (const version of ['22', '24']) {
-    await t.test(`docs/tutorial.md, on Node.js ${version}`, async t => {
-      const place = join(folder, `tutorial-${version}`)
-      mkdirSync(join(place, 'node'), { recursive: true })
-      writeFileSync(join(place, 'node', 'package.json'), '{ "allowScripts": { "node": true } }')
-      await run('npm', ['install', `node@${version}`, '--prefer-offline'], { cwd: join(place, 'node') })
-      const bin = join(place, 'node', 'node_modules', 'node', 'bin')
-      t.match((await run(join(bin, 'node'), ['--version'], { cwd: place })).stdout, `v${version}.`)
-      await runTutorial(t, { folder: place, tarball, bin })
-    })
-  }
+  await t.test('docs/tutorial.md', async t => {
+    // Each takes as long as all the rest.
+    t.jobs = 2
+    for (const version of ['22', '24']) {
+      void t.test(`on Node.js ${version}`, async t => {
+        const place = join(folder, `tutorial-${version}`)
+        mkdirSync(join(place, 'node'), { recursive: true })
+        writeFileSync(join(place, 'node', 'package.json'), '{ "allowScripts": { "node": true } }')
+        await run('npm', ['install', `node@${version}`, '--prefer-offline'], { cwd: join(place, 'node') })
+        const bin = join(place, 'node', 'node_modules', 'node', 'bin')
+        t.match((await run(join(bin, 'node'), ['--version'], { cwd: place })).stdout, `v${version}.`)
+        await runTutorial(t, { folder: place, tarball, bin })
+      })
+    }
+  })
 
   await t.test('init, start, a command, queries, a handler, a backup', async t => {
     await glyn('init', 'app')
