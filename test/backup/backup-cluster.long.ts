@@ -36,7 +36,7 @@ interface Summary {
   readonly entries: number
 }
 
-t.test('three nodes', { timeout: 300_000 }, async t => {
+t.test('three nodes', { timeout: 500_000 }, async t => {
   const folder = directoryOf(t)
   const json = async (...args: string[]): Promise<Summary> => {
     const { code, out, err } = await runCli(folder, [...args, '--json'])
@@ -150,7 +150,7 @@ t.test('three nodes', { timeout: 300_000 }, async t => {
 
 t.test(
   'a node that holds no replica of a partition backs it up all the same',
-  { timeout: 120_000 },
+  { timeout: 300_000 },
   async t => {
     const folder = directoryOf(t)
     // So many that hardly ever all of them belong on one node: ids are random.

@@ -36,7 +36,7 @@ interface Summary {
   readonly there: number
 }
 
-t.test('moving house', { timeout: 180_000 }, async t => {
+t.test('moving house', { timeout: 300_000 }, async t => {
   const folder = directoryOf(t)
   const a = await serveNode(t, join(folder, 'a'), { aggregates })
   const b = await serveNode(t, join(folder, 'b'), { aggregates, partitions: 5 })

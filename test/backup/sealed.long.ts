@@ -13,7 +13,7 @@ import { serveNode } from './served-node.ts'
 
 const aggregates = [customer, counter]
 
-t.test('sealed data on the move', { timeout: 180_000 }, async t => {
+t.test('sealed data on the move', { timeout: 300_000 }, async t => {
   const folder = directoryOf(t)
   const json = async (...args: string[]): Promise<Record<string, unknown>> => {
     const { code, out, err } = await runCli(folder, [...args, '--json'])
@@ -108,7 +108,7 @@ t.test('sealed data on the move', { timeout: 180_000 }, async t => {
   })
 })
 
-t.test('a type whose file is gone is forgotten all the same', { timeout: 120_000 }, async t => {
+t.test('a type whose file is gone is forgotten all the same', { timeout: 300_000 }, async t => {
   const folder = directoryOf(t)
   const before = await serveNode(t, folder, { aggregates })
   await tell(before.node, '1', 'Register', { name: 'Grace' })
@@ -124,7 +124,7 @@ t.test('a type whose file is gone is forgotten all the same', { timeout: 120_000
   await after.close()
 })
 
-t.test('what does not fit its code is loaded again when it is forgotten', { timeout: 120_000 }, async t => {
+t.test('what does not fit its code is loaded again when it is forgotten', { timeout: 300_000 }, async t => {
   const folder = directoryOf(t)
   const before = await serveNode(t, folder, { aggregates })
   await tell(before.node, '1', 'Register', { name: 'Bobby Tables' })

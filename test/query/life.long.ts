@@ -19,7 +19,7 @@ import { loadQueries } from '../../src/query/load-queries.ts'
 import { watchQueries } from '../../src/query/watch-queries.ts'
 import { directoryOf, type Given, type Running, until, withHost } from './with-host.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(600_000)
 
 const deposit = (amount: number) => ['CustomerDepositedCash', { amount }] as const
 

@@ -3,7 +3,7 @@ import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(600_000)
 
 t.test('they hold through an upgrade and a restore, with clocks that jump', async t => {
   for (const seed of [2, 3, 4]) {

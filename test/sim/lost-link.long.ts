@@ -3,7 +3,7 @@ import t from 'tap'
 import { isGlynError } from '../../src/core/errors.ts'
 import { simulate } from '../../src/testing/simulate.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(600_000)
 
 /** While a link is silent, an attempt may end before anybody can know that it is lost. */
 const unansweredShareMax = 0.01

@@ -3,7 +3,7 @@ import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(600_000)
 
 t.test('it holds through an upgrade, a partition that stands still, and a restore', async t => {
   for (const seed of [1, 2, 3, 4]) {

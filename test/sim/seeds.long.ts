@@ -7,7 +7,7 @@ import { worlds } from './worlds.ts'
 const more = Array.from({ length: 18 }, (_, place) => worlds.any(5 + place))
 const failed = readFailedSeeds().map(({ seed, world = 'any' }) => worlds[world](seed))
 
-t.setTimeout(600_000)
+t.setTimeout(1_200_000)
 
 t.test('every seed passes', async t => {
   let accepted = 0

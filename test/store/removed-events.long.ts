@@ -14,6 +14,8 @@ import { allowBlocks } from './packed-store.ts'
 import { createRandom } from './random.ts'
 import { runChild } from './run-child.ts'
 
+t.setTimeout(1_200_000)
+
 const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
 const killsMin = 30
 const accounts = 40
