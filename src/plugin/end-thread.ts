@@ -2,7 +2,7 @@
 // does not expect this aborts the whole process: better-sqlite3 does while it is loaded, and while it makes the rows of `expand()`.
 import type { Worker } from 'node:worker_threads'
 
-/** A single number that a thread shares with whoever ends it, of these bits. */
+/** One number, shared by a thread and whoever ends it. It has the two bits below. */
 export type EndGuard = Int32Array
 const inNativeCode = 1
 const ending = 2
@@ -45,7 +45,7 @@ function waitAtExit(): void {
 
 // The side of the thread.
 
-/** Undefined on a thread that has none, and while it is held. */
+/** The guard of this thread. Undefined within `uninterrupted`, so that calls of it may be nested. */
 let own: EndGuard | undefined
 
 /** Once, before an addon is loaded. It guards the loading of every addon, also of those that people's code imports. */
