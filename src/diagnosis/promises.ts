@@ -2,7 +2,8 @@
 // the dashboard, `explain`, metrics and alerts read it, and the simulator and the chaos run ask it after each fault. A new row needs
 // nothing else than a function that finds the loss, and a case in test/diagnosis/promises.test.ts that makes it do so.
 import type { TestedPromise, WatchedPromise } from './promise.ts'
-import { ofArchive, ofBackups, ofOldEvents, ofOtherArchives } from './watchers/backups.ts'
+import { ofArchive, ofOtherArchives } from './watchers/archive.ts'
+import { ofBackups } from './watchers/backups.ts'
 import {
   ofCauses,
   ofClaims,
@@ -28,6 +29,7 @@ import {
   ofSilence,
   ofThisNode,
 } from './watchers/nodes.ts'
+import { ofOldEvents } from './watchers/old-events.ts'
 import {
   ofCopies,
   ofElections,

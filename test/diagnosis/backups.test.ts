@@ -1,7 +1,9 @@
 // Who has wanted backups hears when they stop, and nobody else does.
 import t from 'tap'
 import type { BackupNote, ClusterNode } from '../../src/cluster/cluster-state.ts'
-import { ofArchive, ofBackups, ofOldEvents, ofOtherArchives } from '../../src/diagnosis/watchers/backups.ts'
+import { ofArchive, ofOtherArchives } from '../../src/diagnosis/watchers/archive.ts'
+import { ofBackups } from '../../src/diagnosis/watchers/backups.ts'
+import { ofOldEvents } from '../../src/diagnosis/watchers/old-events.ts'
 import { archiving, node, nowMs, sources, stateOf } from './some-sources.ts'
 
 const hourMs = 60 * 60 * 1000

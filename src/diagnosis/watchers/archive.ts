@@ -1,0 +1,74 @@
+// Checks the lag of the archive, and that every member could take over writing it.
+import { formatDuration } from '../../core/format.ts'
+import type { Finding } from '../promise.ts'
+import type { StatusSources } from '../status-sources.ts'
+import { ofKeys } from './key-copies.ts'
+
+/** An archive with more pieces has been there for some time: each member looks every ten minutes. */
+const emptyMax = 100
+/** A restore point is made every ten seconds. */
+const behindMsMax = 60_000
+
+/** By the member that copies. */
+export function ofArchive({ self, running, nowMs, hasKeys }: StatusSources): Finding[] {
+  const archive = running.find(({ peerId }) => peerId === self)?.archive
+  if (archive?.isWriter !== true) return []
+  const { location, completeUntil, copying, problem } = archive
+  const keys = hasKeys ? ofKeys(archive.keys) : []
+  const behindMs = completeUntil === null ? null : nowMs - Date.parse(completeUntil)
+  if (problem === null && copying !== null) {
+    const percent = Math.floor((100 * copying.done) / copying.total)
+    const what = `the history is being copied to the archive ${location}`
+    return [...keys, { id: 'copying', what, todo: `${percent} % are there`, tone: 'passing' }]
+  }
+  if (problem === null && (behindMs ?? 0) < behindMsMax) return keys
+  const what =
+    behindMs === null
+      ? `nothing can be restored from the archive ${location} yet, as far as this node knows`
+      : `the archive ${location} is ${formatDuration(behindMs)} behind`
+  const todo = 'cure that; what is missing waits on the nodes and is copied by itself'
+  return [...keys, { id: 'behind', what, because: problem ?? undefined, todo }]
+}
+
+/** Whoever copies next has to go on in the same place. */
+export function ofOtherArchives({ self, running, silent, state }: StatusSources): Finding[] {
+  const here = running.find(({ peerId }) => peerId === self)
+  const writer = running.find(({ archive }) => archive?.isWriter === true)
+  const older = silent.find(({ why }) => why === 'older')
+  if (writer === undefined && older !== undefined && here?.archive != null) {
+    const what = `nothing is copied to the archive ${here.archive.location}: node ${older.name} runs an earlier release, which cannot do that, and seems to lead the controller`
+    return [{ id: older.peerId, what, todo: 'upgrade it' }]
+  }
+  const copying = writer ?? here
+  if (copying?.archive === undefined) return []
+  const location = copying.archive?.location ?? null
+  const many = copying.archive?.increments ?? 0
+  return running.flatMap(({ peerId, name, archive }): Finding[] => {
+    if (archive === undefined || peerId === copying.peerId || state.nodes.get(peerId)?.role !== 'full')
+      return []
+    const other = archive?.location ?? null
+    if (other !== location) {
+      const what = `node ${name} has ${other === null ? 'no archive' : `the archive ${other}`}, and node ${copying.name} ${location === null ? 'none' : location}. Only the leader of the controller copies`
+      return [{ id: peerId, what, todo: 'start all members with the same --archive' }]
+    }
+    if (archive === null) return []
+    if (archive.problem !== null) {
+      const what = `node ${name} could not go on with the archive ${location}`
+      return [{ id: peerId, what, because: archive.problem, todo: 'cure that before it has to' }]
+    }
+    // Its own count is up to ten minutes old, and nothing is ever taken away.
+    if ((archive.increments ?? 0) - many >= emptyMax) {
+      const what = `node ${copying.name} copies to the archive ${location} and finds ${many} pieces there, where node ${name} sees ${archive.increments}`
+      return [
+        {
+          id: peerId,
+          what,
+          todo: `mount the same folder on both: what ${copying.name} has may be its own disk`,
+        },
+      ]
+    }
+    if (archive.increments !== 0 || many < emptyMax) return []
+    const what = `node ${name} finds nothing in the archive ${location}, where node ${copying.name} has written`
+    return [{ id: peerId, what, todo: 'mount the same folder there' }]
+  })
+}
