@@ -3,8 +3,8 @@
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { createOneAtATime } from '../../time/waiting.ts'
-import { oneCallAtATime } from './archiver.ts'
 import type { ObjectStore } from './object-store.ts'
+import { oneCallAtATime } from './one-call-at-a-time.ts'
 
 /** What readers need of the place. */
 export type ReadOnlyStore = Pick<ObjectStore, 'location' | 'list' | 'read'>
@@ -32,7 +32,7 @@ export function takeTurns(
   }
   return {
     location: store.location,
-    list: (prefix, signal) => inTurn(() => store.list(prefix, signal)),
+    list: (prefix, signal, options) => inTurn(() => store.list(prefix, signal, options)),
     read: (name, signal, options) => inTurn(() => store.read(name, signal, options)),
   }
 }

@@ -7,14 +7,12 @@ import type { ArchiveState } from '../../api/archive-status.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { formatDuration } from '../../core/format.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken } from '../../core/token.ts'
 import { packageVersion } from '../../platform/version.ts'
 import type { LogCopy } from '../../runtime/parts/log-copy.ts'
 import type { RestorePoints } from '../../runtime/parts/restore-points.ts'
-import { withHardDeadline } from '../../time/waiting.ts'
 import {
   type ArchiveObject,
   chainOf,
@@ -41,6 +39,7 @@ import {
 import type { KeyCopies } from './key-copies.ts'
 import { nextPoint } from './next-point.ts'
 import type { ObjectStore } from './object-store.ts'
+import { oneCallAtATime } from './one-call-at-a-time.ts'
 
 /** What is new is copied so often. */
 export const archiveEveryMs = 10_000
@@ -467,47 +466,4 @@ function lagOf(ends: Ends, heads: Positions): number {
   for (const [partition, index] of heads)
     if (partition > 0) lag += Math.max(0, index - (ends.get(partition)?.index ?? 0))
   return lag
-}
-
-/**
- * Gives up waiting after `msMax`, and does not ask again before the last call has ended: a disk of another machine that is gone can hold up
- * a thread for hours, and Node.js has four of them.
- */
-export function oneCallAtATime(
-  store: ObjectStore,
-  { clock, msMax }: { readonly clock: Clock; readonly msMax: number },
-): ObjectStore & { readonly waitsFor: () => string | null } {
-  let since: number | null = null
-  const late = (): GlynError =>
-    new GlynError(
-      'TIMEOUT',
-      `it has not answered a call for ${formatDuration(Math.max(1000, clock.now() - (since ?? clock.now())))}`,
-    )
-  async function call<Result>(
-    action: (signal: AbortSignal) => Promise<Result>,
-    outer: AbortSignal,
-  ): Promise<Result> {
-    if (since !== null) throw late()
-    since = clock.now()
-    return await withHardDeadline(
-      clock,
-      msMax,
-      async signal => {
-        try {
-          return await action(signal)
-        } finally {
-          since = null
-        }
-      },
-      { late, outer },
-    )
-  }
-  return {
-    location: store.location,
-    list: (prefix, outer) => call(signal => store.list(prefix, signal), outer),
-    create: (name, bytes, outer) => call(signal => store.create(name, bytes, signal), outer),
-    read: (name, outer, options) => call(signal => store.read(name, signal, options), outer),
-    remove: (name, outer) => call(signal => store.remove(name, signal), outer),
-    waitsFor: () => (since !== null && clock.now() - since > archiveEveryMs ? late().message : null),
-  }
 }

@@ -4,7 +4,7 @@
 // deflated frames of `entries`. The hash of each entry is left out there, because 32 random bytes are more than most events take. It is
 // computed again from the chain, and the last one of each partition has to be that of the header, so nothing can be changed or missing.
 import { promisify } from 'node:util'
-import { deflateRaw, inflateRaw } from 'node:zlib'
+import { deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { GlynError } from '../../core/errors.ts'
 import { decodeEntries, encodeEntries } from '../../pubsub/topic-message.ts'
@@ -13,8 +13,20 @@ import { hashEntry } from '../../store/hash-entry.ts'
 import { backupMagic, encodeFrame, frameBytesMax, readFrames } from '../backup-frames.ts'
 import type { Span } from './archive-names.ts'
 
-const deflate = promisify(deflateRaw)
-const inflate = promisify(inflateRaw)
+/**
+ * Inputs up to this size take a few milliseconds at most, and are processed on the main thread. They then do not wait for the thread pool, where
+ * a hung network file system can block threads, and tests on virtual time stay deterministic.
+ */
+const inlineBytesMax = { deflate: 128 * 1024, inflate: 32 * 1024 }
+
+async function deflate(bytes: Buffer): Promise<Buffer> {
+  return bytes.length <= inlineBytesMax.deflate ? deflateRawSync(bytes) : await promisify(deflateRaw)(bytes)
+}
+
+async function inflate(bytes: Buffer, options: { readonly maxOutputLength: number }): Promise<Buffer> {
+  if (bytes.length <= inlineBytesMax.inflate) return inflateRawSync(bytes, options)
+  return await promisify(inflateRaw)(bytes, options)
+}
 
 const archiveMagic = Buffer.from('glyn-node archive 1\n')
 /** Of the entries of one increment, before they are deflated: so many are gathered, and the last frame may be as large as any. */
