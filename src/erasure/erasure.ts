@@ -3,6 +3,7 @@ import type { Clock } from '../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
+import type { CreateSubjectKey } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import { createForgetting, type Forgetting } from './forgetting.ts'
@@ -16,6 +17,8 @@ export interface ErasureInit {
   readonly self: string
   readonly scope: string
   readonly store: KeyStore
+  /** Generates encryption keys. The default uses `node:crypto`. */
+  readonly createSubjectKey?: CreateSubjectKey | undefined
   readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
@@ -69,7 +72,7 @@ export function createErasure(init: ErasureInit): Erasure {
   const forgetting = createForgetting({ self, scope, store, exchange, tombstones, rpc, clock, members })
   return {
     ...forgetting,
-    cipher: createSubjectKeys({ scope, store, exchange, clock }),
+    cipher: createSubjectKeys({ scope, store, exchange, clock, createKey: init.createSubjectKey }),
     aggregatesOf: reference => store.keysOf(reference).map(({ aggregate }) => aggregate),
     gate,
     onForgotten: listener => void listeners.push(listener),

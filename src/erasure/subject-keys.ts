@@ -5,6 +5,7 @@ import { GlynError } from '../core/errors.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { isLikeSealed, parseSealed } from '../core/sealed-data.ts'
 import {
+  type CreateSubjectKey,
   createSubjectKey,
   openRow,
   openState,
@@ -25,14 +26,15 @@ export function createSubjectKeys(init: {
   readonly store: KeyStore
   readonly exchange: KeyExchange
   readonly clock: Clock
+  readonly createKey?: CreateSubjectKey | undefined
 }): SubjectCipher {
-  const { scope, store, exchange, clock } = init
+  const { scope, store, exchange, clock, createKey = createSubjectKey } = init
   /** By subject and aggregate: two commands at the same time need one key. */
   const making = new Map<string, Promise<SubjectKey | undefined>>()
   const fetching = new Map<string, Promise<void>>()
 
   async function makeKey(subject: string, aggregate: AggregateKey): Promise<SubjectKey | undefined> {
-    const key = createSubjectKey(subject, aggregate)
+    const key = createKey(subject, aggregate)
     await exchange.join({ keys: [key], forgotten: [] })
     // Not there when its subject was forgotten meanwhile.
     return store.keysFor(subject, aggregate).find(({ id }) => id === key.id)

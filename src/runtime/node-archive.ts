@@ -2,7 +2,6 @@
 import { type Archiver, archiveEveryMs, createArchiver } from '../backup/archive/archiver.ts'
 import { createKeyCopies } from '../backup/archive/key-copies.ts'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
-import { openObjectStore } from '../backup/archive/open-object-store.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
@@ -14,6 +13,7 @@ import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
+import type { NodePorts } from './node-ports.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
 const firstMs = 1000
@@ -22,6 +22,7 @@ const firstMs = 1000
 export async function openArchive(
   location: string | undefined,
   shared: Pick<SharedStore, 'location'> | undefined,
+  { openObjectStore }: Pick<NodePorts, 'openObjectStore'>,
 ): Promise<ObjectStore | undefined> {
   if (location === undefined) return undefined
   if (shared === undefined) return await openObjectStore(location)
@@ -35,6 +36,7 @@ export async function openArchive(
 export async function openKeyPlace(
   location: string | undefined,
   archive: ObjectStore | undefined,
+  { openObjectStore }: Pick<NodePorts, 'openObjectStore'>,
 ): Promise<ObjectStore | undefined> {
   if (location === undefined) return undefined
   const place = await openObjectStore(location)

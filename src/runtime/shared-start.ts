@@ -1,5 +1,4 @@
 // What a node on a shared store does beside the others when it starts: it waits for the store, and is bound to it.
-import { v7 as uuidv7 } from 'uuid'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { Clock } from '../core/clock.ts'
@@ -49,6 +48,7 @@ export function startShared(init: {
   readonly log: Log
   readonly onProgress: ((text: string) => void) | undefined
   readonly signal: AbortSignal
+  readonly createClusterId: () => string
 }): SharedStart {
   const { shared, store, clock, log, onProgress, signal } = init
   if (shared === undefined) {
@@ -57,7 +57,7 @@ export function startShared(init: {
       gate: undefined,
       mode: undefined,
       connect: nothing,
-      claim: async () => uuidv7(),
+      claim: async () => init.createClusterId(),
       knowHeads: nothing,
     }
   }
@@ -88,7 +88,7 @@ export function startShared(init: {
     },
     async claim() {
       // Only the store on which an earlier start was cut off may have its id: two stores of one id could not be told apart.
-      const clusterId = resumed ?? uuidv7()
+      const clusterId = resumed ?? init.createClusterId()
       if (resumed === undefined) await rememberForming(store, clusterId)
       await gate.claim(clusterId, { signal, onProgress: tell, check: checkUnclaimed(shared, clusterId) })
       return clusterId

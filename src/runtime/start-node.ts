@@ -14,11 +14,9 @@ import { checkName } from '../core/names.ts'
 import { watchStandstill } from '../core/standstill.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { createRpc } from '../mesh/create-rpc.ts'
-import { parseContactAddress } from '../mesh/listen-address.ts'
 import type { AggregateBinding } from '../partition/aggregate-host.ts'
 import { defaultTiming } from '../partition/raft-engine.ts'
-import { openDataDirectory } from '../platform/data-directory.ts'
-import { freeReserve, keepReserve, waitForRoom } from '../platform/disk-reserve.ts'
+import { freeReserve, keepReserve } from '../platform/disk-reserve.ts'
 import { gatherAggregates } from '../platform/loaded-aggregates.ts'
 import { nameLinkedCode } from '../platform/name-linked-code.ts'
 import {
@@ -29,7 +27,6 @@ import {
   rememberRemoval,
   tellRecovery,
 } from '../platform/node-settings.ts'
-import { systemClock } from '../platform/system-clock.ts'
 import { releaseMemoryWhenIdle } from '../plugin/release-memory.ts'
 import type { HostedHandler, HostedProcess } from '../reaction/hosted-reactions.ts'
 import { loadReactions } from '../reaction/load-reactions.ts'
@@ -44,6 +41,7 @@ import { createLeavingBounds } from './leaving-bounds.ts'
 import { checkKeepLocal, checkNothingLeft, openArchive, openKeyPlace, startArchive } from './node-archive.ts'
 import { createNodeEnding } from './node-ending.ts'
 import type { CompleteNodeOptions, NodeOptions } from './node-options.ts'
+import { type NodePorts, systemPorts } from './node-ports.ts'
 import { startQueries } from './node-queries.ts'
 import { connectOldHistory, type HistoryPace, startOldHistory } from './old-history.ts'
 import { assembleNode } from './parts/assemble-node.ts'
@@ -57,14 +55,18 @@ import { replicatedStoreOfNode, sharedStoreOfNode } from './store-of-node.ts'
 import { tellAgain } from './tell-again.ts'
 import { watchCode } from './watch-code.ts'
 
-/** Does what `createNode` says. `pace`: for tests. */
-export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Promise<GlynNode> {
+/** Implements `createNode`. Tests pass `pace` to shorten intervals, and `ports` to run on virtual time. */
+export async function startNode(
+  given: NodeOptions,
+  pace: HistoryPace = {},
+  ports: NodePorts = systemPorts,
+): Promise<GlynNode> {
   const { options: chosen, shared, wrapper } = chooseStore(given)
   checkOptions(chosen)
   checkKeepLocal(chosen, shared)
-  const options = { ...chosen, bootstrap: chosen.bootstrap.map(parseContactAddress) }
+  const options = { ...chosen, bootstrap: chosen.bootstrap.map(ports.parseContactAddress) }
   const { log, onProgress } = options
-  const clock = systemClock
+  const { clock } = ports
   const startedAt = clock.now()
   const ending = createNodeEnding(options)
   const { signal } = ending
@@ -76,25 +78,26 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
       aggregates: options.aggregates ?? [],
     })
     checkShareable(loaded.bindings, shared)
-    const archive = await openArchive(options.archive, shared)
-    const keysTo = await openKeyPlace(options.keysTo, archive)
+    const archive = await openArchive(options.archive, shared, ports)
+    const keysTo = await openKeyPlace(options.keysTo, archive, ports)
     const reacting = await gatherReactions(options)
     const pluginProblems = [...loaded.problems, ...reacting.problems]
     let aggregateProblems = loaded.problems
     for (const problem of pluginProblems) log.warn({}, problem)
-    await waitForRoom(options.dataDirectory, { clock, log, signal, onProgress })
     const { compressAfter } = options
-    const opening = openDataDirectory(options.dataDirectory, log, {
+    const opening = ports.openDirectory({
+      path: options.dataDirectory,
+      log,
+      signal,
+      onProgress,
       onTaken: ending.fail,
-      ...(compressAfter === undefined ? {} : { packing: { ...pace.blocks, newestEvents: compressAfter } }),
+      packing: compressAfter === undefined ? undefined : { ...pace.blocks, newestEvents: compressAfter },
     })
-    // libp2p and the HTTP server are loaded while the thread that writes starts. A failure is thrown where the module is used.
-    const meshCode = import('./start-mesh.ts')
+    // The HTTP server loads while the writer thread starts. If loading fails, the error is thrown where the module is used.
     const hasServer = options.certificateEnds !== undefined
-    await Promise.allSettled([opening, meshCode, hasServer && import('../server/control-server.ts')])
+    await Promise.allSettled([opening, hasServer && import('../server/control-server.ts')])
     const directory = await opening
     ending.onClose(() => directory.close())
-    const { startMesh } = await meshCode
     ending.onClose(keepReserve(directory.path, { clock, log }))
     const { store } = directory
     if (archive === undefined) checkNothingLeft(store, readClusterSettings(store))
@@ -128,6 +131,7 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
       log,
       onProgress,
       signal,
+      createClusterId: ports.createClusterId,
     })
     if (shared !== undefined) ending.onClose(() => shared.close())
     const connect: typeof start.connect = async binding => {
@@ -136,7 +140,7 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
     }
     // One that joins is told first how many partitions there are.
     if (settings !== undefined || !waitsForOthers(options)) await connect(settings ?? options)
-    const mesh = await startMesh({ options, directory, clock })
+    const mesh = await ports.startMesh({ options, directory, clock })
     ending.onClose(() => mesh.stop())
     const standstill = watchStandstill(clock)
     ending.onClose(() => standstill.stop())
@@ -150,7 +154,8 @@ export async function startNode(given: NodeOptions, pace: HistoryPace = {}): Pro
       ...(gate === undefined ? {} : { shared: gate.store }),
       keys: directory.keys,
       clock,
-      random: Math.random,
+      random: ports.random,
+      createSubjectKey: ports.createSubjectKey,
       log,
       timing: options.timing ?? defaultTiming,
       ...(pace.release === undefined ? {} : { release: pace.release }),

@@ -20,7 +20,9 @@ import { keyBytes } from './sealing-key.ts'
 export const referenceOf = (scope: string, subject: string): string =>
   createHmac('sha256', `glyn subject ${scope}`).update(subject).digest('base64url')
 
-export const createSubjectKey = (subject: string, aggregate: AggregateKey): SubjectKey => ({
+export type CreateSubjectKey = (subject: string, aggregate: AggregateKey) => SubjectKey
+
+export const createSubjectKey: CreateSubjectKey = (subject, aggregate) => ({
   id: randomBytes(16).toString('base64url'),
   subject,
   aggregate,

@@ -12,6 +12,7 @@ import type { Rpc } from '../../mesh/rpc.ts'
 import type { AggregateBinding, AggregateHost } from '../../partition/aggregate-host.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import type { Feed } from '../../pubsub/feed.ts'
+import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { LogCopy } from './log-copy.ts'
@@ -20,6 +21,8 @@ export function assembleErasure(init: {
   readonly mesh: Mesh
   readonly rpc: Rpc
   readonly keys: KeyStore
+  /** Generates encryption keys. The default uses `node:crypto`. */
+  readonly createSubjectKey?: CreateSubjectKey | undefined
   readonly clock: Clock
   readonly log: Log
   readonly scope: string
@@ -37,6 +40,7 @@ export function assembleErasure(init: {
     self: mesh.peerId,
     scope,
     store: init.keys,
+    createSubjectKey: init.createSubjectKey,
     rpc,
     clock,
     log,

@@ -34,6 +34,7 @@ import type { Announcer } from '../../registry/announcer.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { LeaderWait } from '../../registry/leader-wait.ts'
 import type { Router } from '../../registry/router.ts'
+import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -54,6 +55,8 @@ export interface NodePartsInit {
   readonly shared?: SharedStore
   /** In memory when left out. Closed by whoever opened it. */
   readonly keys?: KeyStore
+  /** Generates encryption keys. The default uses `node:crypto`. */
+  readonly createSubjectKey?: CreateSubjectKey | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
