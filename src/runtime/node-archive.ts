@@ -1,6 +1,5 @@
 // The archive of a node: a place outside of the cluster that its history is copied to.
 import { type Archiver, archiveEveryMs, createArchiver } from '../backup/archive/archiver.ts'
-import { createKeyCopies } from '../backup/archive/key-copies.ts'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
@@ -100,9 +99,8 @@ export function checkNothingLeft(store: LocalStore, settings: ClusterSettings | 
 /** Until the node closes. */
 export function startArchive(init: {
   readonly archive: ObjectStore
-  /** Where the keys go. */
-  readonly keysTo: ObjectStore | undefined
-  readonly keys: KeyStore
+  readonly keysTo?: ObjectStore | undefined
+  readonly keys?: KeyStore
   readonly clock: Clock
   readonly log: Log
   readonly store: LocalStore
@@ -111,8 +109,8 @@ export function startArchive(init: {
   readonly isServing: () => boolean
   readonly closed: AbortSignal
   readonly everyMs?: number | undefined
-}): Pick<Archiver, 'state' | 'goOnFrom'> {
-  const { archive, keysTo, clock, log, store, parts, closed } = init
+}): Archiver {
+  const { archive, clock, log, store, parts, closed } = init
   const archiver = createArchiver({
     ...{ store: archive, clock, log, copy: parts.logCopy, restorePoints: parts.restorePoints, closed },
     isLeader: () => parts.controller.isLeader() && init.isServing(),
@@ -121,10 +119,6 @@ export function startArchive(init: {
     settings: () => ({ ...init.settings, ...parts.state().settings }),
     seen: () => readSeenArchive(store),
     remember: location => rememberArchive(store, location),
-    keys: keysTo && {
-      location: keysTo.location,
-      copies: createKeyCopies({ place: keysTo, keys: init.keys, cluster: () => init.settings.clusterId }),
-    },
   })
   // Whoever has just started a node wants to see that it works.
   const ends = [

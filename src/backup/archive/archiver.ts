@@ -36,7 +36,6 @@ import {
   type Place,
   pack,
 } from './increment.ts'
-import type { KeyCopies } from './key-copies.ts'
 import { nextPoint } from './next-point.ts'
 import type { ObjectStore } from './object-store.ts'
 import { oneCallAtATime } from './one-call-at-a-time.ts'
@@ -55,6 +54,11 @@ export interface Archiver {
   state(): ArchiveState
   /** Copies what is new, if that is the part of this node. Never rejects; one at a time. */
   work(): Promise<void>
+  /**
+   * Resolves when everything that was acknowledged in the cluster before the call is in the archive, at a complete restore point. Rejects with
+   * UNAVAILABLE and the reason if this node is not the writer or the round failed, and with the reason of the signal if that is aborted.
+   */
+  sync(signal: AbortSignal): Promise<void>
   /** What follows this place cannot be read: the next series after `newest` goes on from there. Null: from the beginning. */
   goOnFrom(place: Place | null, newest: number): void
 }
@@ -74,8 +78,6 @@ export interface ArchiverInit {
   /** The location where this node has seen the archive before; undefined for none. */
   readonly seen: () => string | undefined
   readonly remember: (location: string) => Promise<void>
-  /** Where the keys go, if anywhere. */
-  readonly keys?: { readonly location: string; readonly copies: KeyCopies } | undefined
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
   /** Less, for tests. */
@@ -110,7 +112,6 @@ export function createArchiver(init: ArchiverInit): Archiver {
   let problem: string | null = null
   let progress: ArchiveState['copying'] = null
   let increments: number | null = null
-  let keyProblem: string | null = null
   /** The last series that is there. */
   let newest = 0
   /** Those of the series before the one that is written. */
@@ -206,19 +207,6 @@ export function createArchiver(init: ArchiverInit): Archiver {
     return { ...newSeries, series: series + 1 }
   }
 
-  /** The history does not wait for them: without the newest keys, most of it can be read all the same. */
-  async function copyKeys(): Promise<void> {
-    try {
-      await init.keys?.copies.copy(closed)
-      keyProblem = null
-    } catch (error) {
-      closed.throwIfAborted()
-      const text = error instanceof Error ? error.message : String(error)
-      if (text !== keyProblem) log.warn({ location: init.keys?.location }, `archive: keys: ${text}`)
-      keyProblem = text
-    }
-  }
-
   async function put(
     at: Tail,
     header: Pick<IncrementHeader, 'madeAt' | 'point'>,
@@ -287,8 +275,6 @@ export function createArchiver(init: ArchiverInit): Archiver {
         given.ends.set(partition, { index: last.index, hash: Uint8Array.from(last.hash) })
         bytes += frame.length
         if (bytes < (init.limits?.gatheredBytes ?? gatheredBytes)) continue
-        // All that is in the restore point was encrypted before.
-        await copyKeys()
         at = await put(at, { madeAt, point: null }, given)
         tail = at
         given = { frames: [], ends: new Map(at.ends) }
@@ -361,6 +347,32 @@ export function createArchiver(init: ArchiverInit): Archiver {
     return others.some(part => part.name === at.object) ? { ...at, object: name } : at
   }
 
+  /** The local feed can lag behind the leaders, so only they can confirm that nothing is new. */
+  async function hasLeadersHeads({ ends }: Tail): Promise<boolean> {
+    const heads = await Promise.all(
+      init.partitions().map(async id => [id, await copy.head(id, closed)] as const),
+    )
+    return lagOf(ends, new Map(heads)) === 0
+  }
+
+  function work(): Promise<void> {
+    working ??= look().finally(() => {
+      working = undefined
+    })
+    return working
+  }
+
+  async function sync(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted()
+    // A round that is in progress may have fixed its positions before the call.
+    await working
+    await work()
+    signal.throwIfAborted()
+    const reason = init.isLeader() && !closed.aborted ? problem : 'this node is not the archive writer'
+    if (reason !== null)
+      throw new GlynError('UNAVAILABLE', `the archive ${store.location} is not up to date: ${reason}`)
+  }
+
   async function look(): Promise<void> {
     const isWriter = init.isLeader()
     if (!isWriter) {
@@ -383,14 +395,12 @@ export function createArchiver(init: ArchiverInit): Archiver {
       if (clock.now() - sureMs > sureMsMax || !isCertain || cut !== undefined) tail = null
       tail ??= await findTail()
       const beganMs = clock.wallTime()
-      if (!tail.isPoint || lagOf(tail.ends, init.heads()) > 0) {
+      if (!tail.isPoint || lagOf(tail.ends, init.heads()) > 0 || !(await hasLeadersHeads(tail))) {
         // Whoever forgot the end, or is another disk now, must not get what follows it.
         const isThere =
           tail.object === null || (await store.read(tail.object, closed, { bytesMax: 1 })) !== null
         tail = await copyNew(isThere ? tail : await findTail())
       } else {
-        // Somebody may be forgotten without a new event.
-        await copyKeys()
         completeMs = beganMs
       }
       if (init.seen() !== store.location) await init.remember(store.location)
@@ -437,17 +447,13 @@ export function createArchiver(init: ArchiverInit): Archiver {
       copying: progress,
       problem: problem ?? store.waitsFor() ?? rival() ?? wrongTime(),
       increments,
-      keys: init.keys === undefined ? null : { location: init.keys.location, problem: keyProblem },
+      keys: null,
     }),
     goOnFrom(place, newest) {
       cut = { place, newest }
     },
-    work() {
-      working ??= look().finally(() => {
-        working = undefined
-      })
-      return working
-    },
+    work,
+    sync,
   }
 }
 
