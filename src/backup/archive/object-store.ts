@@ -8,6 +8,16 @@ export interface ListedObject {
   readonly coldClass?: string
 }
 
+export interface ProgressOptions {
+  /** Called whenever a part of the response arrives, so that a slow call can be told from a silent one. */
+  readonly onProgress?: () => void
+}
+
+export interface Removal {
+  /** The bucket is versioned: the name is gone, but the content remains as a noncurrent version. */
+  readonly isVersionKept: boolean
+}
+
 /** Every method rejects with the reason when the location fails. An aborted signal ends a call, as far as the location allows. */
 export interface ObjectStore {
   /** The URL, without credentials. */
@@ -16,19 +26,42 @@ export interface ObjectStore {
   list(
     prefix: string,
     signal: AbortSignal,
-    options?: { readonly after?: string },
+    options?: ProgressOptions & { readonly after?: string },
   ): Promise<readonly ListedObject[]>
   /** Creates the object atomically and durably. Returns false, and changes nothing, if the name is taken. */
   create(name: string, bytes: Buffer, signal: AbortSignal): Promise<boolean>
   /** Returns null if the object does not exist. `bytesMax` reads only its beginning. */
-  read(name: string, signal: AbortSignal, options?: { readonly bytesMax?: number }): Promise<Buffer | null>
+  read(
+    name: string,
+    signal: AbortSignal,
+    options?: ProgressOptions & { readonly bytesMax?: number },
+  ): Promise<Buffer | null>
   /** Succeeds if the object does not exist. Rejects with {@link deletionForbidden} if the location does not allow deleting it. */
-  remove(name: string, signal: AbortSignal): Promise<void>
+  // biome-ignore lint/suspicious/noConfusingVoidType: A location without versions returns nothing.
+  remove(name: string, signal: AbortSignal): Promise<Removal | void>
 }
 
-export const deletionForbidden = (message: string, cause?: unknown): GlynError =>
-  new GlynError('UNAVAILABLE', message, { cause, details: { isDeletionForbidden: true } })
+interface FailureDetails {
+  readonly isPermanent?: boolean
+  readonly isDeletionForbidden?: boolean
+  readonly isCold?: boolean
+}
 
-export const isDeletionForbidden = (error: unknown): boolean =>
-  isGlynError(error) &&
-  (error.details as { readonly isDeletionForbidden?: boolean } | undefined)?.isDeletionForbidden === true
+const detailsOf = (error: unknown): FailureDetails =>
+  (isGlynError(error) ? (error.details as FailureDetails | undefined) : undefined) ?? {}
+
+const failure =
+  (details: FailureDetails) =>
+  (message: string, cause?: unknown): GlynError =>
+    new GlynError('UNAVAILABLE', message, { cause, details })
+
+/** A failure that lasts until an operator acts, such as wrong credentials. */
+export const permanentFailure = failure({ isPermanent: true })
+export const isPermanentFailure = (error: unknown): boolean => detailsOf(error).isPermanent === true
+
+export const deletionForbidden = failure({ isPermanent: true, isDeletionForbidden: true })
+export const isDeletionForbidden = (error: unknown): boolean => detailsOf(error).isDeletionForbidden === true
+
+/** The object exists, but its storage class does not allow reading it. */
+export const coldObject = failure({ isPermanent: true, isCold: true })
+export const isColdObject = (error: unknown): boolean => detailsOf(error).isCold === true

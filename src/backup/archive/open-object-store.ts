@@ -1,9 +1,11 @@
-// Where an archive can be, by its location.
+// Parses, compares and opens the locations of archives and key copies.
+import { realpathSync } from 'node:fs'
+import { basename, dirname, join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { GlynError } from '../../core/errors.ts'
 import { openFolderStore } from './folder-store.ts'
 import type { ObjectStore } from './object-store.ts'
-import { isBucket, openS3Store } from './s3-store.ts'
+import { isBucket, keyPrefixOf, openS3Store } from './s3-store.ts'
 
 export const archiveLocations = 'a folder that is there, such as file:///mnt/archive, or s3://bucket/prefix'
 
@@ -19,14 +21,14 @@ function isFolder(url: URL): boolean {
   }
 }
 
-/** By the text alone. */
+/** Checks only the syntax. */
 export function isArchiveLocation(text: string): boolean {
   if (!URL.canParse(text)) return false
   const url = new URL(text)
   return isFolder(url) || isBucket(url)
 }
 
-/** Whether it can be reached does not matter yet. Throws INVALID_ARGUMENT for what is no place of an archive. */
+/** Does not contact the location. Throws INVALID_ARGUMENT for an invalid one. */
 export async function openObjectStore(location: string): Promise<ObjectStore> {
   if (!isArchiveLocation(location))
     throw new GlynError(
@@ -35,4 +37,50 @@ export async function openObjectStore(location: string): Promise<ObjectStore> {
     )
   const url = new URL(location)
   return isFolder(url) ? openFolderStore(url) : await openS3Store(url)
+}
+
+/**
+ * Whether one location is, or may be, inside the other. Equal bucket names count as one bucket unless their endpoints clearly differ.
+ * Resolves symbolic links with synchronous calls, so use it only at startup. False if either text is no valid location.
+ */
+export function overlaps(a: string, b: string): boolean {
+  if (!isArchiveLocation(a) || !isArchiveLocation(b)) return false
+  const [one, other] = [new URL(a), new URL(b)]
+  if (one.protocol !== other.protocol) return false
+  if (isFolder(one)) return isNested(realFolderOf(one), realFolderOf(other))
+  const services = [serviceOf(one), serviceOf(other)]
+  return (
+    one.host.toLowerCase() === other.host.toLowerCase() &&
+    (services.includes(null) || services[0] === services[1]) &&
+    isNested(keyPrefixOf(one), keyPrefixOf(other))
+  )
+}
+
+const isNested = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a)
+
+/** The path without symbolic links, ending with a separator. */
+function realFolderOf(url: URL): string {
+  const real = (path: string): string => {
+    try {
+      return realpathSync.native(path)
+    } catch {
+      // The folder may not be mounted yet. The first call to it reports that.
+      return dirname(path) === path ? path : join(real(dirname(path)), basename(path))
+    }
+  }
+  return join(real(resolve(fileURLToPath(url))), sep)
+}
+
+/** Identifies the service behind a bucket's endpoint. Null if it is unknown. */
+function serviceOf(url: URL): string | null {
+  const { env } = process
+  const endpoint =
+    url.searchParams.get('endpoint') || env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL'] || ''
+  // Without an endpoint, a profile may still name one.
+  if (!URL.canParse(endpoint)) return null
+  const { hostname, port } = new URL(endpoint)
+  const host = hostname.replace(/\.$/, '')
+  // Amazon's bucket names are global, whichever endpoint is used.
+  if (/\.(amazonaws\.com|api\.aws)$/.test(host)) return 'aws'
+  return `${['localhost', '[::1]'].includes(host) ? '127.0.0.1' : host}:${port}`
 }

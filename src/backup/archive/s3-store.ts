@@ -1,143 +1,141 @@
-// An archive in a bucket of S3, or of a server that speaks its protocol. The client is that of AWS, because people keep their credentials in
-// profiles, single sign-on and roles, all of which it knows. It is large, so it is no dependency: who names a bucket installs it.
-import { createRequire } from 'node:module'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { GlynError } from '../../core/errors.ts'
-import type { ObjectStore } from './object-store.ts'
+// The object store adapter for Amazon S3 and compatible services.
+import { createHash, getFips } from 'node:crypto'
+import { addAbortSignal } from 'node:stream'
+import { type ListedObject, type ObjectStore, permanentFailure } from './object-store.ts'
+import { connectS3, type ListedPage } from './s3-client.ts'
+import { describeS3Error, isLocked, isMissingObject, statusOf } from './s3-errors.ts'
 
-const clientPackage = '@aws-sdk/client-s3'
-/** By itself it tries more often; whoever calls tries again in any case. */
-const attemptsMax = 2
+/** Objects in these classes cannot be read before they are restored. GLACIER_IR can be read at once. */
+const coldClasses = ['GLACIER', 'DEEP_ARCHIVE']
 
-/** What is used of the package. */
-interface S3Module {
-  readonly S3: new (options: object) => S3Client
-}
-type Call<Result> = (input: object, options: { readonly abortSignal: AbortSignal }) => Promise<Result>
-interface S3Client {
-  readonly listObjectsV2: Call<{
-    readonly Contents?: readonly { readonly Key?: string; readonly Size?: number }[]
-    readonly NextContinuationToken?: string
-  }>
-  readonly putObject: Call<unknown>
-  readonly getObject: Call<{ readonly Body?: { transformToByteArray(): Promise<Uint8Array> } }>
-  readonly deleteObject: Call<unknown>
-}
-
-/** `s3://bucket/prefix?endpoint=https://…&region=…`. Both may be left out where the settings of AWS say them. */
+/** Accepts `s3://bucket/prefix`, optionally with `?endpoint=https://…` and `region=…`. */
 export function isBucket(url: URL): boolean {
   const { protocol, host, username, password, searchParams, hash } = url
   const endpoint = searchParams.get('endpoint')
   return (
     protocol === 's3:' &&
     host !== '' &&
+    isDecodable(url) &&
     `${username}${password}${hash}` === '' &&
     [...searchParams].every(([name, value]) => ['endpoint', 'region'].includes(name) && value !== '') &&
     (endpoint === null || (URL.canParse(endpoint) && isEndpoint(new URL(endpoint))))
   )
 }
 
-/** Without a password: everybody who may ask for the status sees it. */
+function isDecodable(url: URL): boolean {
+  try {
+    keyPrefixOf(url)
+    return true
+  } catch {
+    // The path has a `%` that starts no escape sequence.
+    return false
+  }
+}
+
+/** An endpoint must not contain credentials, because `status` shows the location. */
 const isEndpoint = ({ protocol, username, password }: URL): boolean =>
   /^https?:$/.test(protocol) && `${username}${password}` === ''
 
-/** Throws INVALID_ARGUMENT when the package is missing. */
-export async function openS3Store(url: URL): Promise<ObjectStore> {
-  const { S3 } = await load(url)
-  const [endpoint, region] = [url.searchParams.get('endpoint'), url.searchParams.get('region')]
-  const client = new S3({
-    // Other servers know neither the names of hosts by bucket nor, often, regions.
-    ...(endpoint === null ? {} : { endpoint, forcePathStyle: true, region: 'us-east-1' }),
-    ...(region === null ? {} : { region }),
-    maxAttempts: attemptsMax,
-    // Some of them do not know these checksums. What was written is read back in any case.
-    requestChecksumCalculation: 'WHEN_REQUIRED',
-    responseChecksumValidation: 'WHEN_REQUIRED',
-  })
-  const bucket = { Bucket: url.host }
+/** The start of all keys of a location: empty, or a path that ends with a slash. Throws URIError for invalid percent-encoding. */
+export function keyPrefixOf(url: URL): string {
   const folder = decodeURIComponent(url.pathname).replace(/^\/+|\/+$/g, '')
-  const prefix = folder === '' ? '' : `${folder}/`
-  const keyed = (name: string) => ({ ...bucket, Key: `${prefix}${name}` })
+  return folder === '' ? '' : `${folder}/`
+}
+
+/** Throws INVALID_ARGUMENT if the AWS SDK is not installed. */
+export async function openS3Store(url: URL): Promise<ObjectStore> {
+  const send = await connectS3(url)
+  const root = keyPrefixOf(url)
+  const objectOf = (name: string) => ({ Bucket: url.host, Key: `${root}${name}` })
+  const urlOf = (name: string): string => `s3://${url.host}/${root}${name}`
 
   return {
     location: url.href,
-    async list(beginning, abortSignal) {
-      const found: { readonly name: string; readonly bytes: number }[] = []
-      for (let next: string | undefined, isFirst = true; isFirst || next !== undefined; isFirst = false) {
-        const query = { ...bucket, Prefix: `${prefix}${beginning}`, ContinuationToken: next }
-        const page = await said(client.listObjectsV2(query, { abortSignal }))
-        for (const { Key = '', Size = 0 } of page.Contents ?? [])
-          found.push({ name: Key.slice(prefix.length), bytes: Size })
-        next = page.NextContinuationToken
+    async list(prefix, abortSignal, { after = '', onProgress } = {}) {
+      const query = { Bucket: url.host, Prefix: `${root}${prefix}` }
+      const found = new Map<string, ListedObject>()
+      const tokens = new Set<string>()
+      let start: object = after === '' ? {} : { StartAfter: `${root}${after}` }
+      for (;;) {
+        const page = await send(client =>
+          client.listObjectsV2({ ...query, ...start }, { abortSignal }),
+        ).catch((error: unknown) => {
+          throw describeS3Error('ListObjectsV2', urlOf(prefix), error)
+        })
+        onProgress?.()
+        const countBefore = found.size
+        for (const object of objectsOf(page, root)) found.set(object.name, object)
+        if (page.IsTruncated === false) break
+        const token = page.NextContinuationToken ?? ''
+        if (token !== '' && !tokens.has(token)) {
+          tokens.add(token)
+          start = { ContinuationToken: token }
+        } else if (token === '' && page.IsTruncated !== true) break
+        // The token is unusable, but there may be more. A partial listing would pass for a shorter archive.
+        else if (found.size > countBefore) start = { StartAfter: page.Contents?.at(-1)?.Key }
+        else if (page.IsTruncated !== true) break
+        else
+          throw permanentFailure(
+            `ListObjectsV2 ${urlOf(prefix)}: the service reports more objects, but its continuation token is empty or repeats. Check that the service supports paging with ListObjectsV2.`,
+          )
       }
-      return found
+      // Some services ignore StartAfter.
+      return [...found.values()].filter(({ name }) => name > after)
     },
     async create(name, bytes, abortSignal) {
+      const input = { ...objectOf(name), ...checksumOf(bytes), Body: bytes, IfNoneMatch: '*' }
       try {
-        await said(client.putObject({ ...keyed(name), Body: bytes, IfNoneMatch: '*' }, { abortSignal }))
+        await send(client => client.putObject(input, { abortSignal }))
         return true
       } catch (error) {
-        // 409: somebody else creates it at this moment.
-        if ([409, 412].includes(statusOf(error))) return false
-        throw error
+        // With 409, another writer is creating the object. A bucket lock refuses a PUT only if the object exists.
+        if ([409, 412].includes(statusOf(error)) || isLocked(error)) return false
+        throw describeS3Error('PutObject', urlOf(name), error)
       }
     },
-    async read(name, abortSignal, { bytesMax } = {}) {
-      const range = bytesMax === undefined ? {} : { Range: `bytes=0-${bytesMax - 1}` }
+    async read(name, abortSignal, { bytesMax, onProgress } = {}) {
+      const input = {
+        ...objectOf(name),
+        ...(bytesMax === undefined ? {} : { Range: `bytes=0-${bytesMax - 1}` }),
+      }
       try {
-        const { Body } = await said(client.getObject({ ...keyed(name), ...range }, { abortSignal }))
-        return Buffer.from((await Body?.transformToByteArray()) ?? [])
+        const { Body } = await send(client => client.getObject(input, { abortSignal }))
+        onProgress?.()
+        const chunks: Buffer[] = []
+        for await (const chunk of addAbortSignal(abortSignal, Body)) {
+          chunks.push(chunk as Buffer)
+          onProgress?.()
+        }
+        return Buffer.concat(chunks).subarray(0, bytesMax)
       } catch (error) {
-        if (statusOf(error) === 404 && !isBucketMissing(error)) return null
-        throw error
+        if (isMissingObject(error)) return null
+        // No range fits an empty object.
+        if (statusOf(error) === 416) return Buffer.alloc(0)
+        throw describeS3Error('GetObject', urlOf(name), error)
       }
     },
     async remove(name, abortSignal) {
-      await said(client.deleteObject(keyed(name), { abortSignal }))
+      try {
+        const { DeleteMarker } = await send(client => client.deleteObject(objectOf(name), { abortSignal }))
+        return { isVersionKept: DeleteMarker === true }
+      } catch (error) {
+        // Amazon S3 reports success for a missing object, but not every service does.
+        if (isMissingObject(error)) return { isVersionKept: false }
+        throw describeS3Error('DeleteObject', urlOf(name), error)
+      }
     },
   }
 }
 
-/** Beside glyn-node, or in the project in which it is started. */
-async function load(url: URL): Promise<S3Module> {
-  const isMissing = (error: unknown): boolean =>
-    ['ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'].includes((error as NodeJS.ErrnoException).code ?? '')
-  try {
-    return (await import(clientPackage)) as S3Module
-  } catch (error) {
-    if (!isMissing(error)) throw error
-  }
-  try {
-    const path = createRequire(join(process.cwd(), 'package.json')).resolve(clientPackage)
-    return (await import(pathToFileURL(path).href)) as S3Module
-  } catch (cause) {
-    if (!isMissing(cause)) throw cause
-    const text = `archive ${url.href} needs a package that is not installed: npm install ${clientPackage}`
-    throw new GlynError('INVALID_ARGUMENT', text, { cause })
-  }
-}
+const objectsOf = (page: ListedPage, root: string): ListedObject[] =>
+  (page.Contents ?? []).map(({ Key = '', Size = 0, StorageClass = '' }) => ({
+    name: Key.slice(root.length),
+    bytes: Size,
+    ...(coldClasses.includes(StorageClass) ? { coldClass: StorageClass } : {}),
+  }))
 
-interface S3Error extends Error {
-  readonly $metadata?: { readonly httpStatusCode?: number }
-}
-
-const statusOf = (error: unknown): number =>
-  ((error as Error).cause as S3Error | undefined)?.$metadata?.httpStatusCode ?? 0
-const isBucketMissing = (error: unknown): boolean =>
-  ((error as Error).cause as Error | undefined)?.name === 'NoSuchBucket'
-
-/** Messages of servers are often no more than `UnknownError`, and those of a connection that is refused are empty. */
-async function said<Result>(answer: Promise<Result>): Promise<Result> {
-  try {
-    return await answer
-  } catch (error) {
-    const { name, message, $metadata } = error as S3Error
-    const code = (error as NodeJS.ErrnoException).code
-    const status = $metadata?.httpStatusCode === undefined ? '' : `, status ${$metadata.httpStatusCode}`
-    const text = [...new Set([name, code, message])]
-      .filter(part => part !== undefined && part !== '')
-      .join(': ')
-    throw new GlynError('UNAVAILABLE', `${text}${status}`, { cause: error })
-  }
-}
+/** Buckets with Object Lock require a checksum. Every service knows Content-MD5, but Node.js has no MD5 in FIPS mode. */
+const checksumOf = (bytes: Buffer): object =>
+  getFips() === 1
+    ? { ChecksumSHA256: createHash('sha256').update(bytes).digest('base64') }
+    : { ContentMD5: createHash('md5').update(bytes).digest('base64') }
