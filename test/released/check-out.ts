@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { repository } from '../e2e/real-node.ts'
 
 /** Commits by release, oldest first, as the table of CONTRIBUTING.md has them: their nodes and data must go on working. */
@@ -21,6 +22,16 @@ export interface Checkout {
   close(): void
 }
 
+/** Compares the lock files of two checkouts. The version of the project itself changes with every release and installs nothing. */
+export function hasSamePackages(one: string, other: string): boolean {
+  const packagesOf = (folder: string): object => {
+    const lock = readFileSync(join(folder, 'package-lock.json'), 'utf8')
+    const { packages } = JSON.parse(lock) as { readonly packages: Readonly<Record<string, object>> }
+    return { ...packages, '': { ...packages[''], version: null } }
+  }
+  return isDeepStrictEqual(packagesOf(one), packagesOf(other))
+}
+
 /** Of a release, such as 0.1.0, or of any commit. Throws when git does not know it. Installs its packages if they are others than those of this checkout. */
 export function checkOut(revision: string): Checkout {
   const git = (...args: readonly string[]): Buffer =>
@@ -32,8 +43,8 @@ export function checkOut(revision: string): Checkout {
   const close = (): void => rmSync(folder, { recursive: true, force: true })
   try {
     execFileSync('tar', ['-x', '-C', folder], { input: git('archive', commit) })
-    const hasSamePackages = git('diff', '--name-only', commit, '--', 'package-lock.json').length === 0
-    if (hasSamePackages) symlinkSync(join(repository, 'node_modules'), join(folder, 'node_modules'))
+    if (hasSamePackages(folder, repository))
+      symlinkSync(join(repository, 'node_modules'), join(folder, 'node_modules'))
     else execFileSync('npm', ['ci'], { cwd: folder, stdio: 'inherit' })
   } catch (error) {
     close()

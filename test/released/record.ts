@@ -1,6 +1,6 @@
 // `node test/released/record.ts <revision>`: what users of a release have on their disks, made by the release itself, and what it says
 // of it. Run once for each release that changes what is stored; `released-data.test.ts` opens all of them for ever.
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createWorkplace, eventually, repository, run } from '../e2e/real-node.ts'
 import { checkOut, lastRelease } from './check-out.ts'
@@ -8,8 +8,10 @@ import { questions } from './questions.ts'
 
 const revision = process.argv[2] ?? lastRelease
 const folder = join(repository, 'test/released', revision)
-const config = join(repository, 'test/released/config')
 const place = createWorkplace()
+// The stack traces of parked events are stored, and must not name the folder of this checkout.
+const config = join(place.folder, 'config')
+cpSync(join(repository, 'test/released/config'), config, { recursive: true })
 const { folder: checkout, close } = checkOut(revision)
 
 async function say(...args: readonly string[]): Promise<string> {
@@ -54,7 +56,7 @@ try {
     answers.push({ question, answer: linesOf(await say(...question, '--json')) })
   writeFileSync(join(folder, 'answers.json'), `${JSON.stringify(answers, null, 2)}\n`)
   await node.kill('SIGTERM')
-  rmSync(join(folder, 'node/lock'), { force: true })
+  for (const name of ['lock', 'disk.reserve']) rmSync(join(folder, 'node', name), { force: true })
 } finally {
   await place.close()
   close()

@@ -13,7 +13,12 @@ interface Recorded {
 }
 
 const released = join(repository, 'test/released')
-const options = { topic: 'bank_events', aggregates: [], configDirectory: join(released, 'config') }
+const options = {
+  topic: 'bank_events',
+  name: 'one',
+  aggregates: [],
+  configDirectory: join(released, 'config'),
+}
 const releases = readdirSync(released).filter(name => existsSync(join(released, name, 'answers.json')))
 t.ok(releases.includes('0.1.0'))
 

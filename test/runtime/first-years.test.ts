@@ -58,13 +58,13 @@ t.test(
     })
     let aheadMs = 0
     const clock: Clock = { ...systemClock, wallTime: () => systemClock.wallTime() + aheadMs }
-    const options = { clock, releaseLevel: thisRelease.understood }
+    const options = { clock, releaseLevel: thisRelease.needed }
     const cluster = createMemoryCluster({ partitions })
     t.teardown(() => cluster.stop())
     for (const name of ['a', 'b', 'c']) await cluster.start(name, { ...options, ...before })
     await settle(cluster)
     await eventually(
-      () => cluster.nodes.every(({ parts }) => parts.state().level === thisRelease.understood),
+      () => cluster.nodes.every(({ parts }) => parts.state().level === thisRelease.needed),
       'all of them understand unique values',
     )
 
