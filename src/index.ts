@@ -1,7 +1,14 @@
 // The public library: everything that `import … from 'glyn-node'` offers. The only barrel.
 
 export type { ClusterActivity, Flow, FlowBox, FlowLine, Speed, SpeedItem } from './api/activity.ts'
-export type { ArchiveState } from './api/archive-status.ts'
+export type { ArchiveApi, ArchiveRepair, ArchiveSync } from './api/archive-api.ts'
+export type {
+  ArchiveRepairProgress,
+  ArchiveRepairReport,
+  DamagedArchiveObject,
+  RepairedArchiveObject,
+} from './api/archive-repair.ts'
+export type { ArchiveState, KeyCopyState } from './api/archive-status.ts'
 export type {
   ConsumeOptions,
   ConsumerDefinition,
@@ -57,6 +64,7 @@ export type {
   ForgetOptions,
   GivenAppend,
   GivenAppendResult,
+  KeyCopyReport,
   LeaveProgress,
   LoadedAggregate,
   LoadedDefinitions,

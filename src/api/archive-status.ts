@@ -8,8 +8,10 @@ export interface ArchiveState {
   readonly isWriter: boolean
   /** ISO 8601: when the newest restore point was made. Null: none that this node knows of. */
   readonly restorePoint: string | null
-  /** ISO 8601: all that was acknowledged by then can be restored. Later than the restore point when nothing has happened since. */
+  /** ISO 8601: all that was acknowledged by then can be restored and, with `--keys-to`, decrypted. In an idle cluster it is later than the restore point. */
   readonly completeUntil: string | null
+  /** With `--keys-to`: what `completeUntil` would be if the keys did not count. */
+  readonly eventsCompleteUntil?: string | null | undefined
   /** How far it has the history, where this node has written or read that. */
   readonly token?: string | undefined
   /** Entries, while there is much to copy. */
@@ -30,6 +32,18 @@ export interface ArchiveState {
     | undefined
   /** The pieces that this node has seen there: where another one sees many and this one none, it is another place. Null: it has not looked. */
   readonly increments: number | null
-  /** The place that the keys of encrypted data are copied to, and why that fails, in words. Null: there is none. */
-  readonly keys: { readonly location: string; readonly problem: string | null } | null
+  /** The copy of the encryption keys, or null without `--keys-to`. */
+  readonly keys: KeyCopyState | null
+}
+
+/** The copy of the encryption keys (`--keys-to`), in the status of a node. */
+export interface KeyCopyState {
+  /** The URL, without credentials. */
+  readonly location: string
+  /** Why the newest keys are not in the copy. */
+  readonly problem: string | null
+  /** ISO 8601: the copy has every key that existed at this time. Null until the writer has completed a round. */
+  readonly copiedAt?: string | null | undefined
+  /** Why old copies, which may hold destroyed keys, are still in the location. */
+  readonly cleanupProblem?: string | null | undefined
 }

@@ -44,7 +44,9 @@ const subjectReport = schemaOf<SubjectReport>()(
     reference: z.string().describe('Stands for the subject in the files of keys.'),
     complete: z
       .boolean()
-      .describe('Every member has destroyed its keys, and the log of every aggregate says so.'),
+      .describe(
+        'Every member has destroyed its keys, the log of every aggregate says so, and the keys have left the key copy.',
+      ),
     members: z.array(
       z.object({
         peerId: z.string(),
@@ -58,6 +60,17 @@ const subjectReport = schemaOf<SubjectReport>()(
     notReached: z
       .array(z.object({ text: z.string(), nodes: z.array(z.string()) }))
       .describe('Where its data may still be, with what to do about it, and the names of the members.'),
+    keyCopy: z
+      .object({
+        location: z.string(),
+        isRemoved: z.boolean().describe('False while the removal is pending.'),
+        problem: z.string().nullable(),
+        otherClusters: z
+          .array(z.string())
+          .describe('The ids of other clusters that have keys in the same location.'),
+      })
+      .optional()
+      .describe('With `--keys-to`: whether the keys have left the key copy.'),
   }),
 )
 

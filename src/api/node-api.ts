@@ -17,6 +17,7 @@ import type { QueryStatus } from '../query/query.ts'
 import type { HandlerFunction } from '../reaction/define-handler.ts'
 import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { ClusterActivity, Flow, Speed, SpeedItem } from './activity.ts'
+import type { ArchiveApi } from './archive-api.ts'
 import type { NodeStatus, PlacementStatus, SharedSettings } from './cluster-status.ts'
 import type { ConsumeOptions, ConsumersApi, ParkedEventsApi } from './consumers-api.ts'
 import type { Deletion } from './deletion.ts'
@@ -30,7 +31,13 @@ import type { FoundList, Story } from './story-api.ts'
 import type { TokensApi } from './tokens-api.ts'
 
 export type { LeaveProgress } from '../cluster/decommission/leaving.ts'
-export type { ForgetOptions, MemberMemory, NotReached, SubjectReport } from '../erasure/forgetting.ts'
+export type {
+  ForgetOptions,
+  KeyCopyReport,
+  MemberMemory,
+  NotReached,
+  SubjectReport,
+} from '../erasure/forgetting.ts'
 export type { LostKeys } from '../erasure/lost-keys.ts'
 export type {
   DiskStatus,
@@ -298,6 +305,8 @@ export interface NodeApi extends InspectionApi, MemberApi {
   readonly leftBehind: LeftBehindApi
   /** Who may do what over HTTP. */
   readonly tokens: TokensApi
+  /** Waits for the archive, or repairs it. */
+  readonly archive: ArchiveApi
   /** The same with their hashes, by name, as this node knows them now: for the server in front of it. */
   accessTokens(): ReadonlyMap<string, AccessToken>
   /**

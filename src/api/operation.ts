@@ -125,6 +125,7 @@ export type Method =
   | `processes.${MethodsOf<NodeApi['processes']>}`
   | `failures.${MethodsOf<NodeApi['failures']>}`
   | `leftBehind.${MethodsOf<NodeApi['leftBehind']>}`
+  | `archive.${MethodsOf<NodeApi['archive']>}`
   | `tokens.${MethodsOf<NodeApi['tokens']>}`
 
 /** `json`: one value. `lines`: one value per line. `text`: as its media type says. All named by `named`. */

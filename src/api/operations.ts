@@ -1,5 +1,6 @@
 // All that a node can be asked over HTTP, by `METHOD /path`.
 import { aggregateOperations } from './aggregate-operations.ts'
+import { archiveOperations } from './archive-operations.ts'
 import { clusterOperations } from './cluster-operations.ts'
 import { consumerOperations, handlerOperations } from './consumer-operations.ts'
 import { failureOperations } from './failure-operations.ts'
@@ -21,6 +22,7 @@ const all = {
   ...failureOperations,
   ...storyOperations,
   ...clusterOperations,
+  ...archiveOperations,
   ...tokenOperations,
 }
 
@@ -64,4 +66,5 @@ export type CalledApi = Pick<
   | 'leftBehind'
   | 'consumers'
   | 'tokens'
+  | 'archive'
 >

@@ -107,6 +107,10 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         completeUntil: time()
           .nullable()
           .describe('All that was acknowledged by then can be restored. Null: nothing yet.'),
+        eventsCompleteUntil: time()
+          .nullable()
+          .optional()
+          .describe('With `--keys-to`: what `completeUntil` would be if the keys did not count.'),
         token: z
           .string()
           .optional()
@@ -123,7 +127,19 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           .describe('With `--keep-local`: old entries of this node whose events rest there only.'),
         increments: count().nullable().describe('Pieces that were seen there.'),
         keys: z
-          .object({ location: z.string(), problem: z.string().nullable() })
+          .object({
+            location: z.string(),
+            problem: z.string().nullable(),
+            copiedAt: time()
+              .nullable()
+              .optional()
+              .describe('The copy has every key that existed at this time.'),
+            cleanupProblem: z
+              .string()
+              .nullable()
+              .optional()
+              .describe('Why old copies, which may hold destroyed keys, are still in the location.'),
+          })
           .nullable()
           .describe('Where the keys of encrypted data are copied to. Null: nowhere.'),
       })

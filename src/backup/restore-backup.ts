@@ -17,7 +17,7 @@ import type { Entry } from '../raft/entry.ts'
 import { entryBytes } from '../raft/entry-bytes.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import { hashEntry } from '../store/hash-entry.ts'
-import type { KnownKeys } from '../store/key-store.ts'
+import type { KeyStore } from '../store/key-store.ts'
 import type { LocalStore, PartitionWrite } from '../store/store.ts'
 import { syncDirectory } from '../store/sync-directory.ts'
 import type { BackupHeader, BackupSummary } from './backup-contents.ts'
@@ -33,7 +33,7 @@ export interface RestoreOptions {
   readonly signal: AbortSignal
   readonly onProgress?: (header: BackupHeader, entries: number) => void
   /** The keys of encrypted data, by the id of the cluster that the backup is of. */
-  readonly keysOf?: (cluster: string) => AsyncIterable<KnownKeys>
+  readonly loadKeys?: (cluster: string, into: KeyStore) => Promise<unknown>
 }
 
 export interface RestoreSummary extends BackupSummary {
@@ -128,8 +128,7 @@ async function fill(
     const { peerId } = identity
     const own = { store, peerId, clusterId: uuidv7(), timeMs: Date.now() }
     const summary = await fillStore(source, name, { ...options, ...own })
-    const keys = options.keysOf?.(summary.cluster.clusterId) ?? []
-    for await (const known of keys) await opened.keys.join(known)
+    await options.loadKeys?.(summary.cluster.clusterId, opened.keys)
     return summary
   } finally {
     await opened.close()

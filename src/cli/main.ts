@@ -197,6 +197,11 @@ const commands: readonly { readonly name: string; readonly summary: string; read
     load: async context => (await import('./commands/backup.ts')).createBackupCommand(context),
   },
   {
+    name: 'archive',
+    summary: 'wait for the archive, repair it, or delete the keys of a retired cluster',
+    load: async context => (await import('./commands/archive.ts')).createArchiveCommand(context),
+  },
+  {
     name: 'restore',
     summary: 'make a new data directory from a backup',
     load: async context => (await import('./commands/restore.ts')).createRestoreCommand(context),

@@ -44,6 +44,7 @@ export type RemoteNode = Pick<
   | 'leftBehind'
   | 'consumers'
   | 'tokens'
+  | 'archive'
   | 'subscribe'
   | 'publish'
   | 'subscribers'

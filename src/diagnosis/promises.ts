@@ -18,6 +18,7 @@ import {
   ofRefusedCommands,
   ofTimers,
 } from './watchers/code.ts'
+import { ofKeyCopy, ofOtherKeyLocations } from './watchers/key-copies.ts'
 import {
   ofAddresses,
   ofCertificate,
@@ -309,7 +310,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     patienceMs: 60_000,
     meanwhile: 'it is tried again all the time',
     toldWithinMs: 130_000,
-    find: ofArchive,
+    find: sources => [...ofArchive(sources), ...ofKeyCopy(sources)],
   },
   {
     name: 'same-archive',
@@ -320,7 +321,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     // Each member looks so often.
     toldWithinMs: 600_000 + clusterLookMs,
     about: 'cluster',
-    find: ofOtherArchives,
+    find: sources => [...ofOtherArchives(sources), ...ofOtherKeyLocations(sources)],
   },
   {
     name: 'old-events',

@@ -4,9 +4,10 @@ import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { CreateSubjectKey } from '../store/event-cipher.ts'
-import type { KeyStore } from '../store/key-store.ts'
+import type { KeyStore, SubjectKey } from '../store/key-store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import { createForgetting, type Forgetting } from './forgetting.ts'
+import { type GatherKeysInit, gatherKeys } from './gather-keys.ts'
 import { createKeyExchange } from './key-exchange.ts'
 import { createKeyGate, type KeyGate } from './key-gate.ts'
 import { createLostKeySearch, type LostKeySearch, type LostKeySearchInit } from './lost-keys.ts'
@@ -27,6 +28,7 @@ export interface ErasureInit {
   readonly isConnected: (peerId: string) => boolean
   /** Peer ids. */
   readonly votersOf: (partition: number) => readonly string[]
+  readonly voterSets: GatherKeysInit['voterSets']
   readonly partitionOf: (aggregate: AggregateKey) => number
   readonly leads: (partition: number) => boolean
   /** On this node, which leads the partition. */
@@ -47,6 +49,10 @@ export interface Erasure extends Forgetting {
   readonly gate: KeyGate
   /** Calls the listener whenever keys were destroyed: nothing that was opened with them may be shown any more. */
   onForgotten(listener: () => void): void
+  /** Calls the listener with the keys that this node has generated or received. */
+  onNewKeys(listener: (keys: readonly SubjectKey[]) => void): void
+  /** See {@link gatherKeys}. */
+  gatherKeys(signal: AbortSignal): Promise<void>
   /** Resolves when what was forgotten while this node was away is known, after some seconds at most. */
   whenReady(): Promise<void>
   roleChanged(partition: number, role: { readonly isLeader: boolean; readonly canServe: boolean }): void
@@ -58,6 +64,7 @@ export function createErasure(init: ErasureInit): Erasure {
   const { self, scope, store, rpc, clock, members } = init
   const tombstones = createTombstones(init)
   const listeners: (() => void)[] = []
+  const newKeyListeners: ((keys: readonly SubjectKey[]) => void)[] = []
   const exchange = createKeyExchange({
     ...init,
     members: () => members().map(({ peerId }) => peerId),
@@ -66,6 +73,9 @@ export function createErasure(init: ErasureInit): Erasure {
       for (const listener of listeners) listener()
     },
     onUntold: tombstones.wake,
+    onNewKeys(keys) {
+      for (const listener of newKeyListeners) listener(keys)
+    },
   })
   const isUsed = (): boolean => init.hasSubjects || !store.isEmpty()
   const gate = createKeyGate({ self, exchange, clock, isUsed })
@@ -76,6 +86,8 @@ export function createErasure(init: ErasureInit): Erasure {
     aggregatesOf: reference => store.keysOf(reference).map(({ aggregate }) => aggregate),
     gate,
     onForgotten: listener => void listeners.push(listener),
+    onNewKeys: listener => void newKeyListeners.push(listener),
+    gatherKeys: signal => gatherKeys({ ...init, exchange }, signal),
     lostKeys: createLostKeySearch({ ...init, exchange }),
     whenReady: () => exchange.whenReady(),
     roleChanged(partition, { isLeader, canServe }) {

@@ -50,6 +50,20 @@ export interface SubjectReport extends KeysReport {
    * a subject that nothing was encrypted for.
    */
   readonly notReached: readonly NotReached[]
+  /** The state of the key copy. Left out without `--keys-to`, and while no member has forgotten the subject. */
+  readonly keyCopy?: KeyCopyReport | undefined
+}
+
+/** Whether the keys of a forgotten subject have left the key copy (`--keys-to`). */
+export interface KeyCopyReport {
+  /** The URL of the key copy, without credentials. */
+  readonly location: string
+  /** False while the removal is pending. */
+  readonly isRemoved: boolean
+  /** Why the removal is pending. */
+  readonly problem: string | null
+  /** The ids of other clusters that have keys in the same location. Their copies are not changed. */
+  readonly otherClusters: readonly string[]
 }
 
 /** What became of the keys. */
@@ -58,7 +72,7 @@ export interface KeysReport {
   readonly subject: string
   /** Stands for the subject in the files of keys. */
   readonly reference: string
-  /** Every member has destroyed its keys, and the log of every aggregate says so. */
+  /** Every member has destroyed its keys, the log of every aggregate says so, and the keys have left the key copy. */
   readonly complete: boolean
   readonly members: readonly MemberMemory[]
 }

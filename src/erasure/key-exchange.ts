@@ -46,6 +46,8 @@ export interface KeyExchangeInit {
   readonly onDestroyed: (keys: readonly SubjectKey[]) => void
   /** There are more destroyed keys than before: also such as never were here whole. */
   readonly onUntold?: () => void
+  /** Called with the keys that this node did not have before, once they are durable. */
+  readonly onNewKeys?: (keys: readonly SubjectKey[]) => void
 }
 
 export interface KeyExchange {
@@ -120,6 +122,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     const fresh = known.keys.filter(({ id }) => store.find(id) === undefined)
     const destroyed = await store.join(known)
     if (destroyed.length > 0) init.onDestroyed(destroyed)
+    if (fresh.length > 0) init.onNewKeys?.(fresh)
     const isGone = ({ key, subject }: SubjectKey): boolean => key === null || store.isForgotten(subject)
     if (destroyed.length > 0 || fresh.some(isGone)) init.onUntold?.()
   }

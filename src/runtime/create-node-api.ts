@@ -1,5 +1,6 @@
 // All that a running node does when it is asked: put together from one file for each kind of call, and what is a line or two.
 
+import type { ArchiveApi } from '../api/archive-api.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
 import { checkPositive, checkSelection, checkSharedSettings } from '../api/check-arguments.ts'
 import { createCommandId } from '../api/command-id.ts'
@@ -35,6 +36,7 @@ import { createNodeInspection } from '../diagnosis/inspection/node-inspection.ts
 import { createSharedInspection } from '../diagnosis/inspection/shared-inspection.ts'
 import { createSpeed } from '../diagnosis/speed.ts'
 import { createStatusApi } from '../diagnosis/status-api.ts'
+import type { KeysReport, SubjectReport } from '../erasure/forgetting.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { AggregateBinding } from '../partition/aggregate-host.ts'
@@ -50,6 +52,7 @@ import { checkMoment } from '../time/moment.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import { createTokensApi } from './access-tokens.ts'
 import { createAggregateApi } from './aggregate-api.ts'
+import type { AddKeyCopy } from './archive/forget-in-copy.ts'
 import { createConsumerLeaders } from './consumer-leaders.ts'
 import { createConsumerList } from './consumer-list.ts'
 import { createConsumersApi } from './consumers.ts'
@@ -99,6 +102,8 @@ export function createNodeApi(init: {
   readonly pluginProblems: readonly string[]
   readonly certificateEnds: () => Date | null
   readonly archive: () => ArchiveState | null
+  readonly archiveApi: ArchiveApi
+  readonly addKeyCopy: AddKeyCopy
   readonly ending: Pick<NodeEnding, 'isServing' | 'close' | 'whenClosed'>
   readonly readiness: NodeApi['readiness']
   /** Aborted when the node closes. */
@@ -131,6 +136,17 @@ export function createNodeApi(init: {
         plainReasons: keys => findPlainReasons(store, keys, partitions),
       }),
   })
+
+  /** Adds the key copy and what cannot be reached to what the members say about a subject. */
+  async function reportOn(
+    asked: Promise<KeysReport>,
+    { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+  ): Promise<SubjectReport> {
+    const deadline = clock.now() + timeoutMs
+    const keys = await asked
+    const report = { ...keys, notReached: await notReached(keys.reference) }
+    return await init.addKeyCopy(report, { timeoutMs: deadline - clock.now(), signal })
+  }
 
   async function findLostKeys({
     timeoutMs = timeoutMsMax,
@@ -296,6 +312,7 @@ export function createNodeApi(init: {
       ...{ queries: queries.host, consumerList: list, node: parkedByAll },
     }),
     tokens: createTokensApi({ tokens: () => parts.state().tokens, controller: parts.controller, clock }),
+    archive: init.archiveApi,
     accessTokens: () => parts.state().tokens,
     async learnAccessTokens({ timeoutMs = learnTokensMs } = {}) {
       await parts.catchUp({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })
@@ -338,16 +355,14 @@ export function createNodeApi(init: {
           `subject is ${subject}, which keeps claims unique; allowed: yours`,
         )
       const given = { ...options, timeoutMs: checkPositive('timeoutMs', timeoutMs) }
-      const report = await parts.erasure.forget(subject, given)
-      return { ...report, notReached: await notReached(report.reference) }
+      return await reportOn(parts.erasure.forget(subject, given), given)
     },
     async forgetStatus(subject, { timeoutMs = subscribersTimeoutMs, signal } = {}) {
       const options = {
         timeoutMs: checkPositive('timeoutMs', timeoutMs),
         ...(signal === undefined ? {} : { signal }),
       }
-      const report = await parts.erasure.status(subject, options)
-      return { ...report, notReached: await notReached(report.reference) }
+      return await reportOn(parts.erasure.status(subject, options), options)
     },
 
     async deleteAggregate(type, id, { timeoutMs = changeTimeoutMs, signal } = {}) {

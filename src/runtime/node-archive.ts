@@ -7,7 +7,6 @@ import { GlynError } from '../core/errors.ts'
 import { formatDuration } from '../core/format.ts'
 import type { Log } from '../core/log.ts'
 import { readSeenArchive, rememberArchive } from '../platform/node-settings.ts'
-import type { KeyStore } from '../store/key-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
@@ -29,24 +28,6 @@ export async function openArchive(
     'INVALID_ARGUMENT',
     `archive is ${location}, and the events rest in ${shared.location}, not on the nodes; allowed: the backups of that database`,
   )
-}
-
-/** Throws INVALID_ARGUMENT where whoever gets the archive gets the keys, too. */
-export async function openKeyPlace(
-  location: string | undefined,
-  archive: ObjectStore | undefined,
-  { openObjectStore }: Pick<NodePorts, 'openObjectStore'>,
-): Promise<ObjectStore | undefined> {
-  if (location === undefined) return undefined
-  const place = await openObjectStore(location)
-  const allowed = 'allowed: another place than that of the archive, which has what they encrypt'
-  if (archive === undefined)
-    throw new GlynError('INVALID_ARGUMENT', `keysTo is ${location}, and there is no archive; ${allowed}`)
-  const folder = (text: string): string => `${text.replace(/\/+$/, '')}/`
-  const [one, other] = [folder(place.location), folder(archive.location)]
-  if (one.startsWith(other) || other.startsWith(one))
-    throw new GlynError('INVALID_ARGUMENT', `keysTo is ${location}; ${allowed}`)
-  return place
 }
 
 /** Throws INVALID_ARGUMENT where no old events could ever leave this node, and somebody believes that they do. */
@@ -99,8 +80,6 @@ export function checkNothingLeft(store: LocalStore, settings: ClusterSettings | 
 /** Until the node closes. */
 export function startArchive(init: {
   readonly archive: ObjectStore
-  readonly keysTo?: ObjectStore | undefined
-  readonly keys?: KeyStore
   readonly clock: Clock
   readonly log: Log
   readonly store: LocalStore

@@ -39,7 +39,7 @@ interface Sources {
 
 /** Of every node: nothing in it knows where these are. */
 const everywhere =
-  'logs, traces, error texts in `status` (until the node is restarted), exports (also unfinished ones, *.part), copies of the keys, and what was sent to other systems: delete them yourself'
+  'logs, traces, error texts in `status` (until the node is restarted), exports (also unfinished ones, *.part), copies of the key files that you made, and what was sent to other systems: delete them yourself'
 
 /** Which of them are deleted or have ended, and so get no word that a subject is forgotten. Only those that this node leads, and can load. */
 export async function endedHere(

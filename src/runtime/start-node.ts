@@ -33,17 +33,19 @@ import { loadReactions } from '../reaction/load-reactions.ts'
 import { canPark } from '../reaction/reaction.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
+import { openKeyLocation } from './archive/node-key-copy.ts'
+import { startBackups } from './archive/start-backups.ts'
 import { createNodeApi } from './create-node-api.ts'
 import { formCluster, joinCluster, settle, waitsForOthers, waitUntil } from './enter-cluster.ts'
 import { attachNode, type GlynStore } from './glyn-store.ts'
 import { learnHeads } from './learn-heads.ts'
 import { createLeavingBounds } from './leaving-bounds.ts'
-import { checkKeepLocal, checkNothingLeft, openArchive, openKeyPlace, startArchive } from './node-archive.ts'
+import { checkKeepLocal, checkNothingLeft, openArchive } from './node-archive.ts'
 import { createNodeEnding } from './node-ending.ts'
 import type { CompleteNodeOptions, NodeOptions } from './node-options.ts'
 import { type NodePorts, systemPorts } from './node-ports.ts'
 import { startQueries } from './node-queries.ts'
-import { connectOldHistory, type HistoryPace, startOldHistory } from './old-history.ts'
+import { connectOldHistory, type HistoryPace } from './old-history.ts'
 import { assembleNode } from './parts/assemble-node.ts'
 import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
@@ -79,7 +81,7 @@ export async function startNode(
     })
     checkShareable(loaded.bindings, shared)
     const archive = await openArchive(options.archive, shared, ports)
-    const keysTo = await openKeyPlace(options.keysTo, archive, ports)
+    const keysTo = await openKeyLocation(options.keysTo, archive, ports)
     const reacting = await gatherReactions(options)
     const pluginProblems = [...loaded.problems, ...reacting.problems]
     let aggregateProblems = loaded.problems
@@ -226,7 +228,6 @@ export async function startNode(
     const closed = new AbortController()
     ending.onClose(() => closed.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping')))
     log.info({ peerId: mesh.peerId, clusterId, addresses: mesh.addresses() }, 'node: ready')
-    const copying = { clock, log, store, parts, settings, isServing: ending.isServing, closed: closed.signal }
     const { keepLocalMs } = options
     const boundOf = createLeavingBounds({
       ...{ self: mesh.peerId, rpc: parts.rpc, parts, store, queries, newestEntries: pace.newestEntries },
@@ -236,17 +237,24 @@ export async function startNode(
       isArchiveEnough: options.archiveAlone === true,
       isConnected: peerId => mesh.isConnected(peerId),
     })
-    const archiveState =
-      archive === undefined || oldHistory === undefined
-        ? () => null
-        : startOldHistory(oldHistory, {
-            ...{ archive, boundOf, keepLocalMs, pace, cluster: () => clusterId },
-            ...copying,
-            archiver: startArchive({
-              ...{ archive, keysTo, keys: directory.keys, everyMs: pace.archiveEveryMs },
-              ...copying,
-            }),
-          })
+    const backups = startBackups({
+      self: mesh.peerId,
+      clock,
+      random: ports.random,
+      log,
+      store,
+      keys: directory.keys,
+      parts,
+      settings,
+      archive,
+      oldHistory,
+      keysTo,
+      boundOf,
+      keepLocalMs,
+      pace,
+      isServing: ending.isServing,
+      closed: closed.signal,
+    })
     const aggregates = loaded.bindings
     /** Its code is new. */
     let tellProcess = (_: string): void => {}
@@ -298,7 +306,9 @@ export async function startNode(
       },
       ...{ historyProblems, pluginProblems, ending, readiness, closed: closed.signal },
       certificateEnds: options.certificateEnds ?? (() => null),
-      archive: archiveState,
+      archive: backups.state,
+      archiveApi: backups.api,
+      addKeyCopy: backups.addKeyCopy,
     })
     if (wrapper !== undefined) {
       const { append } = api

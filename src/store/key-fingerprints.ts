@@ -23,7 +23,7 @@ export function createKeyFingerprints(): KeyFingerprints {
     toggle(item, state) {
       const bucket = bucketOf(item)
       const before = sums[bucket] ?? 0
-      sums[bucket] = xor48(before, hash48(`${state} ${item}`))
+      sums[bucket] = combineFingerprints(before, hash48(`${state} ${item}`))
     },
     all: () => [...sums],
   }
@@ -41,6 +41,7 @@ function hash48(text: string): number {
   return (high >>> 8) * 2 ** 24 + (low >>> 8)
 }
 
-const xor48 = (one: number, other: number): number =>
+/** Returns the fingerprint of two disjoint sets of items together. */
+export const combineFingerprints = (one: number, other: number): number =>
   ((Math.floor(one / 2 ** 24) ^ Math.floor(other / 2 ** 24)) >>> 0) * 2 ** 24 +
   (((one % 2 ** 24) ^ (other % 2 ** 24)) >>> 0)

@@ -378,6 +378,7 @@ export function createCoreNode(
       },
       clock: systemClock,
     }),
+    archive: { sync: noArchive, repair: noArchive },
     accessTokens: () => cluster.tokens,
     async learnAccessTokens() {},
     processes: { refused: noProcess, retryRefused: noProcess, dropRefused: noProcess },
@@ -810,3 +811,6 @@ const nothingFails = async (): Promise<never> => {
 
 const timings = createTimings()
 timings.add('counter Add', 3, 'done')
+
+const noArchive = (): Promise<never> =>
+  Promise.reject(new GlynError('INVALID_ARGUMENT', 'this node runs without an archive'))

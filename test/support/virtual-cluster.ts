@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import type { Test } from 'tap'
 import { v4 as uuidv4, v7 as uuidv7 } from 'uuid'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
-import { readKeyCopies } from '../../src/backup/archive/key-copies.ts'
 import { type ArchiveMoment, archiveAsBackup } from '../../src/backup/archive/read-archive.ts'
+import { loadKeyCopy } from '../../src/backup/keys/read-key-copy.ts'
 import { fillStore } from '../../src/backup/restore-backup.ts'
 import type { Log } from '../../src/core/log.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
@@ -198,9 +198,11 @@ function createWorld(seed: number) {
       const own = { store, peerId: name, clusterId: createClusterId(), timeMs: clock.wallTime(), signal }
       const summary = await fillStore(source, from.archive, own)
       if (from.keys === undefined) return summary
-      const copy = { cluster: summary.cluster.clusterId, signal }
-      for await (const known of readKeyCopies(bucket(from.keys).open(name, clock), copy))
-        await keys.join(known)
+      await loadKeyCopy(bucket(from.keys).open(name, clock), {
+        cluster: summary.cluster.clusterId,
+        into: keys,
+        signal,
+      })
       return summary
     },
   }

@@ -1,6 +1,6 @@
 // `forget`: destroys the keys of a subject on every node, and shows who has confirmed.
 import { Command } from 'commander'
-import type { LostKeys, MemberMemory, SubjectReport } from '../../api/node-api.ts'
+import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { confirm, refuseUnasked } from '../confirm.ts'
@@ -23,7 +23,7 @@ Examples:
 There is no way back: no node and no backup of glyn-node can read the data of its events again, and nothing is stored for
 this subject any more. A node that is away forgets when it comes back, before it shows anything.
 It ends with a list of what it cannot reach, such as read models of your own and logs. See docs/erasure.md.
-Exit code: 0 when every member has confirmed, 4 when some have not yet.`
+Exit code: 0 when every member has confirmed and the keys have left the key copy (--keys-to), 4 while either is pending.`
 
 interface ForgetFlags extends TargetFlags {
   readonly lostKeys?: boolean
@@ -135,6 +135,7 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
     noteOf(member),
   ])
   await write(io.stdout, formatTable(io, ['node', 'peer id', 'state', 'keys', 'note'], rows))
+  if (report.keyCopy !== undefined) await writeLine(io.stdout, describeKeyCopy(report.keyCopy))
   await writeLine(io.stdout, asCalled(io, sumUp(report, isStatus)))
   // A node of the first release does not say.
   const notReached = report.notReached ?? []
@@ -145,6 +146,9 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
     await writeLine(io.stdout, `- ${asCalled(io, showText(text))}${where}`)
   }
 }
+
+const describeKeyCopy = ({ location, isRemoved, problem }: KeyCopyReport): string =>
+  showText(`key copy ${location}: ${isRemoved ? 'the keys are removed' : `pending, because ${problem}`}`)
 
 const stateInWords = ({ state }: MemberMemory): string =>
   state === 'forgotten' ? 'has forgotten' : state === 'remembers' ? 'remembers' : 'has not confirmed'
@@ -162,6 +166,8 @@ function sumUp(report: SubjectReport, isStatus: boolean): string {
   if (complete) return `${subject} is forgotten on all ${members.length} members`
   const count = members.filter(({ state }) => state === 'forgotten').length
   if (count === 0 && isStatus) return `${subject} is not forgotten`
+  if (count === members.length && report.keyCopy?.isRemoved === false)
+    return `the keys of ${subject} are destroyed on all ${count} members, but a restore could still bring them back. The cluster keeps trying; check with \`glyn-node forget ${subject} --status\``
   if (count === members.length)
     return `the keys of ${subject} are destroyed on all ${count} members; the logs that tell read models follow by themselves: \`glyn-node forget ${subject} --status\``
   return `${subject} is forgotten on ${count} of ${members.length} members; the others follow by themselves: \`glyn-node forget ${subject} --status\``

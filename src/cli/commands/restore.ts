@@ -3,9 +3,9 @@ import { createReadStream } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import { readKeyCopies } from '../../backup/archive/key-copies.ts'
 import { openObjectStore } from '../../backup/archive/open-object-store.ts'
 import { missingPoint, removedSince } from '../../backup/backup-contents.ts'
+import { loadKeyCopy } from '../../backup/keys/read-key-copy.ts'
 import { type RestoreSummary, restoreBackup } from '../../backup/restore-backup.ts'
 import { toFileError } from '../../backup/run-export.ts'
 import { type ArchivedFlags, openArchived } from '../archived.ts'
@@ -65,7 +65,7 @@ export function createRestoreCommand({ io }: CommandContext): Command {
               signal,
               ...(place === undefined
                 ? {}
-                : { keysOf: (cluster: string) => readKeyCopies(place, { cluster, signal }) }),
+                : { loadKeys: (cluster, into) => loadKeyCopy(place, { cluster, into, signal }) }),
               onProgress: (header, entries) => bar.update(entries, entriesIn(header), `${entries} entries`),
             },
           ),

@@ -43,6 +43,7 @@ function formatStatus(io: Io, status: NodeStatus): string {
     formatDisk(status),
     `cluster    ${cluster.id}, topic ${cluster.topic}, scope ${cluster.scope}, level ${levelOf(cluster)}\n`,
     formatArchive(status),
+    formatKeyCopy(status),
     formatUpgrade(status),
     `partitions ${cluster.partitions} and the controller, up to ${cluster.replicas} voters each; this node leads ${led.length}; ` +
       (leaderless.length === 0
@@ -105,12 +106,22 @@ function formatArchive({ archive }: NodeStatus): string {
   const point =
     restorePoint === null
       ? 'no restore point yet'
-      : `restore point of ${restorePoint}, complete until ${completeUntil === null ? 'then' : `${ago(completeUntil)} ago`}`
+      : `restore point of ${restorePoint}, ${completeUntil === null ? 'not confirmed to be complete' : `complete until ${ago(completeUntil)} ago`}`
   const progress =
     copying === null ? '' : `, ${Math.floor((100 * copying.done) / copying.total)} % of the rest copied`
   const old =
     left === undefined ? '' : `; the events of ${left.entries} old entries of this node rest there only`
   return `archive    ${location}: ${point}${progress}${old}${problem === null ? '' : `; ${problem}`}\n`
+}
+
+function formatKeyCopy({ archive }: NodeStatus): string {
+  if (archive?.keys == null) return ''
+  const { location, copiedAt, problem } = archive.keys
+  const age =
+    copiedAt == null
+      ? 'not copied yet'
+      : `copied ${formatDuration(Math.max(0, Date.now() - Date.parse(copiedAt)))} ago`
+  return `keys       ${location}: ${age}${problem === null ? '' : `; ${problem}`}\n`
 }
 
 /** A node of an earlier release says nothing about them. */

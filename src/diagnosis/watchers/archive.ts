@@ -2,7 +2,6 @@
 import { formatDuration } from '../../core/format.ts'
 import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
-import { ofKeys } from './key-copies.ts'
 
 /** An archive with more pieces has been there for some time: each member looks every ten minutes. */
 const emptyMax = 100
@@ -10,24 +9,24 @@ const emptyMax = 100
 const behindMsMax = 60_000
 
 /** By the member that copies. */
-export function ofArchive({ self, running, nowMs, hasKeys }: StatusSources): Finding[] {
+export function ofArchive({ self, running, nowMs }: StatusSources): Finding[] {
   const archive = running.find(({ peerId }) => peerId === self)?.archive
   if (archive?.isWriter !== true) return []
-  const { location, completeUntil, copying, problem } = archive
-  const keys = hasKeys ? ofKeys(archive.keys) : []
+  // The key copy has its own check.
+  const { location, copying, problem, eventsCompleteUntil: completeUntil = archive.completeUntil } = archive
   const behindMs = completeUntil === null ? null : nowMs - Date.parse(completeUntil)
   if (problem === null && copying !== null) {
     const percent = Math.floor((100 * copying.done) / copying.total)
     const what = `the history is being copied to the archive ${location}`
-    return [...keys, { id: 'copying', what, todo: `${percent} % are there`, tone: 'passing' }]
+    return [{ id: 'copying', what, todo: `${percent} % are there`, tone: 'passing' }]
   }
-  if (problem === null && (behindMs ?? 0) < behindMsMax) return keys
+  if (problem === null && (behindMs ?? 0) < behindMsMax) return []
   const what =
     behindMs === null
       ? `nothing can be restored from the archive ${location} yet, as far as this node knows`
       : `the archive ${location} is ${formatDuration(behindMs)} behind`
   const todo = 'cure that; what is missing waits on the nodes and is copied by itself'
-  return [...keys, { id: 'behind', what, because: problem ?? undefined, todo }]
+  return [{ id: 'behind', what, because: problem ?? undefined, todo }]
 }
 
 /** Whoever copies next has to go on in the same place. */

@@ -1,15 +1,61 @@
 // Checks the copy of the encryption keys (`--keys-to`).
-import type { ArchiveState } from '../../api/archive-status.ts'
+import type { ArchiveState, KeyCopyState } from '../../api/archive-status.ts'
+import { formatDuration } from '../../core/format.ts'
 import type { Finding } from '../promise.ts'
+import type { StatusSources } from '../status-sources.ts'
 
-export function ofKeys(keys: ArchiveState['keys']): Finding[] {
-  const about = { id: 'keys', todo: null }
-  if (keys == null) {
-    const what =
-      'the archive has no keys, so encrypted data cannot be read after a restore: name another place for them with --keys-to'
-    return [{ ...about, what, tone: 'note' }]
-  }
-  if (keys.problem === null) return []
-  const what = `the newest keys are not copied to ${keys.location}, so some encrypted data could not be read after a restore`
-  return [{ ...about, what, because: keys.problem }]
+/** The keys are copied every ten seconds. */
+const lagMsMax = 60_000
+
+/** Reported by the member that writes the archive. */
+export function ofKeyCopy({ self, running, nowMs, hasKeys }: StatusSources): Finding[] {
+  const archive = running.find(({ peerId }) => peerId === self)?.archive
+  if (archive?.isWriter !== true) return []
+  if (archive.keys !== null) return [...ofLag(archive.keys, nowMs), ...ofCleanup(archive.keys)]
+  if (!hasKeys) return []
+  const what = 'the archive has no keys, so encrypted data cannot be read after a restore'
+  return [
+    { id: 'keys', what, todo: 'start all members with --keys-to and a separate location', tone: 'note' },
+  ]
+}
+
+function ofLag({ location, problem, copiedAt }: KeyCopyState, nowMs: number): Finding[] {
+  const lagMs = copiedAt == null ? null : nowMs - Date.parse(copiedAt)
+  if (problem === null && (lagMs ?? 0) < lagMsMax) return []
+  const age = lagMs === null ? '' : ` (the copy is ${formatDuration(lagMs)} old)`
+  return [
+    {
+      id: 'keys',
+      what: `the newest keys are not copied to ${location}${age}, so some encrypted data could not be read after a restore`,
+      because: problem ?? undefined,
+      todo: 'check the key location; copying resumes automatically',
+    },
+  ]
+}
+
+function ofCleanup({ location, cleanupProblem }: KeyCopyState): Finding[] {
+  if (cleanupProblem == null) return []
+  return [
+    {
+      id: 'keys-kept',
+      what: `old key copies stay in ${location}, so forgotten subjects can still be decrypted with them`,
+      because: cleanupProblem,
+      todo: 'use a key location that allows deletion and has no versioning or Object Lock',
+    },
+  ]
+}
+
+/** Any full member can become the writer, so all of them need the same key location. */
+export function ofOtherKeyLocations({ running, state }: StatusSources): Finding[] {
+  const writer = running.find(({ archive }) => archive?.isWriter === true)
+  if (writer?.archive == null) return []
+  const describe = ({ keys }: ArchiveState): string =>
+    keys == null ? 'no key location' : `the key location ${keys.location}`
+  const expected = describe(writer.archive)
+  return running.flatMap(({ peerId, name, archive }): Finding[] => {
+    if (archive == null || state.nodes.get(peerId)?.role !== 'full' || describe(archive) === expected)
+      return []
+    const what = `node ${name} has ${describe(archive)}, and node ${writer.name}, which writes the archive, has ${expected}`
+    return [{ id: `${peerId}/keys`, what, todo: 'start all members with the same --keys-to' }]
+  })
 }

@@ -50,6 +50,14 @@ export function assembleErasure(init: {
         .map(({ peerId, name }) => ({ peerId, name })),
     isConnected: peerId => mesh.isConnected(peerId),
     votersOf: partition => engine.status(partition)?.configuration.voters.map(peerIdOf) ?? [],
+    voterSets: () =>
+      init.dataPartitions().map(partition => {
+        const here = engine.status(partition)
+        const isReplica =
+          here !== undefined &&
+          [...here.configuration.voters, ...here.configuration.learners].includes(here.id)
+        return (isReplica ? here.configuration : state().wanted.get(partition))?.voters.map(peerIdOf) ?? []
+      }),
     partitionOf: init.partitionOf,
     partitions: init.dataPartitions,
     history: init.logCopy,

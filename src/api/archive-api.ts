@@ -1,0 +1,35 @@
+// What any member can ask of the archive. The member that writes the archive does the work.
+import type { ArchiveRepairProgress, ArchiveRepairReport } from './archive-repair.ts'
+import type { ReadOptions } from './queries-api.ts'
+
+export const archiveSyncMsDefault = 60_000
+export const archiveRepairMsDefault = 60_000
+
+/** What `sync` has made restorable. */
+export interface ArchiveSync {
+  /** The URL of the archive, without credentials. */
+  readonly location: string
+  /** ISO 8601: the time of the newest restore point. */
+  readonly restorePoint: string | null
+  /** The URL of the key copy, or null if the cluster runs without `--keys-to`. */
+  readonly keyLocation: string | null
+}
+
+/** The report of a finished repair, or the progress of one that is still running. */
+export type ArchiveRepair =
+  | ({ readonly isDone: true } & ArchiveRepairReport)
+  | ({ readonly isDone: false } & ArchiveRepairProgress)
+
+/** The archive of a cluster that runs with `--archive`. Without an archive, the methods throw INVALID_ARGUMENT. */
+export interface ArchiveApi {
+  /**
+   * Resolves when every command that was acknowledged before the call can be restored: it is in the archive, and its keys are in the key copy.
+   * Retries until `timeoutMs` (default 60,000), and then throws UNAVAILABLE or TIMEOUT with the reason.
+   */
+  sync(options?: ReadOptions): Promise<ArchiveSync>
+  /**
+   * Reads the whole archive, and rewrites missing and damaged objects. If that takes longer than `timeoutMs` (default 60,000), the call returns the
+   * progress and the repair continues. Call it again to wait for the same repair.
+   */
+  repair(options?: ReadOptions): Promise<ArchiveRepair>
+}

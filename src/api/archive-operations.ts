@@ -1,0 +1,68 @@
+// The HTTP routes of the archive.
+import { z } from 'zod'
+import {
+  type ArchiveRepair,
+  type ArchiveSync,
+  archiveRepairMsDefault,
+  archiveSyncMsDefault,
+} from './archive-api.ts'
+import { type Operation, timeoutMs } from './operation.ts'
+import { count, schemaOf, time } from './schema-of.ts'
+
+const archiveSync = schemaOf<ArchiveSync>()(
+  'ArchiveSync',
+  z.object({
+    location: z.string(),
+    restorePoint: time().nullable().describe('The time of the newest restore point.'),
+    keyLocation: z.string().nullable().describe('Null if the cluster runs without `--keys-to`.'),
+  }),
+)
+
+const archiveRepair = schemaOf<ArchiveRepair>()(
+  'ArchiveRepair',
+  z.union([
+    z.object({
+      isDone: z.literal(true),
+      location: z.string(),
+      checked: count().describe('The number of objects that were checked.'),
+      repaired: z.array(z.object({ name: z.string(), problem: z.string(), newName: z.string() })),
+      damaged: z.array(
+        z.object({
+          name: z.string(),
+          problem: z.string(),
+          reason: z.string().describe('Why the object was not repaired.'),
+          isSuperseded: z.boolean().describe('The newest restore point does not need the object.'),
+        }),
+      ),
+      cold: count().describe(
+        'The number of objects that were skipped because they are in a cold storage class.',
+      ),
+    }),
+    z.object({ isDone: z.literal(false), done: count(), total: count() }),
+  ]),
+)
+
+export const archiveOperations = {
+  'POST /v1/archive/sync': {
+    id: 'syncArchive',
+    group: 'cluster',
+    right: 'operate',
+    summary: 'Returns when every acknowledged command is in the archive, and its keys are in the key copy',
+    parameters: [timeoutMs],
+    answers: { 200: { json: archiveSync } },
+    errors: ['TIMEOUT'],
+    call: { method: 'archive.sync', timeoutMs: archiveSyncMsDefault },
+  },
+  'POST /v1/archive/repair': {
+    id: 'repairArchive',
+    group: 'cluster',
+    right: 'operate',
+    summary: 'Reads the whole archive, and rewrites missing and damaged objects',
+    description:
+      'After `timeoutMs` the response has the progress, and the repair continues. Repeat the request to wait for the same repair.',
+    parameters: [timeoutMs],
+    answers: { 200: { json: archiveRepair } },
+    errors: ['TIMEOUT'],
+    call: { method: 'archive.repair', timeoutMs: archiveRepairMsDefault },
+  },
+} satisfies Readonly<Record<string, Operation>>

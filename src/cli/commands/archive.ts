@@ -1,0 +1,113 @@
+// `archive`: waits for the archive, repairs it, and deletes the key copy of a retired cluster.
+import { Command } from 'commander'
+import type { ArchiveApi } from '../../api/archive-api.ts'
+import type { ArchiveRepairReport } from '../../api/archive-repair.ts'
+import { asCalled } from '../as-called.ts'
+import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
+import { parseDuration } from '../parse-arguments.ts'
+import { createProgressBar } from '../progress-bar.ts'
+import { showText } from '../show-value.ts'
+import { untilStopped } from '../stopping.ts'
+import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
+import { createDeleteKeysCommand } from './delete-keys.ts'
+
+/** Each request waits this long for the repair, and then returns its progress. */
+const repairPollMs = 2000
+
+const examples = `
+Examples:
+  $ glyn-node archive sync                   returns when everything so far can be restored
+  $ glyn-node archive repair                 checks every object now, and rewrites damaged ones
+  $ glyn-node archive delete-keys file:///mnt/keys --cluster 0199f0c1-7b7e-7c4c-9d5e-2b1f6a3c8d01
+
+"sync" and "repair" work through any member of a cluster that runs with --archive. See docs/archive.md.`
+
+type Flags = TargetFlags & { readonly json?: boolean }
+
+export function createArchiveCommand(context: CommandContext): Command {
+  return new Command('archive')
+    .description('Waits for the archive, repairs it, or deletes the key copy of a retired cluster.')
+    .addHelpText('after', examples)
+    .addCommand(createSyncCommand(context))
+    .addCommand(createRepairCommand(context))
+    .addCommand(createDeleteKeysCommand(context))
+}
+
+function createSyncCommand({ io }: CommandContext): Command {
+  const command = new Command('sync')
+    .description(
+      'Returns when every acknowledged command is in the archive, and its keys are in the key copy.',
+    )
+    .option('--timeout <duration>', 'how long to wait before failing with exit code 4 (default 1m)')
+    .option('--json', 'one JSON object')
+  return addTargetOptions(command).action(async (flags: Flags & { readonly timeout?: string }) => {
+    const timeoutMs = parseDuration('--timeout', flags.timeout ?? '1m')
+    await withControlClient(io, flags, async client => {
+      const synced = await client.archive.sync({ timeoutMs })
+      if (flags.json === true) return await writeJson(io.stdout, synced)
+      const lines = [
+        `Everything so far is archived in ${synced.location}.`,
+        ...(synced.restorePoint === null ? [] : [`restore point  ${synced.restorePoint}`]),
+        ...(synced.keyLocation === null ? [] : [`keys           ${synced.keyLocation}`]),
+      ]
+      await writeLine(io.stdout, lines.join('\n'))
+    })
+  })
+}
+
+function createRepairCommand({ io, setExitCode }: CommandContext): Command {
+  const command = new Command('repair')
+    .description('Reads the whole archive, and rewrites missing and damaged objects. Deletes nothing.')
+    .option('--json', 'one JSON object')
+    .addHelpText(
+      'after',
+      '\nExit code: 0 if the newest restore point can be restored afterwards, and 6 otherwise. See docs/archive-repair.md.',
+    )
+  return addTargetOptions(command).action(async (flags: Flags) => {
+    await withControlClient(io, flags, async client => {
+      const report = await untilStopped(io, 'the cluster continues the repair', signal =>
+        awaitRepair(io, client.archive, signal),
+      )
+      if (report.cold > 0 || report.damaged.some(({ isSuperseded }) => !isSuperseded)) setExitCode(6)
+      if (flags.json === true) await writeJson(io.stdout, report)
+      else await writeLine(io.stdout, asCalled(io, describeRepair(report)))
+    })
+  })
+}
+
+async function awaitRepair(io: Io, archive: ArchiveApi, signal: AbortSignal): Promise<ArchiveRepairReport> {
+  const bar = createProgressBar(io, 'repair')
+  try {
+    for (;;) {
+      const repair = await archive.repair({ timeoutMs: repairPollMs, signal })
+      if (repair.isDone) {
+        const { isDone: _, ...report } = repair
+        return report
+      }
+      bar.update(repair.done, repair.total, `${repair.done} of ${repair.total} objects`)
+    }
+  } finally {
+    bar.stop()
+  }
+}
+
+function describeRepair({ location, checked, repaired, damaged, cold }: ArchiveRepairReport): string {
+  const lines = [
+    `${location}: ${checked} objects checked, ${repaired.length} repaired, ${damaged.length} still damaged`,
+    ...repaired.flatMap(({ name, problem, newName }) => [
+      `repaired  ${name}`,
+      `          ${problem}`,
+      `          rewritten as ${newName}`,
+    ]),
+    ...damaged.flatMap(({ name, problem, reason, isSuperseded }) => [
+      `damaged   ${name}${isSuperseded ? ' (the newest restore point does not need it)' : ''}`,
+      `          ${problem}`,
+      `          not repaired: ${reason}`,
+    ]),
+  ]
+  if (cold > 0)
+    lines.push(
+      `${cold} objects are in a cold storage class and were not checked. Move them back to a standard class.`,
+    )
+  return lines.map(line => showText(line)).join('\n')
+}

@@ -1,0 +1,81 @@
+// `archive delete-keys`: deletes the key copy of a retired cluster. Nothing else does, because the other cluster may be production.
+import { Command } from 'commander'
+import { openObjectStore } from '../../backup/archive/open-object-store.ts'
+import { withRetries } from '../../backup/archive/retrying-store.ts'
+import { deleteKeyCopy, type KeyCopyListing, listKeyCopies } from '../../backup/keys/read-key-copy.ts'
+import { GlynError } from '../../core/errors.ts'
+import { systemClock } from '../../platform/system-clock.ts'
+import { confirm, refuseUnasked } from '../confirm.ts'
+import { type CommandContext, writeJson, writeLine } from '../io.ts'
+import { untilStopped } from '../stopping.ts'
+
+const deleting = { what: 'deleting keys', done: 'deleted' }
+
+const details = `
+After a restore, the keys of the old cluster stay in the key location, and a subject that you forget in the new cluster can still be
+decrypted with them. Delete them when the old cluster is stopped for good and "glyn-node archive sync" has succeeded in the new one.
+Earlier restore points can then be decrypted only with the keys of the new cluster. See docs/key-copies.md.`
+
+interface Flags {
+  readonly cluster: string
+  readonly yes?: boolean
+  readonly json?: boolean
+}
+
+export function createDeleteKeysCommand({ io, setExitCode }: CommandContext): Command {
+  return new Command('delete-keys')
+    .description('Deletes the key copy of a retired cluster. Needs no running node.')
+    .argument('<location>', 'the key location, as in --keys-to')
+    .requiredOption('--cluster <id>', 'the cluster whose keys are deleted')
+    .option('--yes', 'do not ask')
+    .option('--json', 'one JSON object')
+    .addHelpText('after', details)
+    .action(async (url: string, { cluster, yes, json }: Flags) => {
+      if (yes !== true) refuseUnasked(io, deleting)
+      const store = withRetries(await openObjectStore(url), { clock: systemClock, random: Math.random })
+      const { location } = store
+      const copies = await untilStopped(io, 'nothing was deleted', signal => listKeyCopies(store, signal))
+      const copy = copies.find(found => found.cluster === cluster)
+      if (copy === undefined) {
+        const found =
+          copies.length === 0
+            ? 'It has no keys at all'
+            : `It has the keys of ${copies.map(describe).join(', ')}`
+        throw new GlynError(
+          'ENTITY_NOT_FOUND',
+          `${location} has no keys of cluster ${JSON.stringify(cluster)}. ${found}`,
+        )
+      }
+      const remaining = copies.filter(other => other !== copy)
+      const rest =
+        remaining.length === 0
+          ? 'This is the only key copy there.'
+          : `The keys of ${remaining.map(describe).join(', ')} stay.`
+      if (yes !== true)
+        await confirm(
+          io,
+          'delete',
+          `The keys of ${describe(copy)} are deleted from ${location}. ${rest}`,
+          deleting,
+        )
+      const { objects, isVersionKept } = await untilStopped(
+        io,
+        'run the command again to delete the rest',
+        signal => deleteKeyCopy(store, { cluster, signal }),
+      )
+      if (isVersionKept) setExitCode(4)
+      if (json === true) return await writeJson(io.stdout, { location, cluster, objects, isVersionKept })
+      await writeLine(
+        io.stdout,
+        `The keys of cluster ${cluster} are deleted from ${location} (${objects} objects).`,
+      )
+      if (isVersionKept)
+        await writeLine(
+          io.stderr,
+          'warning: the bucket has versioning turned on and still has the keys. Delete their noncurrent versions.',
+        )
+    })
+}
+
+const describe = ({ cluster, writtenAt }: KeyCopyListing): string =>
+  `cluster ${cluster}${writtenAt === null ? '' : ` (last written ${writtenAt})`}`

@@ -1,0 +1,77 @@
+// Starts everything that a node does with its archive and its key copy.
+import type { ArchiveApi } from '../../api/archive-api.ts'
+import type { ArchiveState } from '../../api/archive-status.ts'
+import { archiveEveryMs } from '../../backup/archive/archiver.ts'
+import type { LeavingBound } from '../../backup/archive/leave-blocks.ts'
+import type { ObjectStore } from '../../backup/archive/object-store.ts'
+import { startKeyCopier } from '../../backup/keys/key-copier.ts'
+import type { ClusterSettings } from '../../cluster/cluster-state.ts'
+import type { Log } from '../../core/log.ts'
+import type { KeyStore } from '../../store/key-store.ts'
+import type { LocalStore } from '../../store/store.ts'
+import { startArchive } from '../node-archive.ts'
+import { type HistoryPace, type OldHistory, startOldHistory } from '../old-history.ts'
+import type { NodeParts } from '../parts/node-parts.ts'
+import { createArchiveApi, type RunningArchive } from './archive-api.ts'
+import { type AddKeyCopy, createForgetInCopy } from './forget-in-copy.ts'
+import { withKeyCopy } from './node-key-copy.ts'
+import type { WriterCallsInit } from './writer-calls.ts'
+
+export interface BackupsInit extends WriterCallsInit {
+  readonly parts: NodeParts
+  readonly archive: ObjectStore | undefined
+  readonly oldHistory: OldHistory | undefined
+  readonly keysTo: ObjectStore | undefined
+  readonly keys: KeyStore
+  readonly store: LocalStore
+  readonly settings: ClusterSettings
+  readonly log: Log
+  readonly isServing: () => boolean
+  readonly boundOf: (partition: number) => Promise<LeavingBound>
+  readonly keepLocalMs: number | undefined
+  readonly pace: HistoryPace
+}
+
+export interface Backups {
+  /** Null without `--archive`. */
+  state(): ArchiveState | null
+  readonly api: ArchiveApi
+  readonly addKeyCopy: AddKeyCopy
+}
+
+/** Runs until `closed` is aborted. */
+export function startBackups(init: BackupsInit): Backups {
+  const running = startRunningArchive(init)
+  return {
+    state: () => running?.state() ?? null,
+    api: createArchiveApi(init, running),
+    addKeyCopy: createForgetInCopy(init, running?.keyCopier),
+  }
+}
+
+function startRunningArchive(init: BackupsInit): RunningArchive | undefined {
+  const { archive, oldHistory, keysTo, parts, pace } = init
+  if (archive === undefined || oldHistory === undefined) return undefined
+  const { clusterId } = init.settings
+  const archiver = startArchive({ ...init, archive, everyMs: pace.archiveEveryMs })
+  const history = startOldHistory(oldHistory, { ...init, archive, archiver, cluster: () => clusterId })
+  const keyCopier =
+    keysTo &&
+    startKeyCopier({
+      ...init,
+      store: keysTo,
+      cluster: clusterId,
+      signal: init.closed,
+      intervalMs: pace.archiveEveryMs ?? archiveEveryMs,
+      isWriter: () => parts.controller.isLeader(),
+      archive: archiver.state,
+      gatherKeys: parts.erasure.gatherKeys,
+      onNewKeys: parts.erasure.onNewKeys,
+    })
+  return {
+    state: () => withKeyCopy(history(), keyCopier),
+    sync: archiver.sync,
+    repair: options => history.repair(options),
+    keyCopier,
+  }
+}
