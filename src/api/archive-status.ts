@@ -20,10 +20,14 @@ export interface ArchiveState {
   readonly problem: string | null
   /** What this node has found damaged there, in words. */
   readonly damage?: string | null | undefined
+  /** ISO 8601: when the whole archive was last verified. Null: never, or this node is not the writer. */
+  readonly verifiedAt?: string | null | undefined
   /** Old events of this node that rest there only. Left out: all of them stay here, too. */
   readonly left?:
     | {
         readonly entries: number
+        /** The archive that holds them. It differs from the configured one while that is not known to be a copy. */
+        readonly location?: string | undefined
         /** Why others stay that are old enough, in words. */
         readonly heldUpBy: string | null
         /** Why they cannot be read now. */

@@ -121,8 +121,14 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           .describe('Entries, while there are many.'),
         problem: z.string().nullable(),
         damage: z.string().nullable().optional().describe('What was found damaged there.'),
+        verifiedAt: z.string().nullable().optional().describe('When the whole archive was last verified.'),
         left: z
-          .object({ entries: count(), heldUpBy: z.string().nullable(), problem: z.string().nullable() })
+          .object({
+            entries: count(),
+            location: z.string().optional().describe('The archive that holds them.'),
+            heldUpBy: z.string().nullable(),
+            problem: z.string().nullable(),
+          })
           .optional()
           .describe('With `--keep-local`: old entries of this node whose events rest there only.'),
         increments: count().nullable().describe('Pieces that were seen there.'),
