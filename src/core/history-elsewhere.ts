@@ -33,6 +33,14 @@ export class HistoryElsewhere extends GlynError {
   }
 }
 
+/** Whether an error message says that offloaded events could not be fetched. Status keeps only the message of a reader's last error. */
+export const isArchiveWait = (message: string | undefined): boolean =>
+  /\brest in the archive (\S+ )?only, and /.test(message ?? '')
+
+/** The advice for a query, handler, process manager or consumer that waits for offloaded events. */
+export const archiveWaitAdvice =
+  'it continues automatically when the archive delivers the events; check that the archive is reachable and undamaged'
+
 /** The archive has failed to give them, here or on the node that was asked. */
 export const isArchiveFailure = (error: unknown): boolean =>
   isGlynError(error) &&

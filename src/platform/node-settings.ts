@@ -18,7 +18,7 @@ const secondClusterSetting = 'secondCluster'
 const newestReadSetting = 'newestRead'
 const readySetting = 'ready'
 const recoverySetting = 'recovery'
-const checkedSetting = 'archiveChecked'
+const verificationSetting = 'archiveVerification'
 
 /** Undefined for a node that belongs to no cluster yet. */
 export function readClusterSettings(store: Pick<LocalStore, 'settings'>): ClusterSettings | undefined {
@@ -110,23 +110,37 @@ export const readRemoval = (store: Pick<LocalStore, 'settings'>): string | undef
 export const readSeenArchive = (store: Pick<LocalStore, 'settings'>): string | undefined =>
   store.settings().get(archiveSetting)
 
-/** Where the archive was found whole to, in the round that reads all of it. Null: a new round begins. */
-export function readCheckedPlace(store: Pick<LocalStore, 'settings'>): CheckedPlace | null {
-  const text = store.settings().get(checkedSetting)
-  return text === undefined ? null : (JSON.parse(text) as CheckedPlace)
+/** The progress of the archive's verification, as the writer last sent it. */
+export function readVerification<Progress>(store: Pick<LocalStore, 'settings'>): Progress | null {
+  const text = store.settings().get(verificationSetting)
+  return text === undefined ? null : (JSON.parse(text) as Progress)
 }
 
-export async function rememberCheckedPlace(store: LocalStore, place: CheckedPlace | null): Promise<void> {
-  const settings = { [checkedSetting]: place === null ? null : JSON.stringify(place) }
+export async function rememberVerification(store: LocalStore, progress: object): Promise<void> {
+  const settings = { [verificationSetting]: JSON.stringify(progress) }
   await store.write({ partitions: [], snapshots: [], settings })
 }
 
-interface CheckedPlace {
-  readonly series: number
-  readonly number: number
+/** For each partition with offloaded events, the index of the last offloaded entry. */
+export function offloadedThrough(
+  store: Pick<LocalStore, 'settings' | 'archivable'>,
+): ReadonlyMap<number, number> {
+  const through = new Map<number, number>()
+  const partitions = readClusterSettings(store)?.partitions ?? 0
+  for (let partition = 1; partition <= partitions; partition += 1) {
+    const last = store.archivable?.lastArchived(partition)
+    if (last !== undefined) through.set(partition, last.lastIndex)
+  }
+  return through
 }
 
+/** Once events are offloaded, the stored location says where they are, and only {@link moveArchive} changes it. */
 export async function rememberArchive(store: LocalStore, location: string): Promise<void> {
+  if (readSeenArchive(store) === undefined || offloadedThrough(store).size === 0)
+    await moveArchive(store, location)
+}
+
+export async function moveArchive(store: LocalStore, location: string): Promise<void> {
   await store.write({ partitions: [], snapshots: [], settings: { [archiveSetting]: location } })
 }
 

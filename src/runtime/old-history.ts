@@ -1,25 +1,32 @@
-// Old events of this node in the archive: they come back for whoever reads them, and are left there when everybody is done with them.
+// Connects a node to the old events in its archive: it fetches them for readers, offloads them, and verifies and repairs the archive.
 
+import type { ArchiveRepairOptions, ArchiveRepairReport } from '../api/archive-repair.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
 import { takeTurns } from '../backup/archive/archive-turns.ts'
 import type { Archiver } from '../backup/archive/archiver.ts'
-import { createArchiveCheck } from '../backup/archive/check-archive.ts'
+import { startArchiveCheck } from '../backup/archive/check-archive.ts'
 import { createBlockFetch } from '../backup/archive/fetch-blocks.ts'
-import { createLeaving, type LeavingBound } from '../backup/archive/leave-blocks.ts'
+import type { Place } from '../backup/archive/increment.ts'
+import { createLeaving, type Leaving, type LeavingBound } from '../backup/archive/leave-blocks.ts'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
+import { oneCallAtATime } from '../backup/archive/one-call-at-a-time.ts'
 import type { Clock } from '../core/clock.ts'
 import type { ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
-import { readCheckedPlace, rememberCheckedPlace } from '../platform/node-settings.ts'
 import type { LocalStore } from '../store/store.ts'
-import { repeat } from '../time/waiting.ts'
+import { backoffMs, pause, repeat } from '../time/waiting.ts'
+import { type OffloadLocation, trackOffloadLocation } from './offload-location.ts'
 import type { NodeParts } from './parts/node-parts.ts'
+import { connectVerificationMembers } from './verification-members.ts'
 
 /** For a slow line: an object has up to 32 MB. */
 const callMsMax = 120_000
 /** Between two rounds in which events leave: as long as they are to be kept, within these bounds. */
 const leaveEveryMs = { min: 1000, max: 3_600_000 }
 const firstLeaveMs = 60_000
+/** The first pause after offloading has met damage, which the writer usually repairs by then. */
+const afterDamageMs = 10_000
+const recheckLocationMs = 60_000
 
 /** So that in a test minutes do what takes months. */
 export interface HistoryPace {
@@ -38,6 +45,9 @@ export interface OldHistory {
   readonly reading: ReturnType<typeof takeTurns>
   /** Why old events cannot be read; null when they can, or nobody has tried. */
   readonly problem: () => string | null
+  readonly offloaded: OffloadLocation
+  /** Sets the listener for damage that a fetch meets. */
+  readonly onDamage: (listener: (place: Place) => void) => void
 }
 
 /** To be called before anything reads the store. */
@@ -52,15 +62,33 @@ export function connectOldHistory(init: {
   const { archive, clock, store } = init
   const reading = takeTurns(archive, { clock, msMax: callMsMax })
   const { archivable } = store
-  if (archivable === undefined) return { reading, problem: () => null }
-  const { fetch, problem } = createBlockFetch({ ...init, archive: reading, blocks: archivable })
+  const offloaded = trackOffloadLocation({ ...init, archive: reading })
+  let damageListener: (place: Place) => void = () => {}
+  const onDamage: OldHistory['onDamage'] = listener => {
+    damageListener = listener
+  }
+  if (archivable === undefined) return { reading, problem: () => null, offloaded, onDamage }
+  const { fetch, problem } = createBlockFetch({
+    ...init,
+    archive: reading,
+    blocks: archivable,
+    offloadedTo: offloaded.location,
+    onDamage: place => damageListener(place),
+  })
   archivable.fetchWith(fetch)
-  return { reading, problem }
+  return { reading, problem, offloaded, onDamage }
 }
 
-/** Until the node closes: looks whether the archive is whole, and leaves old events there if it is told to. */
+/** Returns the archive's part of the node's status. */
+export interface RunningHistory {
+  (): ArchiveState
+  /** Verifies the whole archive without pauses, and repairs what it can. Rejects with UNAVAILABLE unless this node is the writer. */
+  readonly repair: (options?: ArchiveRepairOptions) => Promise<ArchiveRepairReport>
+}
+
+/** Verifies and repairs the archive, and offloads old events if `keepLocalMs` is set, until the node closes. */
 export function startOldHistory(
-  { reading, problem }: OldHistory,
+  { reading, problem, offloaded, onDamage }: OldHistory,
   init: {
     readonly archive: ObjectStore
     readonly clock: Clock
@@ -75,45 +103,72 @@ export function startOldHistory(
     readonly keepLocalMs?: number | undefined
     readonly pace: HistoryPace
   },
-): () => ArchiveState {
+): RunningHistory {
   const { clock, store, parts, closed, keepLocalMs } = init
   const { archivable } = store
-  const check = createArchiveCheck({
-    ...{ ...init, store: init.archive, reading, copy: parts.logCopy },
-    ends: archivable?.ends ?? (() => []),
+  const check = startArchiveCheck({
+    ...init,
+    store: oneCallAtATime(init.archive, { clock, msMax: callMsMax }),
+    reading,
+    copy: parts.logCopy,
+    blockEnds: archivable?.ends ?? (() => []),
     isWriter: () => parts.controller.isLeader() && init.isServing(),
     partitions: parts.dataPartitions,
     goOnFrom: init.archiver.goOnFrom,
     paceMs: init.pace.checkEveryMs,
-    from: readCheckedPlace(store),
-    remember: place => rememberCheckedPlace(store, place),
+    members: connectVerificationMembers({ ...init, onSuspect: place => check.suspect(place) }),
   })
-  void check.run()
+  onDamage(check.suspect)
+  const stopRechecking = repeat(clock, recheckLocationMs, offloaded.recheck)
+  closed.addEventListener('abort', stopRechecking, { once: true })
+
   const leaving =
     keepLocalMs === undefined || archivable === undefined
       ? undefined
       : createLeaving({
-          ...{ ...init, archive: reading, keepMs: keepLocalMs, blocks: archivable },
+          ...init,
+          archive: reading,
+          keepMs: keepLocalMs,
+          blocks: archivable,
           readPartition: store.readPartition,
           partitions: () => parts.dataPartitions().filter(parts.isLocal),
+          onDamage: check.suspect,
         })
-  if (leaving !== undefined && keepLocalMs !== undefined) {
-    const everyMs = Math.min(leaveEveryMs.max, Math.max(leaveEveryMs.min, keepLocalMs))
-    const ends = [
-      clock.after(Math.min(everyMs, firstLeaveMs), () => void leaving.work()),
-      repeat(clock, everyMs, leaving.work),
-    ]
-    closed.addEventListener('abort', () => ends.forEach(end => void end()), { once: true })
+  if (leaving !== undefined && keepLocalMs !== undefined)
+    void keepOffloading(leaving, Math.min(leaveEveryMs.max, Math.max(leaveEveryMs.min, keepLocalMs)))
+
+  async function keepOffloading({ work, state }: Leaving, everyMs: number): Promise<void> {
+    const backoff = { backoffMsMin: afterDamageMs, backoffMsMax: everyMs }
+    let failures = 0
+    await pause(clock, Math.min(everyMs, firstLeaveMs), closed)
+    while (!closed.aborted) {
+      // All offloaded events of a node must be in one archive.
+      if (offloaded.problem() === null) await work()
+      failures = state().damage === null ? 0 : failures + 1
+      await pause(clock, failures === 0 ? everyMs : backoffMs(failures, backoff), closed)
+    }
   }
 
-  return () => {
+  function state(): ArchiveState {
     const last = parts.dataPartitions().map(partition => archivable?.lastArchived(partition)?.lastIndex ?? 0)
     const entries = last.reduce((sum, index) => sum + index, 0)
     const { heldUpBy = null, damage = null } = leaving?.state() ?? {}
+    const left = {
+      entries,
+      heldUpBy,
+      problem: offloaded.problem() ?? problem(),
+      location: offloaded.location(),
+    }
+    const confirmed = check.damage()
+    const completedMs = check.progress()?.completedMs ?? null
     return {
       ...init.archiver.state(),
-      damage: damage ?? check.damage(),
-      ...(leaving === undefined && entries === 0 ? {} : { left: { entries, heldUpBy, problem: problem() } }),
+      // A restore cannot get past a damaged object.
+      ...(confirmed === null ? {} : { completeUntil: null }),
+      damage: confirmed ?? damage,
+      verifiedAt: completedMs === null ? null : new Date(completedMs).toISOString(),
+      ...(leaving === undefined && entries === 0 ? {} : { left }),
     }
   }
+  return Object.assign(state, { repair: check.repair })
 }

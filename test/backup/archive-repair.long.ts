@@ -1,8 +1,9 @@
 // An archive is read back, and what is damaged or missing is written again, also under events that rest there only.
-import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
+import { readLayout } from '../../src/backup/archive/archive-layout.ts'
 import { ignoreDamage, readArchive } from '../../src/backup/archive/archive-series.ts'
 import type { LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
@@ -13,13 +14,14 @@ import { restoreBackup } from '../../src/backup/restore-backup.ts'
 import { openStoppedSource } from '../../src/backup/stopped-source.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
+import { systemClock } from '../../src/platform/system-clock.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import { readElsewhere } from '../../src/store/read-elsewhere.ts'
 import { decodeRecord } from '../../src/store/record-codec.ts'
 import { removedEntry } from '../../src/store/removed-entry.ts'
 import { createChain } from '../store/entries.ts'
 import { gather } from '../support/gather.ts'
-import { archivedIn, nodeWithArchive, until } from './node-with-archive.ts'
+import { archivedIn, isRepaired, nodeWithArchive, until } from './node-with-archive.ts'
 import { clusterId, memoryPlace, restored, startArchiver } from './some-archive.ts'
 
 t.test('the whole archive is read back, and a damaged object is written again under a new name', async t => {
@@ -35,15 +37,18 @@ t.test('the whole archive is read back, and a damaged object is written again un
     writeFileSync(path, bytes)
   }
   const checking = check()
-  await until(() => !readdirSync(folder).some(name => name === first || name === second))
-  t.equal(checking.damage(), null)
+  await until(() => isRepaired(folder, first) && checking.damage() === null)
   const archive = await openObjectStore(pathToFileURL(place).href)
   t.match(await restored(archive), { token: `1:${entries.get(1)?.length},2:${entries.get(2)?.length}` })
-  t.equal(readdirSync(folder).length, objects.length - 1, 'neighbours are written together')
+  t.equal(
+    readdirSync(folder).length,
+    objects.length + 1,
+    'neighbours are written together, and nothing is deleted',
+  )
 })
 
 t.test('what nobody has any more is named, and the rest of the archive is still read', async t => {
-  const { place, entries, check, checked } = await nodeWithArchive(t, { events: 240 })
+  const { place, entries, check } = await nodeWithArchive(t, { events: 240 })
   const folder = join(place, clusterId, '0001')
   const [first = ''] = readdirSync(folder).sort()
   const whole = readFileSync(join(folder, first))
@@ -52,7 +57,7 @@ t.test('what nobody has any more is named, and the rest of the archive is still 
   const checking = check()
   await until(() => checking.damage() !== null)
   t.match(checking.damage(), new RegExp(first))
-  await until(() => checked() > 9)
+  await until(() => (checking.progress()?.rounds ?? 0) > 0)
   t.ok(readdirSync(folder).includes(first))
   writeFileSync(join(folder, first), whole)
   await until(() => checking.damage() === null)
@@ -66,7 +71,7 @@ t.test('what has left comes back from an object that was written again, with oth
   const [, second = ''] = readdirSync(folder).sort()
   writeFileSync(join(folder, second), '')
   check()
-  await until(() => !readdirSync(folder).includes(second))
+  await until(() => isRepaired(folder, second))
   const middle = await readElsewhere(store, () => store.log(1).entries(250, 260, 1e9))
   t.strictSame(middle, entries.get(1)?.slice(249, 260))
   t.strictSame(await readElsewhere(store, () => store.log(1).entries(1, 1e6, 1e9)), entries.get(1))
@@ -93,7 +98,7 @@ t.test('a disk of the archive that fails while damage is looked at ends no node,
     },
   })
   await until(() => warnings.length > 0)
-  t.match(warnings, [/could not be read back: Error: EIO/])
+  t.match(warnings, [/could not be verified: EIO/])
 })
 
 t.test('events go on leaving after a new series has begun before the last that left', async t => {
@@ -142,21 +147,6 @@ t.test('damage is mended wherever it is, also where nothing follows it, or anoth
     }
 })
 
-t.test('an object that was written again beside the damaged one takes its place', async t => {
-  const { place, archive, entries } = await nodeWithArchive(t, { events: 200 })
-  const folder = join(place, clusterId, '0001')
-  const [first = ''] = readdirSync(folder).sort()
-  renameSync(join(folder, first), join(folder, `${first}.1`))
-  writeFileSync(join(folder, first), '')
-  const next = startArchiver(archive, { entries, grow() {}, lose() {} })
-  await next.work()
-  t.equal(next.state().problem, null)
-  t.strictSame(
-    readdirSync(folder).filter(name => name.startsWith(first)),
-    [`${first}.1`],
-  )
-})
-
 t.test(
   'what is written again lacks what was removed since: a restore to before that works, and says so',
   async t => {
@@ -181,11 +171,15 @@ t.test(
     if (object === undefined) throw new Error('there is no second object')
     const left = chain.entries.slice(4, 8).map(entry => removedEntry(entry, decodeRecord(entry.payload)))
     const copy = {
+      has: async () => true,
       async *entries() {
         yield left
       },
     }
-    await repairObject({ store: place, archive, series: 1, object, through: 4, copy, signal })
+    await place.remove(object.name, signal)
+    const layout = await readLayout(await readArchive(place, clusterId, signal))
+    const extents = [{ ...object, series: 1 }] as const
+    await repairObject({ store: place, layout, extents, copy, clock: systemClock, signal })
 
     const restore = (name: string) =>
       restoreBackup(archiveAsBackup(place, { atMs, signal }), 'it', join(t.testdirName, name), {
@@ -200,15 +194,6 @@ t.test(
     t.match(
       events.filter(({ aggregate }) => aggregate.id === deleted),
       { length: 1, 0: { type: 'glyn.Removed', sequence: 10 } },
-    )
-    while (place.objects.size > 1) {
-      chain.command('other')
-      await archiver.work()
-    }
-    t.match(
-      removedSince(await restore('two')),
-      [/./, /written again at/],
-      'also after it was joined with others',
     )
   },
 )

@@ -13,7 +13,7 @@ import { removedEntry, withinRun } from '../../src/store/removed-entry.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { batchOf, createChain } from '../store/entries.ts'
-import { fetchedOf, nodeWithArchive, until } from './node-with-archive.ts'
+import { fetchedOf, isRepaired, nodeWithArchive, until } from './node-with-archive.ts'
 import { clusterId, startArchiver } from './some-archive.ts'
 
 const entriesOf = async (store: LocalStore, to = 1e6): Promise<readonly Entry[]> =>
@@ -70,7 +70,7 @@ async function repairedWithRun(t: Test, commandId: (own: string) => string) {
   const [, second = ''] = readdirSync(folder).sort()
   writeFileSync(join(folder, second), '')
   check()
-  await until(() => !readdirSync(folder).includes(second))
+  await until(() => isRepaired(folder, second))
   return { store, whole }
 }
 

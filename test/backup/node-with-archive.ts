@@ -1,14 +1,13 @@
 // The store of a node with small blocks, its archive in a folder, and what leaves events there, fetches them and reads the archive back.
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { inflateSync } from 'node:zlib'
 import Database from 'better-sqlite3'
 import type { Test } from 'tap'
 import { takeTurns } from '../../src/backup/archive/archive-turns.ts'
-import { type ArchiveCheck, createArchiveCheck } from '../../src/backup/archive/check-archive.ts'
+import { type ArchiveCheck, startArchiveCheck } from '../../src/backup/archive/check-archive.ts'
 import { createBlockFetch } from '../../src/backup/archive/fetch-blocks.ts'
-import type { Place } from '../../src/backup/archive/increment.ts'
 import { createLeaving, type LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
 import { GlynError } from '../../src/core/errors.ts'
@@ -94,14 +93,18 @@ export async function nodeWithArchive(
     ...{ ...shared, keepMs, boundOf, blocks: store.archivable, readPartition: store.readPartition },
     partitions: () => [1, 2],
   })
-  let from: Place | null = null
   /** Reads all of the archive, without the pauses. */
-  function check(other: Partial<Parameters<typeof createArchiveCheck>[0]> = {}): ArchiveCheck {
-    const checking = createArchiveCheck({
-      ...{ ...shared, store: archive, reading, ends: store.archivable.ends, from, paceMs: 1 },
+  function check(other: Partial<Parameters<typeof startArchiveCheck>[0]> = {}): ArchiveCheck {
+    return startArchiveCheck({
+      ...shared,
+      store: archive,
+      reading,
+      blockEnds: store.archivable.ends,
+      paceMs: 1,
       partitions: () => [1, 2],
       goOnFrom: archiver.goOnFrom,
       copy: {
+        has: async (partition, { index }) => index <= (entries.get(partition)?.length ?? 0),
         head: async partition => entries.get(partition)?.length ?? 0,
         async *entries(partition, through, _signal, after) {
           if (!entries.has(partition)) throw new GlynError('UNAVAILABLE', 'nobody has it')
@@ -110,13 +113,9 @@ export async function nodeWithArchive(
         },
       },
       isWriter: () => true,
-      remember: async place => {
-        from = place
-      },
+      members: { load: async () => [], save: async () => {}, report: async () => false },
       ...other,
     })
-    void checking.run()
-    return checking
   }
   return {
     store,
@@ -129,9 +128,12 @@ export async function nodeWithArchive(
     leaving,
     problem,
     check,
-    checked: () => from?.number ?? 0,
   }
 }
+
+/** Whether the folder of a series has a repaired copy that begins where this object does. */
+export const isRepaired = (folder: string, object: string): boolean =>
+  readdirSync(folder).some(name => name.startsWith(object.slice(0, 11)) && name.includes('.'))
 
 export const archivedIn = ({ archivable }: { readonly archivable: ArchivableBlocks }): number =>
   [1, 2].reduce((sum, partition) => sum + (archivable.lastArchived(partition)?.lastIndex ?? 0), 0)

@@ -1,5 +1,5 @@
 // Reads an archive: which objects there are, and the increments of a series in order.
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import { type ArchiveObject, chainOf, objectName, objectsWith, sortObjects } from './archive-names.ts'
 import { decodeObject, type Increment, type Place } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
@@ -14,11 +14,23 @@ export interface ArchiveReader {
   /** Series with objects, ascending. */
   series(): readonly number[]
   objects(series: number): readonly ArchiveObject[]
-  /** Those of the object that holds it, with this one. Throws FILE_DAMAGED when none does, or each that does is damaged. */
+  /** The storage class of an object that cannot be read without restoring it first. Undefined for other objects. */
+  coldClass(name: string): string | undefined
+  /**
+   * Returns all increments of an intact object that holds this place. If there is none, throws FILE_DAMAGED with the place (see
+   * {@link damagedPlaceOf}).
+   */
   read(place: Place): Promise<readonly Increment[]>
-  /** The first increment of an object; its entries may be missing. */
+  /** The first increment of an object, or of its repaired copy. Its entries may be missing. */
   first(series: number, object: ArchiveObject): Promise<Increment>
 }
+
+/** The place that a FILE_DAMAGED error of an archive reader is about. */
+export const damagedPlaceOf = (error: unknown): Place | undefined =>
+  isGlynError(error) ? (error.details as { readonly place?: Place } | undefined)?.place : undefined
+
+export const damagedAt = (place: Place, error: GlynError): GlynError =>
+  new GlynError('FILE_DAMAGED', error.message, { details: { ...(error.details as object), place } })
 
 /** A list takes time. What was joined meanwhile may be in it neither in parts nor whole, so only one that comes twice counts. */
 async function listSteadily(
@@ -45,8 +57,11 @@ export async function readArchive(
   signal: AbortSignal,
 ): Promise<ArchiveReader> {
   let found: ReadonlyMap<number, readonly ArchiveObject[]> = new Map()
+  let cold: ReadonlyMap<string, string | undefined> = new Map()
   const refresh = async (): Promise<void> => {
-    found = sortObjects(await listSteadily(store, `${cluster}/`, signal)).get(cluster) ?? new Map()
+    const listed = await listSteadily(store, `${cluster}/`, signal)
+    found = sortObjects(listed).get(cluster) ?? new Map()
+    cold = new Map(listed.filter(one => one.coldClass !== undefined).map(one => [one.name, one.coldClass]))
   }
   await refresh()
   const objects = (series: number): readonly ArchiveObject[] => found.get(series) ?? []
@@ -57,7 +72,11 @@ export async function readArchive(
       'FILE_DAMAGED',
       `${store.location}: ${single} is missing, and no other one holds it`,
     )
-    for (const object of objectsWith(objects(series), number)) {
+    // A damaged original is older than its repaired copy, so a lifecycle rule moves it to cold storage first.
+    const holders = objectsWith(objects(series), number).toSorted(
+      (a, b) => Number(cold.has(a.name)) - Number(cold.has(b.name)),
+    )
+    for (const object of holders) {
       signal.throwIfAborted()
       const bytes = await store.read(object.name, signal)
       if (bytes === null) continue
@@ -77,7 +96,7 @@ export async function readArchive(
     // It may have been joined with others since the list was made.
     await refresh()
     const again = await readOne(place)
-    if (again instanceof GlynError) throw again
+    if (again instanceof GlynError) throw damagedAt(place, again)
     return again
   }
 
@@ -85,19 +104,27 @@ export async function readArchive(
     cluster,
     series: () => [...found.keys()].sort((a, b) => a - b),
     objects,
+    coldClass: name => cold.get(name),
     read,
     async first(series, object) {
-      const bytes = await store.read(object.name, signal, { bytesMax: beginningBytes })
-      const increments =
-        bytes === null
-          ? (await read({ series, number: object.first })).filter(({ number }) => number === object.first)
-          : await decodeObject(bytes, `${store.location}: ${object.name}`, {
-              span: object,
-              isBeginning: true,
-            })
-      const [increment] = increments
+      const name = `${store.location}: ${object.name}`
+      const place = { series, number: object.first }
+      const hasCopy = (): boolean => objectsWith(objects(series), object.first).length > 1
+      const bytes =
+        cold.has(object.name) && hasCopy()
+          ? null
+          : await store.read(object.name, signal, { bytesMax: beginningBytes })
+      try {
+        const [increment] =
+          bytes === null ? [] : await decodeObject(bytes, name, { span: object, isBeginning: true })
+        if (increment !== undefined) return increment
+      } catch (error) {
+        if (!hasCode(error, 'FILE_DAMAGED')) throw error
+        if (!hasCopy()) throw damagedAt(place, error)
+      }
+      const increment = (await read(place)).find(({ number }) => number === object.first)
       if (increment !== undefined) return increment
-      throw new GlynError('FILE_DAMAGED', `${store.location}: ${object.name} has no beginning`)
+      throw damagedAt(place, new GlynError('FILE_DAMAGED', `${name} has no beginning`))
     },
   }
 }
@@ -135,18 +162,24 @@ export async function newestTime(archive: ArchiveReader): Promise<number | null>
   return Date.parse((await archive.first(series, object)).madeAt)
 }
 
-/** What a series goes on from: each of its objects says so. Throws FILE_DAMAGED when none can be read. */
-async function afterOf(archive: ArchiveReader, series: number): Promise<Place | null> {
-  let fault = new GlynError(
+/** The place that a series continues from. Every object of the series records it. Throws FILE_DAMAGED if all of them are damaged. */
+export async function afterOf(archive: ArchiveReader, series: number): Promise<Place | null> {
+  let fault: unknown = new GlynError(
     'FILE_DAMAGED',
     `all of series ${series} of cluster ${archive.cluster} is missing`,
   )
-  for (const object of archive.objects(series)) {
+  const objects = archive.objects(series)
+  const readable = objects.filter(({ name }) => archive.coldClass(name) === undefined)
+  let hasFailed = false
+  for (const object of readable.length > 0 ? readable : objects) {
     try {
       return (await archive.first(series, object)).after
     } catch (error) {
-      if (!hasCode(error, 'FILE_DAMAGED')) throw error
-      fault = error
+      // One unreadable object must not hide the series. A second one indicates an outage.
+      const isDamage = hasCode(error, 'FILE_DAMAGED')
+      if (!isDamage && hasFailed) throw error
+      if (!hasFailed) fault = error
+      hasFailed ||= !isDamage
     }
   }
   throw fault

@@ -1,5 +1,4 @@
-// Reads an archive back from the beginning to the end, piece by piece and slowly, and compares it with the history of this node. Only what was
-// read so may leave the node. And it finds damage before somebody needs what is damaged.
+// Reads an archive slowly, and compares it with the blocks of this node. A block may be offloaded only after it was seen here.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Entry } from '../../raft/entry.ts'
@@ -16,6 +15,10 @@ const pauseFactor = 9
 const pauseMsMax = 1000
 /** Blocks that are asked for at once. */
 const endsMax = 1000
+
+/** Limits background work that began at `startedAt` to a tenth of the CPU time. */
+export const pauseAfterWork = (clock: Clock, startedAt: number, signal: AbortSignal): Promise<void> =>
+  pause(clock, Math.min(pauseMsMax, pauseFactor * (clock.now() - startedAt)), signal)
 
 /** A block whose entries the archive has, as this node has just seen. */
 export interface SeenBlock extends LeavingBlock {
@@ -44,41 +47,25 @@ export async function* walkArchive(init: {
   readonly ends: ArchivableBlocks['ends']
   readonly from: Place | null
   readonly signal: AbortSignal
-  /** What is before `from` is damaged: its increment is not proven, but all that follow are. */
-  readonly isBelieved?: boolean
-  /** Slows it down further. */
-  readonly beforeObject?: (archive: ArchiveReader) => Promise<void>
 }): AsyncGenerator<WalkPlace & { readonly blocks: readonly SeenBlock[] }, void, undefined> {
   const { clock, signal } = init
-  const opened = await readArchive(init.archive, init.cluster, signal)
-  const archive: ArchiveReader = {
-    ...opened,
-    async read(place) {
-      await init.beforeObject?.(opened)
-      return await opened.read(place)
-    },
-  }
-  const path = await pathOf(opened)
+  const archive = await readArchive(init.archive, init.cluster, signal)
+  const path = await pathOf(archive)
   if (path[0] === undefined) return
   const known = ontoPath(path, init.from)
-  const isBelieved = init.isBelieved === true && known !== null
-  const before = known === null || isBelieved ? null : await endsBefore(opened, known)
-  const from = known !== null && (before !== null || isBelieved) ? known : { ...path[0], number: 1 }
+  const before = known === null ? null : await endsBefore(archive, known)
+  const from = known !== null && before !== null ? known : { ...path[0], number: 1 }
   /** Where the entries of each partition began, increment by increment, for blocks that are not complete. */
   const begun = new Map<number, { readonly index: number; readonly place: Place }[]>()
   const times = new Map<number, number>()
-  let ends: Ends | null = isBelieved ? null : (before ?? new Map())
+  let ends: Ends = before ?? new Map()
   for await (const { place, increment } of forwards(archive, from)) {
-    if (ends === null) {
-      ends = increment.ends
-      continue
-    }
     const blocks: SeenBlock[] = []
     let startedAt = clock.now()
     const name = `${init.archive.location}, series ${place.series}`
     for await (const { partition, entries } of unpack(increment, { name, ends })) {
       blocks.push(...blocksIn(partition, entries, place))
-      await pause(clock, Math.min(pauseMsMax, pauseFactor * (clock.now() - startedAt)), signal)
+      await pauseAfterWork(clock, startedAt, signal)
       signal.throwIfAborted()
       startedAt = clock.now()
     }

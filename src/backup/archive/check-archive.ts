@@ -1,207 +1,292 @@
-// Reads all of an archive back within a month, so that damage is found before somebody needs what is damaged, and while the nodes may still have
-// the history. The member that copies does this.
+// Verifies the whole archive once a month and on command, so that damage is found while the nodes still have the events to repair it.
+// The writer does the work. Other members send it the damage that they find.
+import type {
+  ArchiveRepairOptions,
+  ArchiveRepairReport,
+  DamagedArchiveObject,
+  RepairedArchiveObject,
+} from '../../api/archive-repair.ts'
 import type { Clock } from '../../core/clock.ts'
-import { hasCode } from '../../core/errors.ts'
+import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import type { LogCopy } from '../../runtime/parts/log-copy.ts'
+import { messageOf } from '../../core/upcast.ts'
 import type { ArchivableBlocks } from '../../store/archivable.ts'
-import { createOneAtATime, pause } from '../../time/waiting.ts'
-import { type ArchiveObject, objectsWith } from './archive-names.ts'
-import { type ArchiveReader, ignoreDamage, ontoPath, pathOf, readArchive } from './archive-series.ts'
+import { createOneAtATime, repeat } from '../../time/waiting.ts'
+import { type ArchiveLayout, firstPlace, readLayout } from './archive-layout.ts'
+import { readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
-import { walkArchive } from './archive-walk.ts'
-import type { Archiver } from './archiver.ts'
-import { decodeObject, type Place } from './increment.ts'
-import type { ObjectStore } from './object-store.ts'
-import { repairObject } from './repair-object.ts'
+import type { Examined, Examining } from './examine-damage.ts'
+import type { Place } from './increment.ts'
+import { createKnownDamage } from './known-damage.ts'
+import {
+  compareProgress,
+  dueCount,
+  firstRound,
+  nextRound,
+  notInFuture,
+  pauseMsOf,
+  type VerificationProgress,
+} from './verification-progress.ts'
+import { type Verified, verifyObject } from './verify-object.ts'
 
-const roundMs = 30 * 86_400_000
-const objectMsMin = 60_000
-const objectMsMax = 86_400_000
-/** Who does not copy looks again whether it does; and an archive that is away is tried again. */
-const againMs = 600_000
-const mendAgainMs = 60_000
+const firstPollMs = 1000
+/** How often a member checks whether it is the writer and has work to do. This costs no call to the archive. */
+const pollMs = 10_000
+/** The pause after a step that failed or found the archive empty. */
+const retryMs = 600_000
+/** The background verification reuses a listing for this long. */
+const listingMsMax = 86_400_000
+/** How often a long step stores its progress. */
+const saveEveryMs = 10_000
+
+/** The other members, and the disk of this one. */
+export interface VerificationMembers {
+  /** The progress that this member and the reachable others have stored. */
+  load(): Promise<readonly VerificationProgress[]>
+  /** Stores the progress on this member, and sends it to the others. */
+  save(progress: VerificationProgress): Promise<void>
+  /** Sends suspect places to the writer. Returns false if it did not take them. */
+  report(places: readonly Place[]): Promise<boolean>
+}
 
 export interface ArchiveCheck {
-  /** What is damaged and could not be written again, in words; null when all that was read is whole. */
+  /** The damage that is not repaired, in words. Null: this node knows of none. */
   damage(): string | null
-  /** Ends when the node closes, and never rejects. */
-  run(): Promise<void>
+  /** Undefined unless this node is the writer. */
+  progress(): VerificationProgress | undefined
+  /** Has the writer examine a place, and repair it if it is damaged. */
+  suspect(place: Place): void
+  /** Verifies the whole archive without pauses, and repairs what it can. Rejects if this node is not the writer, or the archive cannot be read. */
+  repair(options?: ArchiveRepairOptions): Promise<ArchiveRepairReport>
 }
 
-export function createArchiveCheck(init: {
-  readonly store: ObjectStore
-  readonly reading: ReadOnlyStore
-  readonly clock: Clock
-  readonly log: Log
-  readonly cluster: () => string
-  readonly ends: ArchivableBlocks['ends']
-  readonly copy: Pick<LogCopy, 'entries' | 'head'>
-  readonly partitions: () => readonly number[]
-  readonly goOnFrom: Archiver['goOnFrom']
-  /** This node copies to the archive. */
-  readonly isWriter: () => boolean
-  /** Where the last round was when this node stopped. */
-  readonly from: Place | null
-  readonly remember: (place: Place | null) => Promise<void>
-  readonly closed: AbortSignal
-  /** For tests. */
-  readonly paceMs?: number | undefined
-}): ArchiveCheck {
-  const { reading, clock, log, closed } = init
-  const walking = { archive: reading, clock, ends: init.ends, signal: closed }
-  let { from } = init
-  let isBelieved = false
-  /** By the last place before it that is whole. */
-  const damaged = new Map<string, { readonly after: Place | null; readonly why: string }>()
-  const mending = createOneAtATime()
+/** Works until `closed` is aborted. */
+export function startArchiveCheck(
+  init: Pick<Examining, 'store' | 'copy' | 'partitions' | 'goOnFrom' | 'paceMs'> & {
+    readonly reading: ReadOnlyStore
+    readonly clock: Clock
+    readonly log: Log
+    readonly cluster: () => string
+    readonly blockEnds: ArchivableBlocks['ends']
+    readonly isWriter: () => boolean
+    readonly members: VerificationMembers
+    readonly onRepaired?: () => void
+    readonly closed: AbortSignal
+  },
+): ArchiveCheck {
+  const { reading, clock, log, members, closed, paceMs } = init
+  const { location } = reading
+  const open = async (signal: AbortSignal): Promise<ArchiveLayout> =>
+    await readLayout(await readArchive(reading, init.cluster(), signal))
+  const known = createKnownDamage({ ...init, location, open, signal: closed })
+  const commands = createOneAtATime()
+  /** Undefined until this node has taken over as the writer. */
+  let progress: VerificationProgress | undefined
+  let listing: { readonly layout: ArchiveLayout; readonly atMs: number } | undefined
+  let previous: Verified | undefined
+  let isStepDue = true
+  let cancelPause: () => void = () => {}
 
-  async function round(): Promise<void> {
-    const steps = walkArchive({
-      ...{ ...walking, cluster: init.cluster(), from, isBelieved },
-      async beforeObject(archive) {
-        const objects = archive.series().reduce((sum, series) => sum + archive.objects(series).length, 0)
-        const ms = Math.min(objectMsMax, Math.max(objectMsMin, roundMs / Math.max(1, objects)))
-        await init.remember(from)
-        await pause(clock, init.paceMs ?? ms, closed)
-        closed.throwIfAborted()
-      },
-    })
-    isBelieved = false
-    for await (const { place } of steps) {
-      from = place
-      if (!init.isWriter()) return
-    }
-    from = null
-    await init.remember(null)
+  async function save(change: Partial<VerificationProgress> = {}): Promise<void> {
+    if (progress === undefined) return
+    progress = { ...progress, ...change, damaged: known.places() }
+    await members.save(progress)
   }
 
-  /** What is wrong with the increment that follows; null when nothing is. */
-  async function faultAfter(after: Place | null): Promise<string | null> {
+  async function takeOver(): Promise<void> {
+    const stored = (await members.load()).filter(one => one.location === location)
+    for (const place of stored.flatMap(({ damaged }) => damaged)) known.suspect(place)
+    progress = stored.toSorted(compareProgress).at(-1) ?? firstRound(location, clock.wallTime())
+    listing = undefined
+    isStepDue = true
+  }
+
+  /** Verifies the object at a place, and has it examined if that fails. Returns the last increment that is dealt with. */
+  async function visit(
+    layout: ArchiveLayout,
+    at: { readonly place: Place; readonly previous: Verified | undefined },
+    options: Pick<Examining, 'signal' | 'isPaced'>,
+  ): Promise<{ readonly last: number; readonly verified?: Verified; readonly examined?: Examined }> {
     try {
-      await walkArchive({ ...walking, cluster: init.cluster(), from: after, isBelieved: true }).next()
-      return null
-    } catch (error) {
-      if (!hasCode(error, 'FILE_DAMAGED')) throw error
-      return error.message
+      const verified = await verifyObject(layout, at, { ...init, ...options, location })
+      return { last: verified.number, verified }
+    } catch {
+      // The examination reads the object again, and reports the error if it persists.
+      options.signal.throwIfAborted()
+      const examined = await known.examine(at.place, options)
+      return { last: Math.max(examined.last, at.place.number), examined }
     }
   }
 
-  async function isWhole(object: ArchiveObject): Promise<boolean> {
-    const bytes = (await reading.read(object.name, closed)) ?? Buffer.alloc(0)
-    return (await decodeObject(bytes, object.name, { span: object }).catch(ignoreDamage)) !== null
-  }
-
-  /**
-   * Writes what follows again, in its place; or, where that cannot be, has all from there on copied into a new series. Rejects where nobody has
-   * the history.
-   */
-  async function writeAgain(after: Place | null, why: string): Promise<void> {
-    const archive = await readArchive(reading, init.cluster(), closed)
-    const next = await following(archive, after)
-    if (next !== null) {
-      const { series, number, through } = next
-      const objects = archive.objects(series)
-      const [found] = objectsWith(objects, number)
-      if (found !== undefined && (await isWhole(found)))
-        throw new Error('nothing in it is damaged, and it does not fit the history')
-      const last = (objects.find(({ first }) => first > number)?.first ?? number + 1) - 1
-      const object = found ?? { name: `increment ${number} of series ${series}`, first: number, last }
-      const again = await repairObject({ ...init, archive, series, object, through, signal: closed })
-      if (again !== null) {
-        log.warn({ name: object.name, again }, `archive: ${why}; it was written again as ${again}`)
-        return
+  /** Verifies the objects that are due. Returns the pause before the next step. */
+  async function step(from: VerificationProgress): Promise<number> {
+    if (listing === undefined || clock.now() - listing.atMs > listingMsMax)
+      listing = { layout: await open(closed), atMs: clock.now() }
+    const { layout } = listing
+    if (layout.archive.series().length === 0) {
+      listing = undefined
+      return retryMs
+    }
+    const { startedMs, steppedMs } = notInFuture(from, clock.wallTime())
+    const due = dueCount({ ...from, startedMs, steppedMs }, layout.countFrom(from.next), clock.wallTime())
+    let { next } = from
+    let savedAtMs = clock.now()
+    let cold = 0
+    for (let done = 0, place = layout.seek(next); done < due && place !== null; place = layout.seek(next)) {
+      // A repair on command completes the round.
+      if (!init.isWriter() || progress?.rounds !== from.rounds) return retryMs
+      let last = known.at(place)?.last
+      if (last === undefined && layout.isCold(place)) {
+        last = layout.extentAt(place).last
+        cold += 1
+      } else if (last === undefined) {
+        const visited = await visit(layout, { place, previous }, { signal: closed, isPaced: true })
+        last = visited.last
+        previous = visited.verified
       }
+      done += 1
+      next = { series: place.series, number: last + 1 }
+      if (progress?.rounds === from.rounds) progress = { ...progress, next }
+      if (clock.now() - savedAtMs < saveEveryMs) continue
+      await save()
+      savedAtMs = clock.now()
     }
-    await checkHistoryAfter(archive, after)
-    init.goOnFrom(after, archive.series().at(-1) ?? 0)
+    if (cold > 0)
+      log.warn(
+        { location, objects: cold },
+        'archive: the verification skipped objects in a cold storage class',
+      )
+    if (progress?.rounds !== from.rounds) return retryMs
+    const isComplete = layout.seek(next) === null
+    await save(isComplete ? nextRound(from, clock.wallTime()) : { startedMs, steppedMs: clock.wallTime() })
+    if (isComplete) listing = undefined
+    const now = progress ?? from
+    return pauseMsOf(now, layout.countFrom(now.next), clock.wallTime())
   }
 
-  /** A new series that cannot be filled would end all copying. Events leave in their order: who has the next ones has the rest. */
-  async function checkHistoryAfter(archive: ArchiveReader, after: Place | null): Promise<void> {
-    const increments = after === null ? [] : await archive.read(after)
-    const ends = increments.find(({ number }) => number === after?.number)?.ends
-    for (const partition of init.partitions()) {
-      const head = await init.copy.head(partition, closed)
-      await init.copy.entries(partition, head, closed, ends?.get(partition)).next()
+  const verifyDue = inBackground('verified', async () => {
+    if (!init.isWriter()) {
+      progress = undefined
+      listing = undefined
+      return
     }
-  }
-
-  /** True when what follows can be read, now. Otherwise it is named until it can. */
-  async function mend(after: Place | null): Promise<boolean> {
-    const key = JSON.stringify(after)
-    let why = await faultAfter(after)
-    if (why !== null && init.isWriter()) {
-      try {
-        await writeAgain(after, why)
-        why = await faultAfter(after)
-      } catch (error) {
-        closed.throwIfAborted()
-        if (!damaged.has(key))
-          log.error({}, `archive: ${why}; it could not be written again: ${String(error)}`)
-      }
+    if (progress === undefined) {
+      await takeOver()
+      void handleDamage()
     }
-    if (why === null) damaged.delete(key)
-    else damaged.set(key, { after, why })
-    return why === null
-  }
-
-  async function readOn(): Promise<void> {
-    if (!init.isWriter()) return
+    if (!isStepDue || progress === undefined) return
+    isStepDue = false
+    let pauseMs = retryMs
     try {
-      await round()
-    } catch (error) {
-      if (!hasCode(error, 'FILE_DAMAGED')) throw error
-      const after = from
-      const isMended = await mending.run(() => mend(after))
-      // What is before it was read already, and may be what is damaged by now.
-      isBelieved = true
-      if (isMended) return
-      // The rest is still read.
-      const archive = await readArchive(reading, init.cluster(), closed)
-      const fault = await following(archive, after)
-      const next = fault && archive.objects(fault.series).find(({ first }) => first > fault.number)
-      from =
-        fault && next && next.first <= fault.through ? { series: fault.series, number: next.first } : null
+      pauseMs = await step(progress)
+    } finally {
+      cancelPause()
+      if (!closed.aborted)
+        cancelPause = clock.after(paceMs ?? pauseMs, () => {
+          isStepDue = true
+          void verifyDue()
+        })
     }
-  }
+  })
 
-  async function mendKnown(): Promise<void> {
-    for (const { after } of [...damaged.values()]) await mending.run(() => mend(after))
-  }
+  const handleDamage = inBackground('repaired', async () => {
+    if (init.isWriter()) {
+      await known.retryDue()
+      if (JSON.stringify(known.places()) !== JSON.stringify(progress?.damaged)) await save()
+      return
+    }
+    const places = known.places()
+    if (places.length > 0 && (await members.report(places))) known.forget(places)
+  })
 
-  async function againAndAgain(action: () => Promise<void>, everyMs: number): Promise<void> {
+  /** Wraps an action so that only one call runs at a time, and logs each new failure. */
+  function inBackground(what: string, action: () => Promise<void>): () => Promise<void> {
+    let isRunning = false
     let failure: string | null = null
-    while (!closed.aborted) {
+    return async () => {
+      if (isRunning || closed.aborted) return
+      isRunning = true
       try {
         await action()
-        failure = null
       } catch (error) {
-        if (closed.aborted) return
-        // That the archive is away the archiver tells in `status`.
-        if (String(error) !== failure) log.warn({}, `archive: it could not be read back: ${String(error)}`)
-        failure = String(error)
+        // The archiver reports an outage in `status`.
+        const text = `archive: it could not be ${what}: ${messageOf(error)}`
+        if (text !== failure && !closed.aborted) log.warn({ location }, text)
+        failure = text
+      } finally {
+        isRunning = false
       }
-      await pause(clock, init.paceMs ?? everyMs, closed)
     }
   }
 
+  async function repairAll(
+    signal: AbortSignal,
+    onProgress: ArchiveRepairOptions['onProgress'],
+  ): Promise<ArchiveRepairReport> {
+    const checkWriter = (): void => {
+      signal.throwIfAborted()
+      if (!init.isWriter())
+        throw new GlynError('UNAVAILABLE', 'this node is not the writer of the archive. Run the repair again')
+    }
+    checkWriter()
+    const layout = await open(signal)
+    if (layout.archive.series().length === 0)
+      throw new GlynError(
+        'ENTITY_NOT_FOUND',
+        `the archive ${location} has no objects of this cluster. Check that the right folder is mounted, and see glyn-node status`,
+      )
+    const total = layout.countFrom(firstPlace)
+    const repaired: RepairedArchiveObject[] = []
+    const damaged: DamagedArchiveObject[] = []
+    let checked = 0
+    let cold = 0
+    let verified: Verified | undefined
+    const options = { signal, isPaced: false }
+    for (let place = layout.seek(firstPlace); place !== null; ) {
+      checkWriter()
+      let last: number
+      if (layout.isCold(place)) {
+        last = layout.extentAt(place).last
+        cold += 1
+      } else {
+        const visited = await visit(layout, { place, previous: verified }, options)
+        const { repaired: fixed = [], damaged: left = [] } = visited.examined ?? {}
+        repaired.push(...fixed)
+        damaged.push(...left)
+        checked += Math.max(1, fixed.length + left.length)
+        last = visited.last
+        verified = visited.verified
+        // An operator may have put the object back.
+        if (verified !== undefined) known.forget(placesWithin(place, last))
+      }
+      onProgress?.({ done: checked + cold, total: Math.max(total, checked + cold) })
+      place = layout.seek({ series: place.series, number: last + 1 })
+    }
+    if (progress !== undefined) await save(nextRound(progress, clock.wallTime()))
+    return { location, checked, repaired, damaged, cold }
+  }
+
+  const placesWithin = ({ series, number }: Place, last: number): readonly Place[] =>
+    known.places().filter(place => place.series === series && number <= place.number && place.number <= last)
+
+  const poll = (): void => void Promise.all([verifyDue(), handleDamage()])
+  const timers = [
+    clock.after(paceMs ?? firstPollMs, poll),
+    repeat(clock, paceMs ?? pollMs, poll),
+    () => cancelPause(),
+  ]
+  closed.addEventListener('abort', () => timers.forEach(cancel => void cancel()), { once: true })
+
   return {
-    damage: () => [...damaged.values()][0]?.why ?? null,
-    async run() {
-      await Promise.all([againAndAgain(readOn, againMs), againAndAgain(mendKnown, mendAgainMs)])
+    damage: () => (init.isWriter() ? known.describe() : null),
+    progress: () => (init.isWriter() ? progress : undefined),
+    suspect(place) {
+      known.suspect(place)
+      void handleDamage()
+    },
+    repair({ signal, onProgress } = {}) {
+      const ending = signal === undefined ? closed : AbortSignal.any([closed, signal])
+      return commands.run(() => repairAll(ending, onProgress))
     },
   }
-}
-
-/** The increment after this one on the way to the end, and the last one of its series on that way. Null: there is none, or no way. */
-async function following(
-  archive: ArchiveReader,
-  after: Place | null,
-): Promise<(Place & { readonly through: number }) | null> {
-  const path = (await pathOf(archive).catch(ignoreDamage)) ?? []
-  const { series, number } = ontoPath(path, after) ?? { series: 0, number: 0 }
-  const end = path.find(one => one.series > series || (one.series === series && one.number > number))
-  if (end === undefined) return null
-  return { series: end.series, number: end.series === series ? number + 1 : 1, through: end.number }
 }

@@ -11,7 +11,7 @@ import { encodeBlock } from '../../store/block.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
 import { isWithinRun } from '../../store/removed-entry.ts'
 import { createOneAtATime, nextTurn, withHardDeadline } from '../../time/waiting.ts'
-import { type ArchiveReader, forwards, ignoreDamage, readArchive } from './archive-series.ts'
+import { type ArchiveReader, damagedPlaceOf, forwards, ignoreDamage, readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
 import { framesOf, type Increment, type Place } from './increment.ts'
 
@@ -31,7 +31,7 @@ const blocksPerWrite = 16
 export interface BlockFetch {
   /** Resolves when the blocks are here. Rejects with UNAVAILABLE, which names the archive and what is wrong with it. */
   fetch(blocks: readonly ElsewhereBlock[]): Promise<void>
-  /** Why the last one failed; null when it did not. */
+  /** Why the last fetch failed, or that it is overdue. Null: it succeeded. */
   problem(): string | null
 }
 
@@ -42,6 +42,10 @@ export function createBlockFetch(init: {
   readonly cluster: () => string
   readonly blocks: Pick<ArchivableBlocks, 'keep' | 'entriesLeft' | 'hadCommand'>
   readonly closed: AbortSignal
+  /** Called with the place of a missing or damaged object. */
+  readonly onDamage?: (place: Place) => void
+  /** The archive that the events were offloaded to, if that may be another one than `archive`. */
+  readonly offloadedTo?: () => string
   readonly waitMsMax?: number
   readonly againMs?: number
 }): BlockFetch {
@@ -103,6 +107,8 @@ export function createBlockFetch(init: {
         } catch (error) {
           if (!hasCode(error, 'FILE_DAMAGED')) throw error
           fault = error
+          const place = damagedPlaceOf(error)
+          if (place !== undefined) init.onDamage?.(place)
         }
         // Something was damaged or deleted there, and copied again since.
         if (left.includes(first)) await takeAnywhere(first, fault ?? lacking(first, from))
@@ -158,7 +164,7 @@ export function createBlockFetch(init: {
 
   async function run(blocks: readonly ElsewhereBlock[]): Promise<void> {
     if (waiting >= fetchesMax)
-      throw new GlynError('UNAVAILABLE', `${waiting} reads wait for old events of ${archive.location}`)
+      throw new GlynError('UNAVAILABLE', textOf(`${waiting} other reads are waiting for it`))
     waiting += 1
     try {
       await turns.run(() => fetchAll(blocks))
@@ -191,8 +197,11 @@ export function createBlockFetch(init: {
     for (const { number } of fresh) underWay.set(number, fetching)
   }
 
-  const textOf = (why: string): string =>
-    `old events rest in the archive ${archive.location} only, and cannot be read there now: ${why}`
+  function textOf(why: string): string {
+    const holder = init.offloadedTo?.() ?? archive.location
+    const where = holder === archive.location ? 'there' : `from ${archive.location}`
+    return `old events rest in the archive ${holder} only, and cannot be read ${where} now: ${why}`
+  }
   /** One that `isArchiveFailure` knows. */
   const unavailable = (why: string, cause?: unknown): GlynError =>
     new GlynError('UNAVAILABLE', textOf(why), { cause, details: { archive: archive.location } })
@@ -212,10 +221,12 @@ export function createBlockFetch(init: {
       const msMax = init.waitMsMax ?? waitMsMax
       await withHardDeadline(clock, msMax, () => all, {
         // One that is only slow is worth waiting for.
-        late: () =>
-          isAway && problem !== null
-            ? unavailable(problem)
-            : new GlynError('UNAVAILABLE', textOf(`it has not answered for ${msMax / 1000} s`)),
+        late() {
+          if (isAway && problem !== null) return unavailable(problem)
+          const why = `it has not answered for ${msMax / 1000} s`
+          problem ??= why
+          return new GlynError('UNAVAILABLE', textOf(why))
+        },
         outer: closed,
       })
     },

@@ -7,7 +7,7 @@ import { messageOf } from '../../core/upcast.ts'
 import type { ArchivableBlocks } from '../../store/archivable.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { pause } from '../../time/waiting.ts'
-import { newestTime, readArchive } from './archive-series.ts'
+import { damagedPlaceOf, newestTime, readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
 import { type SeenBlock, walkArchive } from './archive-walk.ts'
 import type { Place } from './increment.ts'
@@ -47,6 +47,8 @@ export function createLeaving(init: {
   readonly partitions: () => readonly number[]
   readonly keepMs: number
   readonly boundOf: (partition: number) => Promise<LeavingBound>
+  /** Called with the place of a missing or damaged object. */
+  readonly onDamage?: (place: Place) => void
   readonly closed: AbortSignal
 }): Leaving {
   const { archive, clock, log, blocks, keepMs, closed } = init
@@ -138,6 +140,8 @@ export function createLeaving(init: {
     if (hasCode(error, 'FILE_DAMAGED')) {
       if (state.damage !== error.message) log.error({ location }, `archive: ${error.message}`)
       state = { ...state, damage: error.message }
+      const place = damagedPlaceOf(error)
+      if (place !== undefined) init.onDamage?.(place)
       return
     }
     const why = messageOf(error)

@@ -1,11 +1,15 @@
-// Writes an object of an archive again that is damaged, with those after it that are damaged, too, under a new name, from the history that the nodes have. The restore points in it are gone;
-// those after it can be restored again.
-import { GlynError, hasCode } from '../../core/errors.ts'
+// Writes a new object in place of damaged or missing ones, from the history that the nodes have. Nothing is deleted: readers that fail at the
+// damaged object try the new one.
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Entry } from '../../raft/entry.ts'
 import type { LogCopy } from '../../runtime/parts/log-copy.ts'
-import { type ArchiveObject, objectName, objectsWith } from './archive-names.ts'
-import { type ArchiveReader, backwards } from './archive-series.ts'
+import { isWithinRun } from '../../store/removed-entry.ts'
+import { nextTurn } from '../../time/waiting.ts'
+import { type ArchiveLayout, type Extent, readIncrement } from './archive-layout.ts'
+import { objectName, objectsWith, type Span, seriesPrefix, writtenAgainMs } from './archive-names.ts'
+import { ignoreDamage } from './archive-series.ts'
 import {
-  decodeObject,
   type End,
   type Ends,
   encodeObject,
@@ -13,127 +17,216 @@ import {
   framesOf,
   gatheredBytes,
   type Increment,
+  type Place,
   pack,
   unpack,
 } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
+import { salvageObject } from './salvage-object.ts'
 
-/** Returns the new name. Null: nothing whole follows it in its series, up to `through`, to say where it ended. Rejects where nobody has the history. */
-export async function repairObject(init: {
-  readonly store: ObjectStore
-  readonly archive: ArchiveReader
-  readonly series: number
-  readonly object: Pick<ArchiveObject, 'name' | 'first' | 'last'>
-  /** The last increment of the series that counts. Another series may go on from it, so it has to stay as it is. */
-  readonly through: number
-  readonly copy: Pick<LogCopy, 'entries'>
+/** Twice the size of a merged object, so that only a gap of several objects is split. */
+const objectBytesMax = 64 * 1024 * 1024
+
+export interface Repairing {
+  readonly store: Pick<ObjectStore, 'location' | 'read' | 'create'>
+  readonly layout: ArchiveLayout
+  /** Adjacent extents of one series, in order. */
+  readonly extents: readonly [Extent, ...Extent[]]
+  readonly copy: Pick<LogCopy, 'entries' | 'has'>
+  readonly clock: Clock
   readonly signal: AbortSignal
-}): Promise<string | null> {
-  const { store, archive, series, object, copy, signal } = init
-  const { first } = object
-  const next = await nextWhole(archive, series, object.last)
-  if (next === null || next.number > init.through) return null
-  const last = next.number - 1
-  const before = await incrementBefore(archive, next, { series, first })
-  const ends = await endsAt(next, store.location)
-
-  const groups: Buffer[][] = [[]]
-  const found = new Map<number, End>(before?.ends)
-  /** Where each group ends. */
-  const reached: Ends[] = []
-  let bytes = 0
-  for (const [partition, index] of ends) {
-    const after = found.get(partition)
-    if ((after?.index ?? 0) >= index) continue
-    for await (const entries of copy.entries(partition, index, signal, after)) {
-      const end = entries.at(-1)
-      if (end === undefined) continue
-      const frame = frameOf(partition, entries)
-      if (bytes > 0 && bytes + frame.length > gatheredBytes) {
-        reached.push(new Map(found))
-        groups.push([])
-        bytes = 0
-      }
-      groups.at(-1)?.push(frame)
-      bytes += frame.length
-      found.set(partition, { index: end.index, hash: Uint8Array.from(end.hash) })
-    }
-  }
-  reached.push(found)
-
-  const count = last - first + 1
-  if (groups.length > count)
-    throw new GlynError(
-      'FILE_DAMAGED',
-      `${object.name} has ${count} increments, and its history needs ${groups.length}`,
-    )
-  const fromMs = before === null ? Date.parse(next.madeAt) - count - 1 : Date.parse(before.madeAt)
-  const stepMs = (Date.parse(next.madeAt) - fromMs) / (count + 1)
-  const increments: Increment[] = []
-  for (let place = 0; place < count; place += 1)
-    increments.push({
-      ...{ number: first + place, point: null, after: next.after, cluster: next.cluster },
-      nodeVersion: next.nodeVersion,
-      madeAt: new Date(fromMs + stepMs * (place + 1)).toISOString(),
-      ends: reached[Math.min(place, reached.length - 1)] ?? found,
-      packed: await pack(groups[place] ?? []),
-    })
-
-  const name = `${objectName({ cluster: archive.cluster, series }, { first, last })}.${Date.now()}`
-  await store.create(name, encodeObject(increments), signal)
-  // Nothing goes before all of it can be read from there.
-  const bytesThere = (await store.read(name, signal)) ?? Buffer.alloc(0)
-  try {
-    const written = await decodeObject(bytesThere, name, { span: { first, last } })
-    let at: Ends = before?.ends ?? new Map()
-    for (const increment of [...written, next]) {
-      for await (const _ of unpack(increment, { name, ends: at }));
-      at = increment.ends
-    }
-  } catch (error) {
-    await store.remove(name, signal)
-    throw error
-  }
-  for (const old of archive.objects(series))
-    if (old.first >= first && old.last <= last) await store.remove(old.name, signal)
-  return name
 }
 
-/** The first increment after this one that can be read. Null: there is none in this series. */
-async function nextWhole(archive: ArchiveReader, series: number, after: number): Promise<Increment | null> {
-  for (let number = after + 1; ; ) {
-    const [object] = objectsWith(archive.objects(series), number)
-    if (object === undefined) return null
+/** The last entry of each partition that a run of increments must reach. The hash is missing where no header records it. */
+type Targets = ReadonlyMap<number, { readonly index: number; readonly hash?: Uint8Array }>
+
+const cannotRepair = (reason: string): GlynError => new GlynError('FILE_DAMAGED', reason)
+
+/**
+ * Returns the name of the new object, or of the first of several. Restore points survive where their headers are intact.
+ * Throws FILE_DAMAGED if the extents cannot be rebuilt in place, and UNAVAILABLE if no node has the events or the archive fails.
+ */
+export async function repairObject(init: Repairing): Promise<string> {
+  const { store, layout, extents, copy, clock, signal } = init
+  const { archive } = layout
+  const { series, first } = extents[0]
+  const { last } = extents.at(-1) ?? extents[0]
+  const origin = layout.before({ series, number: 1 })
+  const start = layout.before({ series, number: first })
+  if (origin === undefined || start === undefined)
+    throw cannotRepair(`no object of series ${series} is intact, so its starting point is unknown`)
+  let previous = start === null ? null : await readIncrement(archive, start)
+  const next = await firstIntact(layout, layout.after({ series, number: last }))
+  if (layout.isSuperseded({ series, number: first })) await checkOwnHistory(next?.increment ?? previous, init)
+
+  const names: string[] = []
+  let pending: Increment[] = []
+  let pendingBytes = 0
+  const nextNumber = (): number => (names.length + pending.length === 0 ? first : (previous?.number ?? 0) + 1)
+
+  async function flush(): Promise<void> {
+    names.push(await writeObject(pending, init))
+    pending = []
+    pendingBytes = 0
+  }
+
+  async function add(increment: Increment): Promise<void> {
+    if (pendingBytes >= objectBytesMax) await flush()
+    pending.push(increment)
+    pendingBytes += increment.packed.length
+    previous = increment
+  }
+
+  async function follows(increment: Increment): Promise<boolean> {
     try {
-      const increments = await archive.read({ series, number })
-      return increments.find(increment => increment.number === number) ?? null
+      const ends = previous?.ends ?? new Map()
+      for await (const _ of unpack(increment, { name: store.location, ends })) await nextTurn(clock)
+      return true
     } catch (error) {
-      if (!hasCode(error, 'FILE_DAMAGED')) throw error
-      number = object.last + 1
+      return ignoreDamage(error) ?? false
     }
   }
+
+  /** Reads the increments up to `through` from the nodes. `known` is the header of the last of them, or the increment that follows them. */
+  async function rebuild(
+    through: number,
+    targets: Targets,
+    { known, isLast }: { readonly known: Increment; readonly isLast: boolean },
+  ): Promise<void> {
+    let number = nextNumber()
+    const pieces = readPieces({ from: previous?.ends, targets, count: through - number + 1, copy, signal })
+    for await (const { frames, ends } of pieces) {
+      const isKnown = number === through && isLast
+      // The start of a series tells readers when it branched off, so it must not be dated back.
+      const earliestMs = number === 1 || previous === null ? Infinity : Date.parse(previous.madeAt) + 1
+      const madeAt = new Date(Math.min(earliestMs, Date.parse(known.madeAt))).toISOString()
+      const header = isKnown ? known : { ...known, number, madeAt, point: null, after: origin ?? null, ends }
+      const increment = { ...header, packed: await pack(frames) }
+      if (!(await follows(increment)))
+        throw cannotRepair(`the events on the nodes do not match increment ${number} of series ${series}`)
+      await add(increment)
+      number += 1
+    }
+  }
+
+  async function keep(increment: Increment): Promise<void> {
+    if (increment.number === nextNumber() && (await follows(increment))) await add(increment)
+    else await rebuild(increment.number, increment.ends, { known: increment, isLast: true })
+  }
+
+  for (const extent of extents)
+    for (const increment of await salvageExtent(extent, init)) await keep(increment)
+  if (nextNumber() <= last) {
+    if (next === null) throw cannotRepair('no intact object follows it, so its last event is unknown')
+    await rebuild(last, await endsBefore(next.increment, store.location), {
+      known: next.increment,
+      isLast: false,
+    })
+    if (!(await follows(next.increment))) {
+      // The boundary may lie within a run of removed entries, whose hashes the nodes no longer have. Then the next object is rewritten, too.
+      if (next.place.series !== series)
+        throw cannotRepair('the events on the nodes do not match the next series')
+      for (const increment of await archive.read(next.place))
+        if (increment.number > last) await keep(increment)
+    }
+  }
+  await flush()
+  return names[0] ?? ''
 }
 
-async function incrementBefore(
-  archive: ArchiveReader,
-  { after }: Increment,
-  { series, first }: { readonly series: number; readonly first: number },
-): Promise<Increment | null> {
-  const place = first > 1 ? { series, number: first - 1 } : after
-  if (place === null) return null
-  for await (const { increment } of backwards(archive, place, { isStrict: true })) return increment
+async function firstIntact(
+  { archive }: ArchiveLayout,
+  places: readonly Place[],
+): Promise<{ readonly place: Place; readonly increment: Increment } | null> {
+  for (const place of places) {
+    const increment = await readIncrement(archive, place).catch(ignoreDamage)
+    if (increment !== null) return { place, increment }
+  }
   return null
 }
 
-/** Where the partitions are right before an increment. */
-async function endsAt(next: Increment, name: string): Promise<ReadonlyMap<number, number>> {
-  const ends = new Map([...next.ends].map(([partition, { index }]) => [partition, index]))
-  const begun = new Set<number>()
-  for await (const { partition, entries } of framesOf(next, name)) {
-    const [entry] = entries
-    if (entry === undefined || begun.has(partition)) continue
-    begun.add(partition)
-    ends.set(partition, entry.index - 1)
+/** A superseded series may hold events that the cluster has lost, or those of a copy of the cluster. */
+async function checkOwnHistory(increment: Increment | null, { copy, signal }: Repairing): Promise<void> {
+  for (const [partition, end] of increment?.ends ?? [])
+    if (!(await copy.has(partition, end, signal)))
+      throw cannotRepair('it belongs to a history that the nodes do not have')
+}
+
+async function salvageExtent(
+  extent: Extent,
+  { store, layout, signal }: Repairing,
+): Promise<readonly Increment[]> {
+  const object = objectsWith(layout.archive.objects(extent.series), extent.first).find(
+    ({ name }) => name === extent.name,
+  )
+  const bytes = object === undefined ? null : await store.read(object.name, signal)
+  if (object === undefined || bytes === null) return []
+  const increments = await salvageObject(bytes, object)
+  return increments.filter(({ number }) => extent.first <= number && number <= extent.last)
+}
+
+/** Where the partitions end just before an increment. */
+async function endsBefore(next: Increment, name: string): Promise<Targets> {
+  const begun = new Map<number, { readonly index: number }>()
+  for await (const { partition, entries } of framesOf(next, name))
+    if (entries[0] !== undefined && !begun.has(partition))
+      begun.set(partition, { index: entries[0].index - 1 })
+  return new Map([...next.ends, ...begun])
+}
+
+/** Reads the entries between `from` and `targets` from the nodes, in exactly `count` pieces. The last pieces may be empty. */
+async function* readPieces(init: {
+  readonly from: Ends | undefined
+  readonly targets: Targets
+  readonly count: number
+  readonly copy: Pick<LogCopy, 'entries'>
+  readonly signal: AbortSignal
+}): AsyncGenerator<{ readonly frames: readonly Buffer[]; readonly ends: Ends }, void, undefined> {
+  const ends = new Map<number, End>(init.from)
+  let left = init.count
+  let frames: Buffer[] = []
+  let bytes = 0
+  for (const [partition, target] of init.targets) {
+    const after = ends.get(partition)
+    if ((after?.index ?? 0) >= target.index) continue
+    for await (const page of init.copy.entries(partition, target.index, init.signal, after)) {
+      const entries = page.map(entry => (entry.index === target.index ? withHash(entry, target.hash) : entry))
+      const end = entries.at(-1)
+      if (end === undefined) continue
+      const frame = frameOf(partition, entries)
+      frames.push(frame)
+      bytes += frame.length
+      ends.set(partition, { index: end.index, hash: Uint8Array.from(end.hash) })
+      if (bytes >= gatheredBytes && left > 1) {
+        yield { frames, ends: new Map(ends) }
+        left -= 1
+        frames = []
+        bytes = 0
+      } else if (bytes > 4 * gatheredBytes) throw cannotRepair('its events do not fit into its increments')
+    }
   }
-  return ends
+  for (; left > 0; left -= 1) yield { frames: frames.splice(0), ends }
+}
+
+/** Gives an entry within a run of removed entries its hash back, where a header has recorded it. */
+const withHash = (entry: Entry, hash: Uint8Array | undefined): Entry =>
+  hash === undefined || !isWithinRun(entry)
+    ? entry
+    : { ...entry, hash, payload: Uint8Array.from([...entry.payload, ...hash]) }
+
+async function writeObject(increments: readonly Increment[], init: Repairing): Promise<string> {
+  const { store, signal } = init
+  const name = nameOf({ first: increments[0]?.number ?? 0, last: increments.at(-1)?.number ?? 0 }, init)
+  const bytes = encodeObject(increments)
+  await store.create(name, bytes, signal)
+  if ((await store.read(name, signal))?.equals(bytes) === true) return name
+  throw new GlynError('UNAVAILABLE', `the new object ${name} was not stored correctly`)
+}
+
+function nameOf(span: Span, { layout: { archive }, extents: [{ series }], clock }: Repairing): string {
+  const of = { cluster: archive.cluster, series }
+  const earlierMs = writtenAgainMs(objectsWith(archive.objects(series), span.first))
+  const name = `${objectName(of, span)}.${Math.max(Math.floor(clock.wallTime()), earlierMs + 1)}`
+  // Release 0.4.0 reads the start of a later series from the object that is listed first, and tries no other. One more zero sorts first.
+  return series > 1 && span.first === 1 ? name.replace(seriesPrefix(of), `${seriesPrefix(of)}0`) : name
 }

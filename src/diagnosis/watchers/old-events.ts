@@ -2,11 +2,12 @@
 import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 
-/** What rests in the archive only has to be whole there, and within reach. */
+/** Offloaded events must be intact in the archive, and reachable. */
 export function ofOldEvents({ running }: StatusSources): Finding[] {
   return running.flatMap(({ peerId, name, archive }): Finding[] => {
     if (archive === undefined || archive === null) return []
     const { location, damage = null, left } = archive
+    const holder = left?.location ?? location
     const damaged: Finding[] =
       damage === null
         ? []
@@ -15,7 +16,7 @@ export function ofOldEvents({ running }: StatusSources): Finding[] {
               id: `${peerId}/damage`,
               what: `node ${name} has found the archive ${location} damaged`,
               because: damage,
-              todo: 'the member that copies writes it again when it reads it back, if a node still has that history; otherwise restore the file from a copy of the archive. No old events leave a node that are not whole there',
+              todo: 'the writer repairs it if a node still has those events. Otherwise put the object back from a copy of the archive, and run glyn-node archive repair. Until then, glyn-node restore recovers everything except the damaged range, and no event is offloaded to a damaged object',
             },
           ]
     const away: Finding[] =
@@ -24,9 +25,12 @@ export function ofOldEvents({ running }: StatusSources): Finding[] {
         : [
             {
               id: `${peerId}/away`,
-              what: `old events that node ${name} has left to the archive ${location} cannot be read`,
+              what: `old events that node ${name} has offloaded to the archive ${holder} cannot be read`,
               because: left.problem,
-              todo: 'cure that: whoever needs them waits, and everything else goes on',
+              todo:
+                holder === location
+                  ? 'fix the archive. Readers that need these events wait, and everything else continues'
+                  : `start the node with --archive ${holder}, or copy that whole archive to ${location}`,
             },
           ]
     const held: Finding[] =

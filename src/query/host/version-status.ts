@@ -1,5 +1,6 @@
 // What is told of a query, and why it does not go on: status, problems, `explain`, `forget` and those who wait for an answer ask here.
 // README.md has the states.
+import { archiveWaitAdvice, isArchiveWait } from '../../core/history-elsewhere.ts'
 import type { ErrorMemory, LastError } from '../../plugin/error-text.ts'
 import type { PluginThread } from '../../plugin/plugin-thread.ts'
 import type { QueryState, QueryStatus } from '../query.ts'
@@ -87,6 +88,12 @@ export function standstillOf({ name, state, reason, lag, building }: QueryStatus
   readonly because: string | undefined
   readonly todo: string
 } | null {
+  if (isArchiveWait(building?.reason))
+    return {
+      what: `query ${name}: its new version is waiting for the archive`,
+      because: building?.reason,
+      todo: archiveWaitAdvice,
+    }
   if (building?.reason !== undefined)
     return {
       what: `query ${name}: its new version does not get further`,
@@ -100,6 +107,7 @@ export function standstillOf({ name, state, reason, lag, building }: QueryStatus
     case 'failed':
       return is('does not load', 'correct its file; it is tried again by itself')
     case 'retrying':
+      if (isArchiveWait(reason)) return is('is waiting for the archive', archiveWaitAdvice)
       return is('is retrying', 'correct its code or what it needs; it goes on where it was')
     case 'paused':
       return is(`is paused, ${lag} entries behind`, `glyn-node queries resume ${name}`)
