@@ -31,7 +31,7 @@ export function unpackFor(connection: Database): void {
 }
 
 export function packAll(writer: SqliteWriter): void {
-  while (writer.foldOn(1) || writer.packOn());
+  while (writer.foldOn(1) || writer.eraseOn() || writer.packOn());
 }
 
 /** `commandBits`: of the hashes that lead to commands; with few, most are those of others, too. */

@@ -157,6 +157,7 @@ t.test('a WAL that a reader keeps from being reused is reported, and emptied onc
       checkpoint() {},
       truncate() {
         truncated += 1
+        return true
       },
     },
     onCrash: error => t.fail(error.message),

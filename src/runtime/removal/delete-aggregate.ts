@@ -7,15 +7,14 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import { checkAggregateKey } from '../../core/names.ts'
 import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../../core/system-types.ts'
-import type { NotReached } from '../../erasure/forgetting.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { AggregateHost } from '../../partition/aggregate-host.ts'
 import type { RemoveOrder } from '../../partition/own-decisions.ts'
-import { readsType } from '../../reaction/not-through.ts'
 import { pause } from '../../time/waiting.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import type { Copies } from './copies.ts'
-import { type Answers, byText, type Holders, nameOf, whoHoldsDeletion } from './holders.ts'
+import { type Answers, type Holders, nameOf, whoHoldsDeletion } from './holders.ts'
+import { notReachedBy, withStoreLine } from './not-reached.ts'
 
 const method = 'aggregate.delete'
 /** Whoever is not through is asked again after this long. */
@@ -76,7 +75,9 @@ export function createDeleteAggregate(init: {
 
   async function deleteThere(peerId: string, aggregate: AggregateKey, timeoutMs: number): Promise<Attempt> {
     try {
-      return decodeJson<Attempt>(await rpc.request(peerId, method, encodeJson(aggregate), { timeoutMs }))
+      const body = await rpc.request(peerId, method, encodeJson(aggregate), { timeoutMs })
+      const attempt = decodeJson<Attempt>(body)
+      return { ...attempt, notReached: withStoreLine(attempt.notReached) }
     } catch (error) {
       // A node leads before its queries are there, and knows the question only then.
       if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes(`rpc method is "${method}"`))
@@ -142,27 +143,4 @@ export async function remove(
     if (hasCode(error, 'SEQUENCE_CONFLICT')) return false
     throw error
   }
-}
-
-/** Of every node: nothing in it knows where these are. */
-const everywhere =
-  'backups, archives, exports and logs keep what they had, and so do other systems that were told: delete them yourself'
-
-function notReachedBy(aggregate: AggregateKey, answers: Answers): readonly NotReached[] {
-  const lines = answers.flatMap(({ node, answer }) =>
-    (typeof answer === 'string' ? [] : answer.queries).flatMap(({ name, form, filter }) => {
-      if (!readsType(filter, aggregate)) return []
-      if (form === 'function')
-        return {
-          node,
-          text: `query ${name} is a function: what it wrote anywhere is for it to delete, or for you`,
-        }
-      const text =
-        filter.eventTypes?.includes(removedEventType) === false
-          ? `the read model of query ${name} keeps what it has until it is built again: its filter leaves ${removedEventType} out`
-          : `the read model of query ${name}: it gets ${removedEventType}, and its handle has to delete what it has`
-      return { node, text }
-    }),
-  )
-  return [...byText(lines), { text: everywhere, nodes: answers.map(({ node }) => node).sort() }]
 }

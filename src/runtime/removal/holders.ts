@@ -57,6 +57,8 @@ interface MemberAnswer {
   readonly copies: readonly (Omit<Copy, 'ends'> & { readonly index: number })[]
   /** How far the archive has the partition, as far as this member has read that back. Null: it has no archive. */
   readonly archived: number | null
+  /** The member overwrites removed events in its database. Releases up to 0.4.0 do not, and leave this out. */
+  readonly erasesRows?: true
 }
 
 /** `answer`: a text says why there is none. */
@@ -116,6 +118,7 @@ export function createHolders(init: HoldersInit): Holders {
       .list(isDeleting === true ? asker : undefined)
       .map(({ ends, ...copy }) => ({ ...copy, index: ends.get(partition) ?? 0 })),
     archived: archivedOf(here.archive(), partition),
+    erasesRows: true,
   })
 
   rpc.serve(method, async (from, body) => {

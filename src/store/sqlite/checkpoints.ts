@@ -30,6 +30,13 @@ const pagesLong = 64_000
 const tellAgainGrowth = 1.1
 /** Readers come and go: one that is there after so many checkpoints stays. */
 const heldPassesMin = 3
+/** Commits are slower while an emptied WAL grows again, so it is emptied at most this often. */
+const purgeEveryMs = 10_000
+/** The node's own read transactions end within this time. */
+const purgeWaitMs = 20
+/** Exponential backoff while another program keeps a read transaction open. */
+const purgeRetryMsMin = 250
+const purgeRetryMsMax = 60_000
 /** Of the WAL, with its header. */
 const pageBytes = 4096 + 24
 /** The bytes of the file that stay when it begins anew. */
@@ -40,6 +47,8 @@ export interface Checkpoints {
   keepUp(): void
   /** To be called now and then while there are no commits, until it returns true: the WAL is as short as it should be. */
   shrink(): boolean
+  /** The WAL holds old pages with removed events. Later calls of `keepUp` and `shrink` empty the file. */
+  requestPurge(): void
   /** Waits for the checkpoint under way. Rejects with what it failed with. */
   close(): Promise<void>
 }
@@ -68,6 +77,10 @@ export function createCheckpoints(components: {
   let toldPages = 0
   /** The WAL cannot be long before. */
   let lookAtMs = 0
+  let isPurgeDue = false
+  let purgeAtMs = 0
+  let purgePasses = 0
+  let purgeRetryMs = purgeRetryMsMin
 
   const tell = (message: ToCheckpoint): void => port.postMessage(message)
 
@@ -123,8 +136,28 @@ export function createCheckpoints(components: {
     return true
   }
 
+  /** One step towards an empty WAL. The thread copies most pages, so that commits wait only for the rest. */
+  function purge(): void {
+    if (!isPurgeDue || isAwaited || performance.now() < purgeAtMs) return
+    const { pages, left } = wal.state()
+    if (left > restMax && purgePasses < passesMax) {
+      purgePasses += 1
+      ask(pages)
+      return
+    }
+    purgePasses = 0
+    if (left <= pagesMin) wal.checkpoint()
+    isPurgeDue = left > pagesMin || !wal.truncate(purgeWaitMs)
+    purgeAtMs = performance.now() + (isPurgeDue ? purgeRetryMs : purgeEveryMs)
+    purgeRetryMs = isPurgeDue ? Math.min(2 * purgeRetryMs, purgeRetryMsMax) : purgeRetryMsMin
+  }
+
   return {
+    requestPurge() {
+      isPurgeDue = true
+    },
     keepUp() {
+      purge()
       if (isAwaited) {
         if (Atomics.load(isUnderWay, 0) === 1) {
           if (isHeld() || wal.state().pages < pagesMax) return
@@ -153,10 +186,12 @@ export function createCheckpoints(components: {
     },
     shrink() {
       if (!hasEnded()) return false
+      purge()
+      if (isAwaited) return false
       const { pages, left } = wal.state()
       if (pages < pagesLong) {
         tellLength(pages)
-        return true
+        return !isPurgeDue
       }
       if (left > restMax) {
         ask(pages)

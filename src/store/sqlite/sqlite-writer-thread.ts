@@ -43,6 +43,8 @@ const lookMs = 1000
 /** A store that is being opened, or closed, waits no longer for another program that has it locked. */
 const openLockedMsMax = 60_000
 const closeLockedMsMax = 1000
+/** A store that is being closed erases removed events for this long. The next start does the rest. */
+const closeEraseMsMax = 1000
 
 invariant(parentPort !== null, 'sqlite-writer-thread runs as a worker thread only')
 const port = parentPort
@@ -83,7 +85,7 @@ function createLockWaiting(msMax: number): LockWaiting {
   }
 }
 
-function open(): SqliteWriter {
+function open(onErased: () => void): SqliteWriter {
   const opening = createLockWaiting(openLockedMsMax)
   for (let hasWaited = false; ; hasWaited = true) {
     try {
@@ -93,6 +95,9 @@ function open(): SqliteWriter {
         packing,
         onPackingFault: fault => tell({ type: 'not-packed', ...fault }),
         onNotDeleted: partition => tell({ type: 'not-deleted', partition }),
+        onErased,
+        onNotErased: (aggregate, error) =>
+          tell({ type: 'not-erased', aggregate, error: toErrorMessage(toStoreError(error, path)) }),
       })
       if (hasWaited) opening.onUnlocked()
       return writer
@@ -106,7 +111,7 @@ function open(): SqliteWriter {
 function run(): void {
   let writer: SqliteWriter
   try {
-    writer = open()
+    writer = open(() => checkpoints.requestPurge())
   } catch (error) {
     fail(error)
     return
@@ -237,6 +242,8 @@ function run(): void {
     clearInterval(look)
     files.close()
     while (writer.foldOn(1));
+    const erasedByMs = performance.now() + closeEraseMsMax
+    while (performance.now() < erasedByMs && writer.eraseOn());
     await checkpoints.close()
     // Whoever closes the database last has little left to do.
     writer.wal.checkpoint()
@@ -259,7 +266,7 @@ function run(): void {
   function foldWhileIdle(): void {
     idle = undefined
     try {
-      while (writer.foldOn(idleRowsMin) || gatherOn() || packOn()) {
+      while (writer.foldOn(idleRowsMin) || writer.eraseOn() || gatherOn() || packOn()) {
         checkpoints.keepUp()
         const next = receive()
         if (next === undefined) continue

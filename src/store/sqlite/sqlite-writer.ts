@@ -31,6 +31,7 @@ import {
   type PackingOptions,
 } from './packer.ts'
 import { readRemovals } from './removals.ts'
+import { createRowEraser } from './row-eraser.ts'
 import { checkPlace, rowIndexMax } from './row-id.ts'
 import { syncCommits } from './sqlite-connection.ts'
 import { keepOlderReleasesOut, migrate, migrations, readLevel } from './sqlite-schema.ts'
@@ -66,6 +67,8 @@ export interface SqliteWriter {
   foldOn(rowsMin: number): boolean
   /** The same for old rows of the log, which move into blocks, and for removed events, which leave them. */
   packOn(blocksMax?: number): boolean
+  /** One step of erasing removed events from rows. False: there is nothing to do now. */
+  eraseOn(): boolean
   /** The events of an aggregate that was read from many blocks are put together. False: none are left for that. */
   gatherOn(aggregate: AggregateKey): boolean
   /** As `LocalStore.takeBlocks`. STORE_CORRUPT leaves the writer as it was. */
@@ -89,6 +92,10 @@ export interface SqliteWriterOptions extends Pick<Parameters<typeof migrate>[1],
   readonly onPackingFault?: (fault: PackingFault) => void
   /** The log of this partition was to be given up, and stays as it is: SQLite cannot follow the pages of a block. */
   readonly onNotDeleted?: (partition: number) => void
+  /** Removed events have left rows or blocks. The write-ahead log still holds the old pages. */
+  readonly onErased?: () => void
+  /** Damage keeps removed events in rows: those of this aggregate, or of unknown ones. */
+  readonly onNotErased?: (aggregate: AggregateKey | null, error: unknown) => void
   /** For tests: of the hashes that lead to commands; with few, many have the same. */
   readonly commandBits?: number | undefined
   /** For tests of readers: what is not committed goes into blocks, too. */
@@ -109,6 +116,8 @@ export function openSqliteWriter(path: string, options: SqliteWriterOptions = {}
     database.pragma(`journal_size_limit = ${walBytesKept}`)
     database.pragma(`cache_size = ${-cacheBytes / 1024}`)
     database.pragma('cell_size_check = on')
+    // Every event is copied from the tail into the log, long before anyone deletes it. Free pages must not keep that first copy.
+    database.pragma('secure_delete = on')
     const { onMigrating } = options
     migrate(database, {
       location: path,
@@ -144,6 +153,8 @@ function readStorageId(database: Database.Database): string {
 
 /** Between two blocks it pauses for so many times as long as one takes. */
 const rewriteShare = 20
+/** How often a busy writer checks whether there is something to erase. */
+const eraseCheckMs = 250
 
 const undone = new Error('undone')
 
@@ -184,11 +195,35 @@ function createWriter(
   const blocks = createBlockReader(database, { location: path, openMax: 1 })
   const blockWriter = createBlockWriter(database, { reader: blocks, removals, kinds, commandBits })
   const isAllowed = (): boolean => readLevel(database, path) >= blocksLevel
-  const rewriteBlock = createBlockRewriter({
+  const rewriteNextBlock = createBlockRewriter({
     ...{ database, reader: blocks, writer: blockWriter, removals, waiting, isAllowed },
   })
+  function rewriteBlock(): boolean {
+    if (!rewriteNextBlock()) return false
+    facts.onErased?.()
+    return true
+  }
   /** A node that is never idle spends a share of its time on it. */
   let rewriteAtMs = 0
+  let eraseAtMs = 0
+  const eraser = createRowEraser({
+    database,
+    partitions,
+    removals,
+    fold,
+    lastTailId: () => lastId,
+    writePartition,
+    waiting,
+    isAllowed,
+    onErased: () => facts.onErased?.(),
+    onDamage: (aggregate, error) => facts.onNotErased?.(aggregate, error),
+  })
+  /** Runs even when a commit is waiting: a node that is never idle must erase deleted data, too. */
+  function eraseUnderLoad(): void {
+    const beganMs = performance.now()
+    if (beganMs < eraseAtMs) return
+    eraseAtMs = beganMs + (eraser.step() ? rewriteShare * (performance.now() - beganMs) : eraseCheckMs)
+  }
   const packer: Packer | null =
     packing === undefined
       ? null
@@ -451,11 +486,13 @@ function createWriter(
     keepUp(isBusy) {
       fold.keepUp(isBusy)
       packer?.keepUp(isBusy)
+      eraseUnderLoad()
       const beganMs = performance.now()
       if (beganMs < rewriteAtMs || isBusy()) return
       rewriteAtMs = rewriteBlock() ? beganMs + rewriteShare * (performance.now() - beganMs) : beganMs + 1000
     },
     foldOn: fold.foldOn,
+    eraseOn: eraser.step,
     packOn: (blocksMax = 1) => packer?.packOn(blocksMax) === true || rewriteBlock(),
     gatherOn(aggregate) {
       if (!hasRoom(database)) return false
@@ -477,6 +514,7 @@ function createWriter(
     removeEvents(partition, wanted) {
       for (const removal of wanted.slice(0, -1)) unsynced(database, () => removeEvents(partition, removal))
       for (const removal of wanted.slice(-1)) removeEvents(partition, removal)
+      for (const { aggregate } of wanted) eraser.add(aggregate)
     },
     leaveBlocks: prepareTransaction(database, archivedWriter.leave, waiting),
     keepFetched: fetched => unsynced(database, () => keepFetched(fetched)),

@@ -10,8 +10,8 @@ export interface Wal {
    * what SQLite throws.
    */
   checkpoint(): void
-  /** Empties the file, if nothing is left and nobody reads in it; else does nothing. */
-  truncate(): void
+  /** Empties the file. Waits up to `waitMs` for readers to leave it, and returns false if they do not. */
+  truncate(waitMs?: number): boolean
 }
 
 type WalRow = readonly [busy: number, log: number, checkpointed: number]
@@ -26,11 +26,11 @@ export function createWal(database: Database): Wal {
       return { pages: log, left: log - checkpointed }
     },
     checkpoint: () => void copy.get(),
-    truncate() {
+    truncate(waitMs = 0) {
       const busyMs = database.pragma('busy_timeout', { simple: true })
-      database.pragma('busy_timeout = 0')
+      database.pragma(`busy_timeout = ${waitMs}`)
       try {
-        database.pragma('wal_checkpoint(truncate)')
+        return database.pragma('wal_checkpoint(truncate)', { simple: true }) === 0
       } finally {
         database.pragma(`busy_timeout = ${busyMs}`)
       }

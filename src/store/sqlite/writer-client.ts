@@ -181,6 +181,12 @@ export async function startWriterClient(options: {
         tasks.get(message.number)?.reject(fromErrorMessage(message.error))
         tasks.delete(message.number)
         break
+      case 'not-erased':
+        log.warn(
+          { store: path, aggregate: message.aggregate, error: fromErrorMessage(message.error).message },
+          'removed events could not be erased from the file, because it is damaged. Run glyn-node doctor --deep, and replace the data directory of this node',
+        )
+        break
       case 'failed':
         fail(fromErrorMessage(message.error))
         break

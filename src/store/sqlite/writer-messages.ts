@@ -91,6 +91,8 @@ export type FromWriter =
   | { readonly type: 'did'; readonly number: number; readonly end: CommittedEnd | null }
   /** Nothing was written, and the writer works on. */
   | { readonly type: 'not-taken'; readonly number: number; readonly error: ErrorMessage }
+  /** Damage keeps the text of removed events in the file. Null: it is not known which aggregates that affects. */
+  | { readonly type: 'not-erased'; readonly aggregate: AggregateKey | null; readonly error: ErrorMessage }
   /** The last message: nothing is written after it. */
   | { readonly type: 'failed'; readonly error: ErrorMessage }
   | { readonly type: 'closed' }
