@@ -155,7 +155,8 @@ export interface Subscription<Envelope extends EventEnvelope = EventEnvelope>
   extends AsyncIterable<Envelope> {
   /**
    * Where to go on: a token of all that was handed out so far, whole commands only. Saved after the work on an event, it
-   * makes that work happen at least once; the events of a command that was cut in the middle come again.
+   * makes that work happen at least once; the events of a command that was cut in the middle come again. That is also true if you
+   * save it in the transaction of the work: to count each event once, store the event's `id` there too, and skip known ids.
    */
   token(): string
   /**
