@@ -124,6 +124,7 @@ export async function startNode(
     checkStoreMode(options, settings, shared)
     const removedFrom = readRemoval(store)
     if (removedFrom !== undefined) throw removedError(directory.identity.peerId, removedFrom)
+    await oldHistory?.offloaded.checkAtStart()
 
     // The shared store, if there is one, and the others.
     const { gate, mode, claim, knowHeads, ...start } = startShared({
