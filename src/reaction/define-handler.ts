@@ -23,8 +23,9 @@ import {
 /** What a handler knows of a call beside the event. */
 export interface HandlerContext {
   /**
-   * `<handler>:<event id>`: the same for every attempt, after every restart and on every node. Hand it to the outside
-   * (`Idempotency-Key` of an API, a unique column) and repeats do no harm.
+   * `<handler>:<event id>`: the same for every attempt, after every restart and on every node. Pass it as the `Idempotency-Key` of an API,
+   * or store it in a unique column. Many APIs forget a key after 24 hours, and a retry can come later than that: before you charge
+   * money, also look for an earlier charge (see "Late retries can charge twice" in docs/reactions.md).
    */
   readonly idempotencyKey: string
   /** Aborted when the time is up, the node stops, or another node leads the partition now. */

@@ -18,7 +18,8 @@ Examples:
 
 The program says with exit code 0 that an event is done. With any other one it gets the event again after a pause, and what it wrote to
 standard error is kept as the reason. GLYN_IDEMPOTENCY_KEY is the same each time. Run the command several times, on any machine, to
-share the work: events of one aggregate stay in order. glyn-node consumers create makes a consumer.`
+share the work: events of one aggregate stay in order. glyn-node consumers create makes a consumer.
+Many APIs forget an idempotency key after 24 hours. Before you charge money, also look for an earlier charge.`
 
 const concurrencyMax = 1000
 /** Of what the program wrote last to standard error. */

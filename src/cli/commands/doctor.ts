@@ -16,10 +16,11 @@ const examples = `
 Examples:
   $ glyn-node doctor                           the node of ./data and ./config, whether it runs or not
   $ glyn-node doctor --data-dir /var/lib/glyn --config /etc/glyn
-  $ glyn-node doctor --deep                    also replays every aggregate and verifies the hash chains
+  $ glyn-node doctor --deep                    also replays this node's aggregates and verifies the hash chains
   $ glyn-node doctor --json | jq '.checks[] | select(.state == "failed")'
 
-It changes nothing. Files of the config folder are loaded, so their code runs. Exits 1 when something is not in order.`
+It changes nothing. Files of the config folder are loaded, so their code runs. Exits 1 when something is not in order.
+--deep reads only this node's database. It runs no queries, handlers or processes, and stops at an aggregate's first encrypted event.`
 
 interface DoctorFlags {
   readonly dataDir?: string
@@ -33,7 +34,7 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
     .description('Checks an installation: its files, history, disk, keys and members.')
     .option('--data-dir <dir>', 'of the node (default: ./data)')
     .option('--config <dir>', 'the folder with aggregates/, queries/ and glyn.yaml (default: ./config)')
-    .option('--deep', 'replay every aggregate, compare snapshots, verify hash chains and the database file')
+    .option('--deep', 'replay local aggregates, compare snapshots, verify hash chains and the database file')
     .option('--json', 'one JSON object')
     .addHelpText('after', examples)
     .action(async (flags: DoctorFlags) => {
