@@ -99,6 +99,7 @@ export function startArchiveCheck(
     progress = stored.toSorted(compareProgress).at(-1) ?? firstRound(location, clock.wallTime())
     listing = undefined
     isStepDue = true
+    if (stored.length === 0) await save()
   }
 
   /** Verifies the object at a place, and has it examined if that fails. Returns the last increment that is dealt with. */
