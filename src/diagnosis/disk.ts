@@ -1,7 +1,7 @@
 // How much room the disk of a data directory has, and how long that lasts. The history knows when it was written: so the rate
 // of the last week is known from the start of a node on, and a database that was copied or restored in one go is not mistaken for it.
 
-import { readdirSync, statSync } from 'node:fs'
+import { type Dirent, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DiskStatus } from '../api/node-api.ts'
 import type { Clock } from '../core/clock.ts'
@@ -113,14 +113,26 @@ export function sharePerDay(init: {
   return recent / all / Math.max(1, (nowMs - firstMs) / dayMs)
 }
 
-/** Of the history, and of the read models, which grow with it. */
-function databaseBytes(path: string): number {
+/** The size of the history and of the read models, which grow with it. */
+function databaseBytes(folder: string): number {
   let bytes = 0
-  for (const entry of readdirSync(path, { recursive: true, withFileTypes: true })) {
-    // A write-ahead log has its size from the start.
+  for (const entry of readableEntries(folder)) {
+    const path = join(folder, entry.name)
+    if (entry.isDirectory() && entry.name !== 'lost+found') bytes += databaseBytes(path)
+    // A write-ahead log does not grow with the history.
     if (!entry.isFile() || /-(wal|shm)$/.test(entry.name) || entry.name === reserveName) continue
-    // Gone in between, like the files of a read model that was replaced.
-    bytes += statSync(join(entry.parentPath, entry.name), { throwIfNoEntry: false })?.size ?? 0
+    // The file may be gone by now, for example if its read model was replaced.
+    bytes += statSync(path, { throwIfNoEntry: false })?.size ?? 0
   }
   return bytes
+}
+
+/** The root of a volume can have folders that only the system may read. They hold no data of the node. */
+function readableEntries(folder: string): readonly Dirent[] {
+  try {
+    return readdirSync(folder, { withFileTypes: true })
+  } catch (error) {
+    if (['EACCES', 'EPERM', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')) return []
+    throw error
+  }
 }

@@ -1,11 +1,13 @@
 // How long the disk lasts: what the history says of its own growth.
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { StoredEvent } from '../../src/core/record.ts'
 import { createDiskWatch, sharePerDay } from '../../src/diagnosis/disk.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
+import { asOrdinaryUser } from '../support/as-ordinary-user.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { createFolder } from '../support/memory-io.ts'
 
 const dayMs = 24 * 60 * 60 * 1000
 const nowMs = 1_700_000_000_000
@@ -75,4 +77,15 @@ t.test('the disk lasts as long as the free room has place for such days', async 
   }
   t.match(createDiskWatch({ path, clock, store: broken, heads: () => heads })(), { daysLeft: null })
   t.equal(createDiskWatch({ path: null, clock, store, heads: () => heads })(), null)
+})
+
+t.test('folders that the node cannot read do not silence the forecast', async t => {
+  const path = await createFolder(t)
+  chmodSync(path, 0o755)
+  writeFileSync(join(path, 'glyn.db'), Buffer.alloc(1024 ** 2))
+  for (const name of ['lost+found', '.snapshots']) mkdirSync(join(path, name), { mode: 0 })
+  const { store, heads } = historyOf({ 1: days(4, 0, 10) })
+  const clock = { ...createManualClock(), wallTime: () => nowMs }
+  const disk = await asOrdinaryUser(createDiskWatch({ path, clock, store, heads: () => heads }))
+  t.type(disk?.daysLeft, 'number')
 })
