@@ -16,6 +16,7 @@ COPY --from=build /build/config /opt/glyn-node/config
 COPY --from=build /build/node_modules /opt/glyn-node/node_modules
 RUN ln -s /opt/glyn-node/bin/glyn-node.js /usr/local/bin/glyn-node \
   && mkdir -p /app /data && chown node:node /app /data
+# The user node has id 1000. It must own the folders of GLYN_ARCHIVE and GLYN_KEYS_TO, whose files only their owner can read.
 USER node
 WORKDIR /app
 ENV NODE_ENV=production GLYN_DATA_DIR=/data GLYN_LISTEN=/ip4/0.0.0.0/tcp/4001

@@ -58,6 +58,7 @@ spec:
     spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
+      # Keep the user id fixed: the files of an archive folder can be read only by the user that wrote them.
       securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
       topologySpreadConstraints:
         - maxSkew: 1

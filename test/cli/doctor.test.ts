@@ -212,6 +212,23 @@ t.test('permissions that let others in, and a database that is no database', asy
   t.match(failures(broken.checks), [/history: store .*glyn\.db: the file is not a SQLite database/])
 })
 
+t.test('the modes that fsGroup sets in Kubernetes are accepted', async t => {
+  const { doctor, folder } = await install(t)
+  const failuresWith = async (directoryMode: number, keyMode: number) => {
+    await chmod(join(folder, 'data'), directoryMode)
+    await chmod(join(folder, 'data', 'identity.key'), keyMode)
+    return failures((await doctor()).checks)
+  }
+  t.strictSame(await failuresWith(0o2770, 0o660), [])
+  t.match(await failuresWith(0o2770, 0o664), [/identity\.key: .* has mode 0664/], 'other users are refused')
+  t.match(await failuresWith(0o770, 0o660), [/mode 0770/, /mode 0660/], 'so is an ordinary group')
+  // The root directory of a volume belongs to root.
+  if (process.geteuid?.() !== 0) return
+  t.strictSame(await failuresWith(0o2775, 0o660), [])
+  await chmod(join(folder, 'data'), 0o2777)
+  t.match(await doctor(), { code: 0, out: /every user who can reach the volume may write to it/ })
+})
+
 t.test('nothing there yet, and a folder that does not exist', async t => {
   const folder = directoryOf(t)
   await mkdir(join(folder, 'data'), { mode: 0o700 })

@@ -1,6 +1,6 @@
 // What `doctor` finds without the history: the version of Node, folders and their permissions, files of the config folder,
 // the disk.
-import { statSync } from 'node:fs'
+import { type Stats, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { diskOf } from '../../platform/disk-space.ts'
 import type { LoadedAggregates } from '../../platform/loaded-aggregates.ts'
@@ -19,7 +19,16 @@ export function checkNodeVersion(found: string = process.versions.node): DoctorC
   })
 }
 
-/** Only the owner may read what is in here: the key is the node's identity, the socket commands it. */
+/**
+ * On each mount, Kubernetes gives the pod's `fsGroup` full access to a volume and sets the setgid bit of its directories. A `chmod` does not
+ * last there, and only the pod's containers have that group.
+ */
+function belongsToFsGroup(file: Stats, directory: Stats): boolean {
+  const isMember = process.geteuid?.() === 0 || process.getgroups?.().includes(directory.gid) === true
+  return (directory.mode & 0o2070) === 0o2070 && file.gid === directory.gid && isMember
+}
+
+/** Other users must have no access: the key is the node's identity, and the socket controls the node. */
 export function checkPermissions({ dataDirectory }: DoctorOptions): DoctorCheck[] {
   const checks: DoctorCheck[] = []
   for (const { name, isNeeded } of [
@@ -30,9 +39,22 @@ export function checkPermissions({ dataDirectory }: DoctorOptions): DoctorCheck[
     const path = name === '' ? dataDirectory : join(dataDirectory, name)
     const label = name === '' ? 'data directory' : name
     try {
-      const mode = statSync(path).mode & 0o777
+      const found = statSync(path)
+      const mode = found.mode & 0o777
       const shown = mode.toString(8).padStart(4, '0')
+      const isFsGroup = belongsToFsGroup(found, statSync(dataDirectory))
+      // The root directory of a volume belongs to root, so the pod cannot change its mode.
+      const isVolume = isFsGroup && name === '' && found.uid === 0
       if ((mode & 0o077) === 0) checks.push(ok(label, `${path}, mode ${shown}`))
+      else if (isFsGroup && (mode & (isVolume ? 0o002 : 0o007)) === 0)
+        checks.push(ok(label, `${path}, mode ${shown}, shared with group ${found.gid} (fsGroup)`))
+      else if (isVolume)
+        checks.push(
+          notOk(label, `${path} has mode ${shown}: every user who can reach the volume may write to it`, {
+            state: 'warning',
+            remedy: `as root, run chmod o-rwx ${path}`,
+          }),
+        )
       else
         checks.push(
           notOk(label, `${path} has mode ${shown}: others than its owner have access`, {
