@@ -6,7 +6,7 @@ import { backoffMs, pause } from '../../time/waiting.ts'
 import { isPermanentFailure, type ObjectStore } from './object-store.ts'
 
 const attemptsMax = 8
-const backoff = { backoffMsMin: 500, backoffMsMax: 15_000 }
+const backoff = { backoffMsMin: 1000, backoffMsMax: 15_000 }
 /** How long a call may go without any progress. The first attempt has less time, because a new connection usually helps. */
 const silence = { backoffMsMin: 15_000, backoffMsMax: 30_000 }
 /** Writes report no progress, so their deadline covers the whole call. */
