@@ -11,6 +11,7 @@ import { installResolveHook } from '../../plugin/resolve-hook.ts'
 import type { NodeOptions } from '../../runtime/node-options.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
 import type { TlsFiles } from '../../server/tls-files.ts'
+import { exitProcess } from '../exit-process.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { nodeSettingNames } from '../node-setting-names.ts'
 import { readSecret, readToken } from '../secret-files.ts'
@@ -380,7 +381,7 @@ function createEnd(io: Io, log: Log): End {
       settle.resolve(0)
     } else if (now - firstAt > sameSignalMs) {
       log.warn({}, `stopping at once, because of a second ${signal}; what was acknowledged is on disk`)
-      process.exit(1)
+      exitProcess(1)
     }
   })
   return {
