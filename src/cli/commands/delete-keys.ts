@@ -14,7 +14,7 @@ const deleting = { what: 'deleting keys', done: 'deleted' }
 const details = `
 After a restore, the keys of the old cluster stay in the key location, and a subject that you forget in the new cluster can still be
 decrypted with them. Delete them when the old cluster is stopped for good and "glyn-node archive sync" has succeeded in the new one.
-Earlier restore points can then be decrypted only with the keys of the new cluster. See docs/key-copies.md.`
+The encrypted events in the archive of the old cluster can then no longer be restored. See docs/key-copies.md.`
 
 interface Flags {
   readonly cluster: string
