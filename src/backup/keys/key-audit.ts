@@ -65,12 +65,17 @@ export class KeyAudit {
   async add(partition: number, entries: readonly Entry[], signal: AbortSignal): Promise<void> {
     for (const { kind, index, payload } of entries) {
       // Searching the bytes is cheaper than decoding every record.
-      if (kind !== 'command' || !Buffer.from(payload.buffer, payload.byteOffset, payload.length).includes(sealedBytes)) continue
+      if (
+        kind !== 'command' ||
+        !Buffer.from(payload.buffer, payload.byteOffset, payload.length).includes(sealedBytes)
+      )
+        continue
       for (const event of toStoredEvents(decodeRecord(payload), { partition, index })) this.#addEvent(event)
     }
     if (this.#source === undefined || this.#copy?.objects !== 0 || this.#encryptedEvents === 0) return
     const others = (await listKeyCopies(this.#source, signal)).map(({ cluster }) => cluster)
-    const found = others.length === 0 ? 'Check the URL and the mount' : `It has the keys of cluster ${others.join(', ')}`
+    const found =
+      others.length === 0 ? 'Check the URL and the mount' : `It has the keys of cluster ${others.join(', ')}`
     throw new GlynError(
       'ENTITY_NOT_FOUND',
       `there are no keys of cluster ${this.#copy.cluster} at ${this.#source.location}, and its history has encrypted events. ${found}`,
@@ -83,7 +88,10 @@ export class KeyAudit {
       await this.begin(this.#copy.cluster, signal)
       for (const [id, { first }] of this.#unreadable) if (this.#canOpen(first)) this.#unreadable.delete(id)
     }
-    const copy = this.#copy === null || this.#source === undefined ? null : { location: this.#source.location, ...this.#copy }
+    const copy =
+      this.#copy === null || this.#source === undefined
+        ? null
+        : { location: this.#source.location, ...this.#copy }
     return { encryptedEvents: this.#encryptedEvents, copy, missing: this.#missing() }
   }
 
