@@ -6,6 +6,7 @@ import { remedyOf } from '../../partition/quarantine.ts'
 import { standstillOf } from '../../query/host/version-status.ts'
 import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
+import { archiveWaitOf } from './old-events.ts'
 import { entriesBehindMax } from './partitions.ts'
 
 /** Whoever has let an event wait for longer in one partition is named, however few of them there are. */
@@ -47,9 +48,12 @@ function queryTrouble(query: StatusSources['queries'][number]): Finding | null {
   }
 }
 
-export function ofReactions({ reactions }: StatusSources): Finding[] {
+export function ofReactions(sources: StatusSources): Finding[] {
+  const { reactions } = sources
   const lost = reactions.filter(reaction => reaction.lost.length > 0)
   const others = reactions.flatMap(({ kind, name, state, lag, lagSeconds, lastError, lost }): Finding[] => {
+    const waiting = archiveWaitOf({ state, lag, lastError }, `${kind} ${name}`, sources)
+    if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
       const todo = 'it is slower than the commands, or waits for what it calls'
       return [{ id: `${kind} ${name}`, what: `${kind} ${name} is ${late(lagSeconds, lag)}`, todo }]
@@ -170,10 +174,12 @@ export const ofRefusedCommands = ({ reactions }: StatusSources): Finding[] =>
 /** A consumer with waiting events is named when nobody has asked for them for so long. */
 const silentSecondsMax = 300
 
-export const ofConsumers = ({ consumers, nowMs }: StatusSources): Finding[] =>
+export const ofConsumers = ({ consumers, nowMs, running }: StatusSources): Finding[] =>
   consumers.flatMap(({ name, state, lag, lagSeconds, parked, silentSeconds, lastError }) => {
     const problems: Finding[] = []
-    if (lag > 0 && silentSeconds >= silentSecondsMax)
+    const waiting = archiveWaitOf({ state, lag, lastError }, `consumer ${name}`, { running, nowMs })
+    if (waiting !== null) problems.push({ id: name, ...waiting })
+    else if (lag > 0 && silentSeconds >= silentSecondsMax)
       problems.push({
         id: name,
         what: `consumer ${name} is ${lag} entries behind, and no program has asked for its events for ${formatDuration(silentSeconds * 1000)}`,
