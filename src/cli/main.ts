@@ -7,6 +7,7 @@ import { endThread } from '../plugin/end-thread.ts'
 import { realTimers, within } from '../time/waiting.ts'
 import { asCalled } from './as-called.ts'
 import { findPath } from './clean-value.ts'
+import { awaitFileCalls, exitProcess } from './exit-process.ts'
 import { type CommandContext, type Io, isGone, processIo, write } from './io.ts'
 import { reportFailure } from './report-failure.ts'
 
@@ -395,6 +396,8 @@ function watchThreads(): (code: number, complain: (text: string) => Promise<unkn
       await complain('a thread is inside of a SQL statement and does not end: the process is killed\n')
       process.kill(process.pid, 'SIGKILL')
     }
-    process.exit(code)
+    if (!(await awaitFileCalls()))
+      await complain('A file system call has not returned. Exiting without it; check the mounted folders.\n')
+    return exitProcess(code)
   }
 }
