@@ -51,7 +51,7 @@ export async function whoIsNotThrough(
       lines.push(`${who} has not handled all events of ${nameOf(aggregate)}${failureOf(owner)}`)
     else if ((await owner.parked()).some(parked => isSame(parked.aggregate, aggregate)))
       lines.push(
-        `${who} has put events of ${nameOf(aggregate)} aside: glyn-node ${who.split(' ')[0]}s parked ${who.split(' ')[1]}, then retry or drop them`,
+        `${who} has put events of ${nameOf(aggregate)} aside: glyn-node ${listCommandOf(who)}, then retry or drop them`,
       )
   }
   for (const { kind, name, key, filter } of readers) {
@@ -124,4 +124,10 @@ const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 function failureOf({ failing }: ParkedOwner): string {
   const [first] = failing()
   return first === undefined ? '' : `: it fails at ${first.event} (${first.message})`
+}
+
+/** The command that lists the parked events of a reader such as `handler mail`. */
+function listCommandOf(reader: string): string {
+  const [kind, name] = reader.split(' ')
+  return `${kind === 'process' ? 'processes refused' : `${kind}s parked`} ${name}`
 }
