@@ -90,7 +90,7 @@ t.test('locations overlap by what they refer to, however they are written', asyn
     [`s3://b/bank${at}`, 's3://b/bank?endpoint=https://s3.example.com', false],
   ]
   for (const [a, b, expected] of pairs)
-    t.strictSame([overlaps(a, b), overlaps(b, a)], [expected, expected], `${a} and ${b}`)
+    t.strictSame([await overlaps(a, b), await overlaps(b, a)], [expected, expected], `${a} and ${b}`)
   await t.rejects(openObjectStore('s3://b/100%'), { code: 'INVALID_ARGUMENT' })
 })
 

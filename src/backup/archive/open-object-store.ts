@@ -1,8 +1,9 @@
 // Parses, compares and opens the locations of archives and key copies.
-import { realpathSync } from 'node:fs'
+import { realpath } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { GlynError } from '../../core/errors.ts'
+import { realTimers, within } from '../../time/waiting.ts'
 import { openFolderStore } from './folder-store.ts'
 import type { ObjectStore } from './object-store.ts'
 import { isBucket, keyPrefixOf, openS3Store } from './s3-store.ts'
@@ -41,13 +42,13 @@ export async function openObjectStore(location: string): Promise<ObjectStore> {
 
 /**
  * Whether one location is, or may be, inside the other. Equal bucket names count as one bucket unless their endpoints clearly differ.
- * Resolves symbolic links with synchronous calls, so use it only at startup. False if either text is no valid location.
+ * False if either text is no valid location.
  */
-export function overlaps(a: string, b: string): boolean {
+export async function overlaps(a: string, b: string): Promise<boolean> {
   if (!isArchiveLocation(a) || !isArchiveLocation(b)) return false
   const [one, other] = [new URL(a), new URL(b)]
   if (one.protocol !== other.protocol) return false
-  if (isFolder(one)) return isNested(realFolderOf(one), realFolderOf(other))
+  if (isFolder(one)) return isNested(await realFolderOf(one), await realFolderOf(other))
   const services = [serviceOf(one), serviceOf(other)]
   return (
     one.host.toLowerCase() === other.host.toLowerCase() &&
@@ -58,17 +59,18 @@ export function overlaps(a: string, b: string): boolean {
 
 const isNested = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a)
 
-/** The path without symbolic links, ending with a separator. */
-function realFolderOf(url: URL): string {
-  const real = (path: string): string => {
-    try {
-      return realpathSync.native(path)
-    } catch {
-      // The folder may not be mounted yet. The first call to it reports that.
-      return dirname(path) === path ? path : join(real(dirname(path)), basename(path))
-    }
-  }
-  return join(real(resolve(fileURLToPath(url))), sep)
+/** A node must start even while the server of a network file system is down. */
+const resolveMsMax = 3000
+
+/** The path without symbolic links, as far as they can be resolved in time. It ends with a separator. */
+async function realFolderOf(url: URL): Promise<string> {
+  // The folder may not be mounted yet. The first call to it reports that.
+  const real = (path: string): Promise<string> =>
+    realpath(path).catch(async () =>
+      dirname(path) === path ? path : join(await real(dirname(path)), basename(path)),
+    )
+  const path = resolve(fileURLToPath(url))
+  return join((await within(realTimers, resolveMsMax, real(path))) ?? path, sep)
 }
 
 /** Identifies the service behind a bucket's endpoint. Null if it is unknown. */

@@ -19,7 +19,7 @@ export async function openKeyLocation(
       'INVALID_ARGUMENT',
       `keysTo is ${location}, and there is no archive. Add --archive, or leave --keys-to out`,
     )
-  if (overlaps(store.location, archive.location))
+  if (await overlaps(store.location, archive.location))
     throw new GlynError(
       'INVALID_ARGUMENT',
       `keysTo is ${location}, which overlaps the archive ${archive.location}. Choose a separate location, because the keys decrypt the archive`,
