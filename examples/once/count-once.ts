@@ -1,9 +1,9 @@
 // Copies events into a database of your own, so that each event counts once, wherever the program stops.
 import type { DatabaseSync } from 'node:sqlite'
-import type { GlynClient } from 'glyn-node'
+import type { Client } from 'glyn-node'
 
 /** Adds all new `Charged` events to the table `revenue`. The same statements work in PostgreSQL. */
-export async function copyRevenue(client: Pick<GlynClient, 'subscribe'>, db: DatabaseSync): Promise<void> {
+export async function copyRevenue(client: Pick<Client, 'subscribe'>, db: DatabaseSync): Promise<void> {
   db.exec(`
     create table if not exists revenue (customer text primary key, cents integer not null);
     create table if not exists seen (event_id text primary key);
