@@ -2,10 +2,11 @@
 import type { Io } from './io.ts'
 
 /** What follows the name in a sentence. Anything else is a command. */
-const prose = [
+export const prose = [
   'by',
   'can',
   'could',
+  'deletes',
   'does',
   'for',
   'from',

@@ -7,6 +7,7 @@ import { charactersOf, firstEntries, mustGoOn } from '../store/event-page.ts'
 import { seldom } from '../time/seldom.ts'
 import { nextTurn, pause } from '../time/waiting.ts'
 import type { Fill } from './missed.ts'
+import { parkedCommand } from './parked-command.ts'
 import {
   type FailingEvent,
   isSame,
@@ -315,8 +316,7 @@ export function createCursor(init: CursorInit): Cursor {
     }
     if (next === 'park' && (await park(lane, row, fullMessage(error)))) {
       const [kind = '', name = ''] = reaction.key.split(/[/@]/)
-      const list = kind === 'process' ? 'processes refused' : `${kind}s parked`
-      log.error(fields, `${what}; parked: glyn-node ${list} ${name}`)
+      log.error(fields, `${what}; parked: ${parkedCommand(kind, name)}`)
       return true
     }
     const delayMs = retryDelayMs(attempts)

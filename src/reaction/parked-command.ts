@@ -1,0 +1,6 @@
+// The command that lists what a handler, a process or a consumer has parked. Each is spelled out, so that a test can check that it exists.
+
+export function parkedCommand(kind: string, name: string): string {
+  if (kind === 'process') return `glyn-node processes refused ${name}`
+  return kind === 'consumer' ? `glyn-node consumers parked ${name}` : `glyn-node handlers parked ${name}`
+}
