@@ -1,11 +1,13 @@
 // Who has not handled all events of an aggregate yet, in words: before its events can be removed, each handler, process and consumer has to be
 // past them. What one has put aside is not handled.
+
 import type { AggregateKey } from '../core/command.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import { type LeftBehindInit, leftPlaces, parkedOfLeft, standInsOf } from './left-behind.ts'
 import { lastFilterOf } from './missed.ts'
 import { ownersOf, processKeys } from './names.ts'
+import { parkedCommand } from './parked-command.ts'
 import { isSame, type ParkedOwner } from './parked-events.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
@@ -51,7 +53,7 @@ export async function whoIsNotThrough(
       lines.push(`${who} has not handled all events of ${nameOf(aggregate)}${failureOf(owner)}`)
     else if ((await owner.parked()).some(parked => isSame(parked.aggregate, aggregate)))
       lines.push(
-        `${who} has put events of ${nameOf(aggregate)} aside: glyn-node ${listCommandOf(who)}, then retry or drop them`,
+        `${who} has put events of ${nameOf(aggregate)} aside: ${listCommandOf(who)}, then retry or drop them`,
       )
   }
   for (const { kind, name, key, filter } of readers) {
@@ -128,6 +130,6 @@ function failureOf({ failing }: ParkedOwner): string {
 
 /** The command that lists the parked events of a reader such as `handler mail`. */
 function listCommandOf(reader: string): string {
-  const [kind, name] = reader.split(' ')
-  return `${kind === 'process' ? 'processes refused' : `${kind}s parked`} ${name}`
+  const [kind = '', name = ''] = reader.split(' ')
+  return parkedCommand(kind, name)
 }
