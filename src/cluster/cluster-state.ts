@@ -27,6 +27,12 @@ export interface ClusterSettings {
   readonly store?: 'shared'
   /** The list of cuts that makes one order of all events: see `core/event-order.ts`. Left out until somebody asks for the order. */
   readonly cuts?: string
+  /** Present if `restore` made this cluster. `takenAt` is the time of the restore point. Releases up to 0.4.0 do not record it. */
+  readonly restoredFrom?: {
+    readonly clusterId: string
+    readonly takenAt: string
+    readonly restoredAt: string
+  }
 }
 
 export interface ClusterNode {

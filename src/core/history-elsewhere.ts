@@ -46,3 +46,7 @@ export const isArchiveFailure = (error: unknown): boolean =>
   isGlynError(error) &&
   ((error.details as { readonly archive?: unknown } | undefined)?.archive !== undefined ||
     isArchiveFailure(error.cause))
+
+/** The archive is reachable, but has no intact copy of the first block that was asked for. */
+export const isLostInArchive = (error: unknown): boolean =>
+  isGlynError(error) && (error.details as { readonly isLost?: boolean } | undefined)?.isLost === true
