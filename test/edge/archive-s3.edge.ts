@@ -1,6 +1,5 @@
 // An archive in a bucket of a real server, with the client that users install: creation is exclusive, and a cluster comes back from it.
-import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import t from 'tap'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
@@ -12,13 +11,10 @@ import { eventually } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
 import { startFaultyBucket } from './faulty-bucket.ts'
-import { credentials, startSeaweedFs } from './start-seaweedfs.ts'
+import { installS3Client } from './install-s3-client.ts'
+import { startSeaweedFs } from './start-seaweedfs.ts'
 
-// Before the client looks for credentials elsewhere.
-process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
-process.env['AWS_ACCESS_KEY_ID'] = credentials.accessKey
-process.env['AWS_SECRET_ACCESS_KEY'] = credentials.secretKey
-
+t.setTimeout(300_000)
 const signal = AbortSignal.timeout(300_000)
 
 t.test('a bucket', { timeout: 300_000 }, async t => {
@@ -30,9 +26,7 @@ t.test('a bucket', { timeout: 300_000 }, async t => {
     { message: /npm install @aws-sdk\/client-s3/ },
     'it is no dependency',
   )
-  writeFileSync(join(folder, 'package.json'), '{ "private": true }')
-  const install = ['install', '--no-audit', '--no-fund', '@aws-sdk/client-s3@3']
-  t.equal(spawnSync('npm', install, { cwd: folder, stdio: 'inherit' }).status, 0)
+  installS3Client(folder)
 
   await t.test('a service that fails: nothing counts as copied that cannot be read back', async t => {
     const service = await startFaultyBucket()
@@ -97,6 +91,43 @@ t.test('a bucket', { timeout: 300_000 }, async t => {
     t.equal(await place.read('race', signal), null)
     t.strictSame(await place.list('', signal), [])
   })
+
+  await t.test('a listing can start after a name', async t => {
+    const store = await openObjectStore(location.replace('/bank', '/listed'))
+    for (const name of ['a/1', 'a/2', 'b/1']) await store.create(name, Buffer.from('1'), signal)
+    t.match(await store.list('', signal, { after: 'a/1' }), {
+      length: 2,
+      0: { name: 'a/2' },
+      1: { name: 'b/1' },
+    })
+    t.strictSame(await store.remove('a/1', signal), { isVersionKept: false })
+  })
+
+  await t.test(
+    'a versioned bucket with Object Lock takes an archive, and says that it keeps deleted objects',
+    async t => {
+      const { S3 } = createRequire(join(folder, 'package.json'))('@aws-sdk/client-s3')
+      const admin = new S3({ endpoint: server.endpoint, forcePathStyle: true, region: 'us-east-1' })
+      await admin.createBucket({ Bucket: 'locked', ObjectLockEnabledForBucket: true })
+      await admin.putObjectLockConfiguration({
+        Bucket: 'locked',
+        ObjectLockConfiguration: {
+          ObjectLockEnabled: 'Enabled',
+          Rule: { DefaultRetention: { Mode: 'COMPLIANCE', Days: 1 } },
+        },
+      })
+      const store = await openObjectStore(location.replace('glyn/', 'locked/'))
+      await eventually(
+        () => store.create('ready', Buffer.from('1'), signal).catch(() => false),
+        'it has room',
+      )
+      t.strictSame(await store.remove('ready', signal), { isVersionKept: true })
+      const archiver = startArchiver(store, log)
+      await archiver.work()
+      t.match(archiver.state(), { problem: null })
+      t.match(await restored(store), { token: tokenOf(log) })
+    },
+  )
 
   await t.test('increments, joined, through a pause of the server', async t => {
     const archiver = startArchiver(place, log, { limits: { callMsMax: 2000 } })

@@ -1,10 +1,24 @@
 // A service on loopback that speaks as much of S3 as an archive needs, and fails as it is told to.
 import { once } from 'node:events'
-import { createServer } from 'node:http'
+import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 
+export interface BucketRequest {
+  readonly operation: 'LIST' | 'GET' | 'PUT' | 'DELETE'
+  readonly path: string
+  readonly query: URLSearchParams
+  readonly headers: IncomingHttpHeaders
+  readonly body: Buffer
+  readonly response: ServerResponse
+  /** Answers with an error of S3. `more` is further XML inside it. */
+  fail(status: number, code: string, more?: string): void
+}
+
 export interface FaultyBucket {
+  readonly requests: BucketRequest[]
+  /** Sees each request first. The bucket then answers as usual, unless this has ended the response or returns 'handled'. */
+  intercept: (request: BucketRequest) => unknown
   readonly endpoint: string
   readonly objects: Map<string, Buffer>
   /** `overwrites`: it does not know If-None-Match. `truncates`: and says that all is well. `stalls`: it takes calls and never answers. */
@@ -20,7 +34,17 @@ export async function startFaultyBucket(): Promise<FaultyBucket> {
     const end = (status: number, content: string | Buffer = ''): void =>
       void response.writeHead(status).end(content)
     const found = objects.get(pathname)
-    if (bucket.fault === 'stalls') return
+    const seen: BucketRequest = {
+      operation: searchParams.has('list-type') ? 'LIST' : (request.method as BucketRequest['operation']),
+      path: pathname,
+      query: searchParams,
+      headers: request.headers,
+      body,
+      response,
+      fail: (status, code, more = '') => end(status, `<Error><Code>${code}</Code>${more}</Error>`),
+    }
+    bucket.requests.push(seen)
+    if (bucket.fault === 'stalls' || bucket.intercept(seen) === 'handled' || response.writableEnded) return
     if (request.method === 'PUT') {
       if (bucket.fault === 'full') end(507, '<Error><Code>InsufficientStorage</Code></Error>')
       else if (
@@ -51,6 +75,8 @@ export async function startFaultyBucket(): Promise<FaultyBucket> {
   const bucket: FaultyBucket = {
     endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     objects,
+    requests: [],
+    intercept: () => {},
     fault: 'none',
     async stop() {
       server.closeAllConnections()

@@ -1,6 +1,4 @@
 // Old events that rest in a bucket of a real server only, which is killed and comes back.
-import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { defineAggregate } from '../../src/core/aggregate.ts'
@@ -8,12 +6,8 @@ import { startNode } from '../../src/runtime/start-node.ts'
 import { eventually } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { gather } from '../support/gather.ts'
-import { credentials, startSeaweedFs } from './start-seaweedfs.ts'
-
-// Before the client looks for credentials elsewhere.
-process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
-process.env['AWS_ACCESS_KEY_ID'] = credentials.accessKey
-process.env['AWS_SECRET_ACCESS_KEY'] = credentials.secretKey
+import { installS3Client } from './install-s3-client.ts'
+import { startSeaweedFs } from './start-seaweedfs.ts'
 
 const counter = defineAggregate({
   type: 'counter',
@@ -27,13 +21,10 @@ t.setTimeout(300_000)
 
 t.test('old events leave to a bucket, are refused while it is away, and come back', async t => {
   const folder = directoryOf(t)
-  process.chdir(folder)
-  writeFileSync(join(folder, 'package.json'), '{ "private": true }')
   let server = await startSeaweedFs(folder)
   t.teardown(() => server.stop())
   // While the server makes itself ready for the first object.
-  const install = ['install', '--no-audit', '--no-fund', '@aws-sdk/client-s3@3']
-  t.equal(spawnSync('npm', install, { cwd: folder, stdio: 'inherit' }).status, 0)
+  installS3Client(folder)
   const options = {
     ...{ topic: 'old', dataDirectory: join(folder, 'node'), aggregates: [counter], partitions: 1 },
     ...{ archive: `s3://glyn/old?endpoint=${server.endpoint}`, compressAfter: 0 },
