@@ -24,6 +24,11 @@ export interface MemberStatus {
   readonly zone: string | null
   /** It has been away for so long that others have taken its replicas, where there are enough. They come back with it. */
   readonly isMissing: boolean
+  /**
+   * `kept`: it keeps all events. `offloaded`: it leaves old events to the archive (`--keep-local`), and relies on another voter for a full
+   * copy. `archive-alone`: it offloads without one. Null if that is not known. Releases before 0.5.0 leave it out.
+   */
+  readonly oldEvents?: 'kept' | 'offloaded' | 'archive-alone' | null | undefined
   /** The highest level that its release understands, see `cluster.level` of {@link NodeStatus}. */
   readonly level: number
   /** How far its clock is ahead of that of this node. Null while it is not known, and of members of older releases. */

@@ -24,6 +24,7 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
       ...{ peerId: name, storageId: name, name: z.string(), role: name, state: name },
       addresses: z.array(z.string()),
       level: count.optional(),
+      oldEvents: name.optional(),
       ...{ zone: name.optional(), isMissing: z.boolean().optional(), replaces: name.optional() },
     }),
   }),

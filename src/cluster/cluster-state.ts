@@ -47,6 +47,11 @@ export interface ClusterNode {
   readonly level?: number
   /** What fails at once with it: see `NodeTraits`. */
   readonly zone?: string
+  /**
+   * Left out: it keeps all events, or its release does not say (see `full-copy.ts`). `offloaded`: it leaves old events to the archive, or
+   * did so before, and relies on another voter for a full copy. `archive-alone`: it offloads, and the archive is enough.
+   */
+  readonly oldEvents?: 'offloaded' | 'archive-alone'
   /** Said by the controller's leader, as what follows: others take its replicas until it is back. */
   readonly isMissing?: boolean
   /** The peer id of a member whose name it has, and whose place it takes when that one is missing. */

@@ -164,6 +164,7 @@ export function createMembership(init: MembershipInit): Membership {
       listed.role === self.role &&
       listed.storageId === self.storageId &&
       listed.zone === self.zone &&
+      listed.oldEvents === self.oldEvents &&
       levelOf(listed) === levelOf(self) &&
       listed.addresses.join() === self.addresses.join()
     if (isSame) return

@@ -1,6 +1,7 @@
 // What the controller wants: the placement of every partition over the active nodes, and of its own group.
+import { invariant } from '../core/assert.ts'
 import { controllerPartition } from '../core/partition-of.ts'
-import { type NodeTraits, oddAtMost, type Placement, placePartition, rankNodes } from '../core/placement.ts'
+import { type NodeTraits, oddAtMost, type Placement, rankNodes, toPlacement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import {
@@ -10,6 +11,7 @@ import {
   placeableNodes,
   replicaIdOfNode,
 } from './cluster-state.ts'
+import { missingKeeper, placesFullCopies, rankWithFullCopy } from './full-copy.ts'
 
 /** The controller's group has at most this many voters; all other nodes listen. */
 const controllerVotersMax = 5
@@ -18,21 +20,48 @@ const controllerVotersMax = 5
 export function placementChanges(state: ClusterState): Readonly<Record<string, Placement>> {
   const { settings } = state
   if (settings === undefined) return {}
-  const { nodes, traitsOf } = placeable(state)
+  const { nodes, rank, retained } = placer(state)
   if (nodes.length === 0) return {}
   const changes: Record<string, Placement> = {}
   for (let partition = 1; partition <= settings.partitions; partition += 1) {
-    const placement = placePartition(partition, nodes, settings.replicas, traitsOf)
     const current = state.wanted.get(partition)
+    const chosen = rank(partition).slice(0, settings.replicas)
+    const { voters, learners } = toPlacement(chosen)
+    const placement = { voters, learners: [...learners, ...retained(current, chosen)] }
     if (current === undefined || !isSamePlacement(current, placement)) changes[String(partition)] = placement
   }
   return changes
 }
 
 /** In the order in which the controller takes them for this partition, the preferred leader first. */
-export function rankPlaceable(state: ClusterState, partition: number): readonly ReplicaId[] {
+export const rankPlaceable = (state: ClusterState, partition: number): readonly ReplicaId[] =>
+  placer(state).rank(partition)
+
+function placer(state: ClusterState): {
+  readonly nodes: readonly ReplicaId[]
+  readonly rank: (partition: number) => readonly ReplicaId[]
+  /** Learners beyond the wanted number of replicas. */
+  readonly retained: (current: Placement | undefined, chosen: readonly ReplicaId[]) => readonly ReplicaId[]
+} {
   const { nodes, traitsOf } = placeable(state)
-  return rankNodes(partition, nodes, traitsOf)
+  const byHash = (partition: number): readonly ReplicaId[] => rankNodes(partition, nodes, traitsOf)
+  if (!placesFullCopies(state)) return { nodes, rank: byHash, retained: () => [] }
+  const nodeOf = (id: ReplicaId): ClusterNode => {
+    const node = state.nodes.get(peerIdOf(id))
+    invariant(node !== undefined, () => `${id} is placeable, but no member`)
+    return node
+  }
+  return {
+    nodes,
+    rank: partition => rankWithFullCopy(byHash(partition), state.settings?.replicas ?? 0, nodeOf),
+    retained(current, chosen) {
+      const before = [...(current?.voters ?? []), ...(current?.learners ?? [])].filter(id =>
+        nodes.includes(id),
+      )
+      const keeper = missingKeeper(before, chosen, nodeOf)
+      return keeper === undefined ? [] : [keeper]
+    },
+  }
 }
 
 function placeable(state: ClusterState): {

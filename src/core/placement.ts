@@ -53,7 +53,11 @@ export function placePartition(
   replicas: number,
   traitsOf?: (node: string) => NodeTraits,
 ): Placement {
-  const chosen = rankNodes(partition, nodes, traitsOf).slice(0, replicas)
+  return toPlacement(rankNodes(partition, nodes, traitsOf).slice(0, replicas))
+}
+
+/** The largest odd number of these nodes vote, in their order. The rest are learners. */
+export function toPlacement(chosen: readonly string[]): Placement {
   const voters = oddAtMost(chosen.length)
   return { voters: chosen.slice(0, voters), learners: chosen.slice(voters) }
 }

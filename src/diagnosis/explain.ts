@@ -1,7 +1,8 @@
 // Answers `explain`: asks every member for its own view of a partition, and makes one picture of what they say.
 // It works without a leader and without a majority; that is when it is needed most.
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../api/explanation.ts'
-import { type ClusterState, checkMember, levelForReplacing } from '../cluster/cluster-state.ts'
+import { type ClusterState, checkMember, levelForReplacing, members } from '../cluster/cluster-state.ts'
+import { placesFullCopies } from '../cluster/full-copy.ts'
 import { rankPlaceable } from '../cluster/wanted-placement.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
@@ -234,6 +235,9 @@ function whyThere({ state, partition }: PictureInit, ranking: Explanation['ranki
       : `The first ${chosen.length} hold a replica: ${chosen.map(({ name }) => name).join(', ')}.`,
     ...(state.level >= levelForReplacing && [...state.nodes.values()].some(({ zone }) => zone !== undefined)
       ? ['Of each zone one node comes first, and only then a second one.']
+      : []),
+    ...(placesFullCopies(state) && members(state).some(({ oldEvents }) => oldEvents === 'offloaded')
+      ? ['If no voter would keep all events, the first node without --keep-local changes places with one.']
       : []),
     `${first.name} comes first, and is the preferred leader.`,
   ]

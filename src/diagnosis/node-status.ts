@@ -8,6 +8,7 @@ import { peerIdOf } from '../core/replica-id.ts'
 import { majorityOf } from '../raft/quorum.ts'
 import type { MissingReplicas } from '../runtime/parts/missing-replicas.ts'
 import type { StatusSources } from './status-sources.ts'
+import { oldEventsOf } from './watchers/full-copy.ts'
 
 /** Several watchers ask for the same, of up to thousands of partitions: it is found out once for each look. */
 function once<Found>(find: (sources: StatusSources) => Found): (sources: StatusSources) => Found {
@@ -39,7 +40,7 @@ export const memberStatuses = once((sources: StatusSources): readonly MemberStat
       link.includes(peerId) ? link.filter(other => other !== peerId) : [],
     )
     const is = { peerId, name, state, role, addresses, ...seen, noContactWith }
-    return { ...is, zone, isMissing, level, clockOffsetMs, leads }
+    return { ...is, zone, isMissing, oldEvents: oldEventsOf(node, sources), level, clockOffsetMs, leads }
   })
 })
 

@@ -18,6 +18,7 @@ import {
   ofRefusedCommands,
   ofTimers,
 } from './watchers/code.ts'
+import { ofFullCopies } from './watchers/full-copy.ts'
 import { ofKeyCopy, ofOtherKeyLocations } from './watchers/key-copies.ts'
 import {
   ofAddresses,
@@ -332,6 +333,16 @@ export const watchedPromises: readonly WatchedPromise[] = [
     toldWithinMs: clusterLookMs,
     about: 'cluster',
     find: ofOldEvents,
+  },
+  {
+    name: 'full-copy',
+    holds:
+      'Without `--archive-alone`, a voter keeps the events that other nodes have offloaded to the archive',
+    promisedIn: ['operations.md'],
+    kind: 'replica',
+    severity: 'warning',
+    toldWithinMs: lookMs,
+    find: ofFullCopies,
   },
   {
     name: 'aggregates',

@@ -142,6 +142,11 @@ export function createStatusApi(init: {
     ...followedFilters().map(filter => ({ kind: 'subscription' as const, name: '', filter })),
   ]
 
+  function offloadsOf(peerId: string): boolean | undefined {
+    const archive = others.last().told.find(told => told.peerId === peerId)?.archive
+    return archive === undefined ? undefined : archive?.left !== undefined
+  }
+
   /** What is not given was not asked for. */
   const sources = ({ refused, consumers = [], others }: Asked = {}): StatusSources => ({
     ...sourcesOfParts(parts, { self: mesh.peerId, clock, refused }),
@@ -151,6 +156,10 @@ export function createStatusApi(init: {
       { peerId: mesh.peerId, name: init.name, runs: runs(), archive: init.archive() },
       ...(others?.told ?? []),
     ],
+    offloadedPartitions: parts
+      .dataPartitions()
+      .filter(partition => store.archivable?.lastArchived(partition) !== undefined),
+    offloadsOf,
     hasKeys: !directory.keys.isEmpty(),
     disk: disk(),
     store: storeStatus(),

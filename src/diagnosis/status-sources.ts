@@ -64,6 +64,10 @@ export interface StatusSources {
   readonly heardLevel: (peerId: string) => number | undefined
   /** As far as they were asked, with this node. */
   readonly running: readonly Running[]
+  /** Partitions of which this node has offloaded events to the archive. None when left out. */
+  readonly offloadedPartitions?: readonly number[]
+  /** Whether another member offloads old events, as it last reported. Undefined if it has not reported recently. */
+  readonly offloadsOf?: (peerId: string) => boolean | undefined
   /** Some data are encrypted with keys that rest on the nodes alone. */
   readonly hasKeys: boolean
   /** Members that were asked for their problems in vain. */

@@ -2,7 +2,7 @@
 // processes and consumers, are past them. So only a rebuild, a new replica and an aggregate that has rested need the archive.
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import type { LeavingBound } from '../backup/archive/leave-blocks.ts'
-import { checkMember, members } from '../cluster/cluster-state.ts'
+import { type ClusterNode, checkMember, members } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
 import { isGlynError } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -11,6 +11,7 @@ import { parseToken } from '../core/token.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { LastReader } from '../reaction/partition-reactions.ts'
 import type { LocalStore } from '../store/store.ts'
+import type { NodeOptions } from './node-options.ts'
 import type { NodeQueries } from './node-queries.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
@@ -29,6 +30,18 @@ interface Copy {
   readonly readers: readonly LastReader[]
   /** Of handlers and processes. Only the leader knows. */
   readonly lastReader: LastReader | null
+}
+
+/** What a starting node records in the cluster about its old events. Removing `--keep-local` does not bring offloaded events back. */
+export function oldEventsOfNode(
+  { keepLocalMs, archiveAlone }: Pick<NodeOptions, 'keepLocalMs' | 'archiveAlone'>,
+  store: Pick<LocalStore, 'archivable'>,
+  partitions = 0,
+): ClusterNode['oldEvents'] {
+  if (keepLocalMs !== undefined) return archiveAlone === true ? 'archive-alone' : 'offloaded'
+  for (let partition = 1; partition <= partitions; partition += 1)
+    if (store.archivable?.lastArchived(partition) !== undefined) return 'offloaded'
+  return undefined
 }
 
 /** Answers others, and says how far old events of a partition may leave this node. */

@@ -67,6 +67,13 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
     running: [archiving('a'), archiving('b', null)],
   },
   'old-events': { running: [archiving('a', { damage: '0000000001-0000000008 is cut off' })] },
+  'full-copy': {
+    state: stateOf(
+      ['a', 'b', 'c'].map(name => node(name, { level: 5, oldEvents: 'offloaded' })),
+      ['abc', 'abc'],
+    ),
+    offloadedPartitions: [1],
+  },
   aggregates: {
     quarantined: {
       count: 1,

@@ -3,10 +3,11 @@ import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { LeaveProgress } from '../../api/node-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { fewerCopies } from '../copies-left.ts'
-import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
+import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
+import { type CommandContext, createPaint, type Io, isNotStopped, writeJson, writeLine } from '../io.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `
@@ -49,7 +50,7 @@ export function createLeaveCommand({ io }: CommandContext): Command {
           if (flags.json === true) return await writeJson(io.stdout, { event: 'staying' })
           return await writeLine(io.stdout, 'the node stays; what moved away comes back')
         }
-        await warn(io, client)
+        await warn(io, client, flags.json === true)
         const report = flags.json === true ? createJsonReport(io) : createTextReport(io)
         try {
           await client.leave({ signal: stop.signal, onProgress: report.onProgress })
@@ -64,21 +65,23 @@ export function createLeaveCommand({ io }: CommandContext): Command {
   })
 }
 
-/** Before anything moves. On stderr, and without a question: scripts go on, and people can call it off. */
-async function warn(io: Io, client: Pick<ControlClient, 'status'>): Promise<void> {
-  let text: string | null
-  try {
-    const status = await client.status({ brief: true, own: true })
-    text = fewerCopies(status, status.node.peerId)
-  } catch (error) {
-    // Whoever may tell a node to leave may not be allowed to see the cluster.
-    if (!hasCode(error, 'FORBIDDEN')) throw error
-    text = 'this token may not see how many copies will be left'
-  }
-  if (text === null) return
-  const paint = createPaint(io, io.stderr)
-  const hint = asCalled(io, 'glyn-node leave --cancel calls it off')
-  await writeLine(io.stderr, `${paint('yellow', 'warning:')} ${text}; ${hint}`)
+/**
+ * Runs before anything moves. Scripts continue and find the warnings on stderr. On a terminal, the loss of the last full copy
+ * can be declined.
+ */
+async function warn(io: Io, client: Pick<ControlClient, 'status'>, isJson: boolean): Promise<void> {
+  const status = await statusIfAllowed(client)
+  const fewer =
+    status === null
+      ? 'this token may not see how many copies will be left'
+      : fewerCopies(status, status.node.peerId)
+  if (fewer !== null)
+    await writeWarning(io, `${fewer}; ${asCalled(io, 'glyn-node leave --cancel calls it off')}`)
+  const lost = status === null ? null : fullCopyLostWithout(status, status.node.peerId)
+  if (lost === null) return
+  await writeWarning(io, lost)
+  if (!(await isNotStopped(io, 'This node leaves permanently', { isJson })))
+    throw new GlynError('INVALID_ARGUMENT', 'the node stays: the answer was not yes')
 }
 
 interface Report {

@@ -2,10 +2,12 @@
 import { Command } from 'commander'
 import type { NodeStatus } from '../../api/node-api.ts'
 import { suggesting } from '../../api/suggest.ts'
+import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/format.ts'
 import { asCalled } from '../as-called.ts'
 import { fewerCopies } from '../copies-left.ts'
+import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
 import { type CommandContext, createPaint, type Io, isWanted, write, writeJson, writeLine } from '../io.ts'
 import { formatRemoved, formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -63,7 +65,8 @@ export function createMembersCommand({ io }: CommandContext): Command {
     .action(async (peerId: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<MembersFlags & { readonly yes?: boolean }>()
       await withControlClient(io, flags, async client => {
-        if (flags.yes !== true) await warn(io, removalWarnings(await client.status(), peerId))
+        if (flags.yes === true) await warnOfLastFullCopy(io, client, peerId)
+        else await warn(io, removalWarnings(await client.status(), peerId))
         await suggesting({ ENTITY_NOT_FOUND: peerId }, client.removeMember(peerId))
         if (flags.json === true) await writeJson(io.stdout, { removed: peerId })
         else await writeLine(io.stdout, `removed ${peerId}; its seats go to other members`)
@@ -75,10 +78,20 @@ export function createMembersCommand({ io }: CommandContext): Command {
 /** Asks where there is a terminal. A script that removes members has decided already, and finds the warnings in its log. */
 async function warn(io: Io, warnings: readonly string[]): Promise<void> {
   if (warnings.length === 0) return
-  for (const text of warnings)
-    await writeLine(io.stderr, `${createPaint(io, io.stderr)('yellow', 'warning:')} ${text}`)
+  for (const text of warnings) await writeWarning(io, text)
   if (await isWanted(io, 'This removes the member for ever')) return
   throw new GlynError('INVALID_ARGUMENT', 'nothing was removed: the answer was not yes')
+}
+
+/** `--yes` skips the question, but a script's log still gets this warning. */
+async function warnOfLastFullCopy(
+  io: Io,
+  client: Pick<ControlClient, 'status'>,
+  peerId: string,
+): Promise<void> {
+  const status = await statusIfAllowed(client)
+  const lost = status === null ? null : fullCopyLostWithout(status, peerId)
+  if (lost !== null) await writeWarning(io, lost)
 }
 
 /** What gets worse when this member is removed. What would stop a partition at once is refused by the node. */
@@ -111,6 +124,8 @@ export function removalWarnings(
     )
   const fewer = fewerCopies(status, peerId)
   if (fewer !== null) warnings.push(fewer)
+  const lost = fullCopyLostWithout(status, peerId)
+  if (lost !== null) warnings.push(lost)
   return warnings
 }
 

@@ -1,8 +1,10 @@
 // `settings`: what all members of a cluster share, and how to change it while they run.
 import { Command } from 'commander'
 import type { SharedSettings } from '../../api/node-api.ts'
+import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
-import { type CommandContext, writeJson, writeLine } from '../io.ts'
+import { fullCopyLostWithReplicas, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
+import { type CommandContext, type Io, isNotStopped, writeJson, writeLine } from '../io.ts'
 import { fromPairs } from '../parse-arguments.ts'
 import { parseSetting } from '../settings.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -32,6 +34,8 @@ export function createSettingsCommand({ io }: CommandContext): Command {
       const changes = fromPairs(given, text => [text.split('=')[0] ?? '', parseChange(text)])
       const changed = Object.assign({}, ...Object.values(changes)) as Partial<SharedSettings>
       await withControlClient(io, flags, async client => {
+        if (changed.replicas !== undefined)
+          await warn(io, client, { replicas: changed.replicas, isJson: flags.json === true })
         const { replicas, replaceAfterMs } =
           given.length === 0 ? (await client.status()).cluster : await client.changeSettings(changed)
         if (flags.json === true) return await writeJson(io.stdout, { replicas, replaceAfterMs })
@@ -40,6 +44,20 @@ export function createSettingsCommand({ io }: CommandContext): Command {
       })
     },
   )
+}
+
+/** Scripts continue and find the warning on stderr. On a terminal, the change can be declined. */
+async function warn(
+  io: Io,
+  client: Pick<ControlClient, 'status'>,
+  { replicas, isJson }: { readonly replicas: number; readonly isJson: boolean },
+): Promise<void> {
+  const status = await statusIfAllowed(client)
+  const lost = status === null ? null : fullCopyLostWithReplicas(status, replicas)
+  if (lost === null) return
+  await writeWarning(io, lost)
+  if (!(await isNotStopped(io, 'This lowers the number of replicas', { isJson })))
+    throw new GlynError('INVALID_ARGUMENT', 'nothing was changed: the answer was not yes')
 }
 
 function parseChange(text: string): Partial<SharedSettings> {

@@ -1,6 +1,11 @@
 // Introduces the cluster to the other parts of a node: its log, who joins and leaves, and who holds and leads what.
 import { type CatchUp, createCatchUp } from '../../cluster/catch-up.ts'
-import { type ClusterSettings, type ClusterState, members } from '../../cluster/cluster-state.ts'
+import {
+  type ClusterNode,
+  type ClusterSettings,
+  type ClusterState,
+  members,
+} from '../../cluster/cluster-state.ts'
 import { type ControllerLog, createControllerLog } from '../../cluster/controller-log.ts'
 import type { CopyLimits } from '../../cluster/copying.ts'
 import { createDepartures, type Departures } from '../../cluster/decommission/departures.ts'
@@ -78,6 +83,7 @@ export function assembleMembership(init: {
   readonly name: string
   readonly role: 'full' | 'query'
   readonly zone?: string | undefined
+  readonly oldEvents?: ClusterNode['oldEvents']
   readonly release?: ReleaseLevels | undefined
   readonly replacing?: ReplacingTimes | undefined
   readonly copyLimits?: CopyLimits | undefined
@@ -193,6 +199,7 @@ export function assembleMembership(init: {
       state: 'active',
       addresses: mesh.addresses(),
       ...(init.zone === undefined ? {} : { zone: init.zone }),
+      ...(init.oldEvents === undefined ? {} : { oldEvents: init.oldEvents }),
       ...(understood === firstLevel ? {} : { level: understood }),
     }),
     settings: init.settings,

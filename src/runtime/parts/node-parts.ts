@@ -66,6 +66,8 @@ export interface NodePartsInit {
   readonly name: string
   readonly role: 'full' | 'query'
   readonly zone?: string | undefined
+  /** As in the member's record. Left out: this node keeps all events. */
+  readonly oldEvents?: 'offloaded' | 'archive-alone' | undefined
   /** Shorter ones, for tests and simulations. */
   readonly replacing?: ReplacingTimes
   /** Smaller ones, for tests and simulations. */

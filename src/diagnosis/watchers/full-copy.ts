@@ -1,0 +1,41 @@
+// Checks that events which this node has offloaded to the archive still have a full copy on a voter's disk.
+
+import type { ClusterNode } from '../../cluster/cluster-state.ts'
+import { levelForFullCopies } from '../../cluster/full-copy.ts'
+import { formatIds } from '../../core/format.ts'
+import { levelOf } from '../../core/level.ts'
+import { peerIdOf, type ReplicaId } from '../../core/replica-id.ts'
+import type { Finding } from '../promise.ts'
+import type { StatusSources } from '../status-sources.ts'
+
+/** What a member does with old events. Null for a member of an older release that has not described its archive recently. */
+export function oldEventsOf(
+  node: ClusterNode,
+  { offloadsOf }: Pick<StatusSources, 'offloadsOf'>,
+): 'kept' | 'offloaded' | 'archive-alone' | null {
+  if (levelOf(node) >= levelForFullCopies) return node.oldEvents ?? 'kept'
+  const offloads = offloadsOf?.(node.peerId)
+  return offloads === undefined ? null : offloads ? 'offloaded' : 'kept'
+}
+
+export function ofFullCopies(sources: StatusSources): Finding[] {
+  const { self, state, statusOf, offloadedPartitions = [] } = sources
+  if (state.nodes.get(self)?.oldEvents !== 'offloaded') return []
+  const mayKeepAll = (id: ReplicaId): boolean => {
+    const node = state.nodes.get(peerIdOf(id))
+    if (node === undefined || node.state === 'removed' || node.isMissing === true) return false
+    return (oldEventsOf(node, sources) ?? 'kept') === 'kept'
+  }
+  // A replica that has moved away has no status, and its partition does not depend on this node.
+  const exposed = offloadedPartitions.filter(
+    partition => statusOf(partition)?.configuration.voters.some(mayKeepAll) === false,
+  )
+  if (exposed.length === 0) return []
+  return [
+    {
+      id: `${self}/full-copy`,
+      what: `no voter of partition ${formatIds(exposed)} keeps all events, so the archive may have the only copy of those that this node has offloaded`,
+      todo: 'bring back the node that kept them, or add an empty node without --keep-local. If one copy in the archive is enough, restart with --keep-local and --archive-alone',
+    },
+  ]
+}
