@@ -165,6 +165,13 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         ),
         zone: z.string().nullable(),
         isMissing: z.boolean().describe('Others have taken its replicas until it is back.'),
+        oldEvents: z
+          .enum(['kept', 'offloaded', 'archive-alone'])
+          .nullable()
+          .optional()
+          .describe(
+            'Whether it keeps all events, or leaves old ones to the archive. Null if that is not known.',
+          ),
         level: count().describe('The highest level that its release understands.'),
         clockOffsetMs: z
           .number()

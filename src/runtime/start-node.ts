@@ -39,7 +39,7 @@ import { createNodeApi } from './create-node-api.ts'
 import { formCluster, joinCluster, settle, waitsForOthers, waitUntil } from './enter-cluster.ts'
 import { attachNode, type GlynStore } from './glyn-store.ts'
 import { learnHeads } from './learn-heads.ts'
-import { createLeavingBounds } from './leaving-bounds.ts'
+import { createLeavingBounds, oldEventsOfNode } from './leaving-bounds.ts'
 import { checkKeepLocal, checkNothingLeft, openArchive } from './node-archive.ts'
 import { createNodeEnding } from './node-ending.ts'
 import type { CompleteNodeOptions, NodeOptions } from './node-options.ts'
@@ -167,6 +167,7 @@ export async function startNode(
       name,
       role: options.role,
       zone: options.zone,
+      oldEvents: oldEventsOfNode(options, store, settings?.partitions),
       aggregates: loaded.bindings,
       aggregateProblems: () => aggregateProblems,
       codeMayChange: options.reload === true,
