@@ -18,10 +18,11 @@ export function toEnvelope(
   aggregate: AggregateKey,
   command: Command,
   options: ExecuteOptions,
+  createId: () => string = createCommandId,
 ): CommandEnvelope {
   checkAggregateKey(aggregate)
   checkName('command', command.type)
-  const commandId = options.commandId ?? createCommandId()
+  const commandId = options.commandId ?? createId()
   checkName('command id', commandId)
   refuseOwnNames({ type: aggregate.type, commandId })
   const metadata = withCause(checkMetadata(options.metadata ?? {}), aggregate.type)

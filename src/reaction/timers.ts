@@ -96,10 +96,24 @@ export function createTimers(init: {
   const failing = new Map<string, { readonly process: string; readonly error: string }>()
   /** Some are due and wait for those that are being fired. */
   let isFull = false
+  const unregister = clock.skips?.register({
+    isBusy: () => running + refused > 0 || delaysMs().some(ms => ms <= 0),
+    dueInMs: () => Math.min(...delaysMs().filter(ms => ms > 0)),
+    wake: look,
+  })
   signal.addEventListener('abort', stop)
+
+  /** The time until the next timer of each process. */
+  function delaysMs(): readonly number[] {
+    const now = { wallMs: clock.wallTime(), ms: clock.now() }
+    return [...processes.values()].flatMap(queues =>
+      init.isKnown(queues.process) ? leftOf(queues, now) : [],
+    )
+  }
 
   function stop(): void {
     isStopped = true
+    unregister?.()
     cancel?.()
     cancel = undefined
   }

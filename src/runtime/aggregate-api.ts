@@ -45,6 +45,8 @@ export function createAggregateApi(init: {
   readonly clock: Clock
   readonly counts: Pick<CallCounts, 'command'>
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  /** Defaults to random ids. */
+  readonly createCommandId?: () => string
 }): AggregateApi {
   const { clock, counts, aggregates } = init
   const { router, host, remote, partitionOf } = init.parts
@@ -136,7 +138,7 @@ export function createAggregateApi(init: {
     options: ExecuteOptions = {},
     before?: CommandUnderWay,
   ): Promise<Outcome> {
-    const envelope = toEnvelope({ type, id }, command, options)
+    const envelope = toEnvelope({ type, id }, command, options, init.createCommandId)
     // An older release would give it to the code of the aggregate.
     if (command.type === claimCommand)
       await init.parts.controller.requireLevel(levelForClaims, claimCommand, 'UNAVAILABLE')

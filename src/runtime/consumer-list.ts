@@ -42,10 +42,12 @@ export interface ConsumerListInit {
   readonly isShared: boolean
   readonly partitions: number
   readonly aggregates: Pick<AggregateApi, 'loadAggregate'>
+  /** Defaults to random ids. */
+  readonly createCommandId?: () => string
 }
 
 export function createConsumerList(init: ConsumerListInit): ConsumerList {
-  const { clock, log, parts, partitions } = init
+  const { clock, log, parts, partitions, createCommandId: createId = createCommandId } = init
   const { router, host, remote } = parts
   const partition = partitionOf(consumersKey, partitions)
   let read = { sequence: 0, consumers: noConsumers }
@@ -102,7 +104,7 @@ export function createConsumerList(init: ConsumerListInit): ConsumerList {
       throw new GlynError('ENTITY_NOT_FOUND', text, { details: { allowed } })
     },
     async change(command, { timeoutMs = callTimeoutMs, signal }) {
-      const envelope = { aggregate: consumersKey, command, commandId: createCommandId(), metadata: {} }
+      const envelope = { aggregate: consumersKey, command, commandId: createId(), metadata: {} }
       const sending = { router, host: () => host, remote, partitionOf: parts.partitionOf }
       try {
         const outcome = await sendCommand(sending, envelope, {

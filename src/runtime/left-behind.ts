@@ -16,12 +16,15 @@ export function createLeftBehindApi({
   parts,
   aggregates,
   canPark,
+  createCommandId: createId = createCommandId,
 }: {
   readonly leaders: Pick<ConsumerLeaders, 'askAll'>
   readonly parts: Pick<NodeParts, 'router' | 'host' | 'remote' | 'partitionOf'>
   readonly aggregates: Pick<AggregateApi, 'loadAggregate'>
   /** False while older members do not know of any of this. */
   readonly canPark: () => boolean
+  /** Defaults to random ids. */
+  readonly createCommandId?: () => string
 }): LeftBehindApi {
   async function ask(given: Parameters<typeof leaders.askAll<'leftBehind'>>[1], options: ReadOptions) {
     if (!canPark())
@@ -64,7 +67,7 @@ export function createLeftBehindApi({
         {
           aggregate,
           command: { type: 'Settle', data: { entry } },
-          commandId: createCommandId(),
+          commandId: createId(),
           metadata: {},
         },
         { timeoutMs: settleTimeoutMs, signal: undefined },

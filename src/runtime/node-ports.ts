@@ -1,5 +1,6 @@
 // What a node takes from its environment. Production uses the system ports; tests pass others to run the same node on virtual time.
 import { v7 as uuidv7 } from 'uuid'
+import { createCommandId } from '../api/command-id.ts'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
 import { openObjectStore } from '../backup/archive/open-object-store.ts'
 import type { Clock, Random } from '../core/clock.ts'
@@ -12,6 +13,8 @@ import { systemClock } from '../platform/system-clock.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
 import type { PackingOptions } from '../store/sqlite/packer.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
+import type { NodeQueries } from './node-queries.ts'
+import type { NodeParts } from './parts/node-parts.ts'
 
 export interface DirectoryRequest {
   /** Null keeps everything in memory. */
@@ -31,12 +34,21 @@ export interface MeshRequest {
   readonly clock: Clock
 }
 
+export interface NodeInternals {
+  readonly parts: NodeParts
+  readonly queries: NodeQueries
+}
+
 export interface NodePorts {
   readonly clock: Clock
   /** Used for jitter and election timeouts, never for secrets. */
   readonly random: Random
   /** Returns a UUID of version 7. */
   createClusterId(): string
+  /** Returns a UUID of version 7, for a command or a message whose sender gave no id. */
+  readonly createCommandId: () => string
+  /** Fixes the secret that unique values are hashed with. By default it comes from `node:crypto`. */
+  readonly claimSecret?: string
   /** Generates an encryption key. Nonces always come from `node:crypto`. */
   readonly createSubjectKey: CreateSubjectKey
   openDirectory(request: DirectoryRequest): Promise<DataDirectory>
@@ -46,12 +58,15 @@ export interface NodePorts {
   startMesh(request: MeshRequest): Promise<Mesh>
   /** Opens the archive or the key location. Throws INVALID_ARGUMENT. */
   openObjectStore(location: string): Promise<ObjectStore>
+  /** Called once the node has started. A test cluster uses it to see when the node is idle. */
+  onStarted?(internals: NodeInternals): void
 }
 
 export const systemPorts: NodePorts = {
   clock: systemClock,
   random: Math.random,
   createClusterId: () => uuidv7(),
+  createCommandId,
   createSubjectKey,
   async openDirectory({ path, log, signal, onProgress, onTaken, packing }) {
     await waitForRoom(path, { clock: systemClock, log, signal, onProgress })

@@ -47,6 +47,8 @@ interface ProcessesInit {
   readonly aggregates: Pick<AggregateApi, 'loadAggregate' | 'loadEvents'>
   /** Whether aggregates of this type have a `subject`: reasons may speak of people, and are not listed. */
   readonly isPersonal: (type: string) => boolean
+  /** Defaults to random ids. */
+  readonly createCommandId?: () => string
 }
 
 export function createProcessesApi(
@@ -55,7 +57,7 @@ export function createProcessesApi(
     readonly unclear: ParkedEventsApi
   },
 ): ProcessesApi {
-  const { clock, aggregates } = init
+  const { clock, aggregates, createCommandId: createId = createCommandId } = init
   const { router, host, remote, reactions, partitionOf } = init.parts
   const parts = { router, host: () => host, remote, partitionOf }
 
@@ -80,7 +82,7 @@ export function createProcessesApi(
 
   async function settle(name: string, { entry }: RefusedCommand, options: Deadline): Promise<void> {
     const command = { type: 'Settle', data: { entry } }
-    const envelope = { aggregate: refusedKey(name), command, commandId: createCommandId(), metadata: {} }
+    const envelope = { aggregate: refusedKey(name), command, commandId: createId(), metadata: {} }
     await sendCommand(parts, envelope, options())
   }
 

@@ -102,6 +102,7 @@ function createWorld(seed: number) {
       clock: process.clock,
       random,
       createClusterId,
+      createCommandId: () => uuidv7(),
       createSubjectKey: (subject, aggregate) => ({
         id: Buffer.from(randomBytes(16)).toString('base64url'),
         subject,
