@@ -5,7 +5,9 @@
 //
 // Which events come next is the business of `consumer-reader.ts`, and those that are parked of `parked-events.ts`. Here is who has a lease,
 // and what failed last. Leases are in memory. When another node leads, they have ended, and what was not acknowledged is handed out again.
+
 import { blame } from '../core/blame.ts'
+import { runningTime } from '../core/clock.ts'
 import type { Metadata } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Positions } from '../core/position.ts'
@@ -113,6 +115,9 @@ export function createConsumerPartition(init: {
 }): ConsumerPartition {
   const { consumer, partition, term, environment, signal, onNews } = init
   const { clock, log } = environment
+  // Leases and backoffs also run out during time that a test cluster skips.
+  const now = (): number => runningTime(clock)
+  const toClockTime = (atMs: number): number => atMs - (clock.skips?.totalMs() ?? 0)
   const key = consumerKey(consumer)
   const { all } = environment
   const ordered =
@@ -134,9 +139,9 @@ export function createConsumerPartition(init: {
   let lastDone: string | undefined
   /** The event that failed last, and how often. */
   let failing: { readonly event: string; readonly row: StoredEvent; readonly attempts: number } | undefined
-  /** Nothing is handed out before, by the clock's `now`. */
+  /** Nothing is handed out before, by `runningTime`. */
   let notBeforeMs = 0
-  let lastPullMs = clock.now()
+  let lastPullMs = now()
   let isOpen = false
 
   async function open(): Promise<void> {
@@ -153,16 +158,16 @@ export function createConsumerPartition(init: {
   }
 
   async function take({ max, leaseMs }: PullOptions): Promise<Pulled | undefined> {
-    if (clock.now() < notBeforeMs) return undefined
+    if (now() < notBeforeMs) return undefined
     await open()
     await endLease()
-    if (lease !== undefined || clock.now() < notBeforeMs) return undefined
+    if (lease !== undefined || now() < notBeforeMs) return undefined
     const found = await reader.find(max)
     const first = found?.rows[0]
     if (found === undefined || first === undefined || signal.aborted) return undefined
     lastLease += 1
     const name = `${partition}.${term}.${consumer.generation}.${lastLease}`
-    lease = { ...found, name, leaseMs, untilMs: clock.now() + leaseMs }
+    lease = { ...found, name, leaseMs, untilMs: now() + leaseMs }
     return { lease: name, leaseMs, attempt: attemptsAt(first, found) + 1, rows: found.rows.map(toHandOut) }
   }
 
@@ -176,7 +181,7 @@ export function createConsumerPartition(init: {
 
   /** Whoever had the lease did not answer. */
   async function endLease(): Promise<void> {
-    if (lease === undefined || clock.now() < lease.untilMs) return
+    if (lease === undefined || now() < lease.untilMs) return
     const ended = lease
     const [first] = ended.rows
     lease = undefined
@@ -200,7 +205,7 @@ export function createConsumerPartition(init: {
     const text = `${key}: event ${event}: ${message}`
     const fields = { consumer: consumer.name, partition, index: row.index, attempt: attempts }
     failing = { event, row, attempts }
-    notBeforeMs = clock.now() + retryDelayMs(attempts)
+    notBeforeMs = now() + retryDelayMs(attempts)
     if (next !== 'park') {
       const tried = `${text}; tried again in ${retryDelayMs(attempts)} ms`
       seldom(log, clock, `${key}: ${message}`).warn(fields, tried)
@@ -244,14 +249,14 @@ export function createConsumerPartition(init: {
   async function settleHeld(held: Lease, settlement: Settlement): Promise<void> {
     switch (settlement.type) {
       case 'extend':
-        lease = { ...held, untilMs: clock.now() + settlement.leaseMs }
+        lease = { ...held, untilMs: now() + settlement.leaseMs }
         return
       case 'ack': {
         const { through } = settlement
         const isRepeated = through !== undefined && through === held.through
         const count = isRepeated ? 0 : through === undefined ? held.rows.length : placeOf(through, held) + 1
         const left = await finishHeld(held, count)
-        lease = left.rows.length > 0 ? { ...left, untilMs: clock.now() + held.leaseMs } : undefined
+        lease = left.rows.length > 0 ? { ...left, untilMs: now() + held.leaseMs } : undefined
         if (lease === undefined) lastDone = held.name
         return
       }
@@ -278,7 +283,7 @@ export function createConsumerPartition(init: {
       if (signal.aborted) return undefined
       const message = error instanceof Error ? error.message : String(error)
       lastError.remember({ message, stack: null })
-      notBeforeMs = clock.now() + readAgainMs
+      notBeforeMs = now() + readAgainMs
       const fields = { consumer: consumer.name, partition }
       seldom(log, clock, `${key}: ${message}`).warn(fields, `${key}: partition ${partition}: ${message}`)
       return undefined
@@ -293,17 +298,17 @@ export function createConsumerPartition(init: {
     consumer,
     async look() {
       if (turns.isBusy) return Number.POSITIVE_INFINITY
-      if (lease !== undefined) return lease.untilMs
-      if (notBeforeMs > clock.now()) return notBeforeMs
+      if (lease !== undefined) return toClockTime(lease.untilMs)
+      if (notBeforeMs > now()) return toClockTime(notBeforeMs)
       if (isOpen && !parked.hasReleased && reader.lag() === 0) return Number.POSITIVE_INFINITY
       const found = await tryAlone(hasNext)
       if (signal.aborted) return Number.POSITIVE_INFINITY
       // Less than everything may have been looked at.
-      if (found !== true && notBeforeMs <= clock.now() && reader.lag() === 0) return Number.POSITIVE_INFINITY
-      return found === true ? 0 : Math.max(notBeforeMs, reader.againMs)
+      if (found !== true && notBeforeMs <= now() && reader.lag() === 0) return Number.POSITIVE_INFINITY
+      return found === true ? 0 : Math.max(toClockTime(notBeforeMs), reader.againMs)
     },
     async pull(options) {
-      lastPullMs = clock.now()
+      lastPullMs = now()
       if (turns.isBusy) return undefined
       return await tryAlone(() => take(options))
     },
@@ -319,16 +324,16 @@ export function createConsumerPartition(init: {
       }
     },
     async status() {
-      if (!turns.isBusy && notBeforeMs <= clock.now()) await tryAlone(hasNext)
+      if (!turns.isBusy && notBeforeMs <= now()) await tryAlone(hasNext)
       const lag = reader.lag()
       return {
         lag,
         places: isOpen ? reader.places() : null,
         lagMs: lag === 0 ? 0 : Math.max(0, clock.wallTime() - (waitingSinceMs() ?? clock.wallTime())),
-        isLeased: lease !== undefined && clock.now() < lease.untilMs,
+        isLeased: lease !== undefined && now() < lease.untilMs,
         isRetrying: failing !== undefined,
         parked: parked.count,
-        silentMs: clock.now() - lastPullMs,
+        silentMs: now() - lastPullMs,
         lastError: lastError.last,
       }
     },
