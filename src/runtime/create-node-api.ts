@@ -3,7 +3,6 @@
 import type { ArchiveApi } from '../api/archive-api.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
 import { checkPositive, checkSelection, checkSharedSettings } from '../api/check-arguments.ts'
-import { createCommandId } from '../api/command-id.ts'
 import type { ParkedEventsApi } from '../api/consumers-api.ts'
 import type { LostKeys, NodeApi, PublishedMessage, ReadOptions } from '../api/node-api.ts'
 import { timeoutMsMax } from '../api/operation.ts'
@@ -103,13 +102,14 @@ export function createNodeApi(init: {
   readonly certificateEnds: () => Date | null
   readonly archive: () => ArchiveState | null
   readonly archiveApi: ArchiveApi
+  readonly createCommandId: () => string
   readonly addKeyCopy: AddKeyCopy
   readonly ending: Pick<NodeEnding, 'isServing' | 'close' | 'whenClosed'>
   readonly readiness: NodeApi['readiness']
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
 }): NodeApi {
-  const { mesh, rpc, clock, parts, gate, queries, aggregates, settings, ending } = init
+  const { mesh, rpc, clock, parts, gate, queries, aggregates, settings, ending, createCommandId } = init
   const { partitions } = settings
   const { store } = init.directory
   const counts = createCallCounts()
@@ -161,7 +161,7 @@ export function createNodeApi(init: {
     })
   }
 
-  const aggregateApi = createAggregateApi({ parts, clock, counts, aggregates })
+  const aggregateApi = createAggregateApi({ parts, clock, counts, aggregates, createCommandId })
   const isPersonal = (type: string): boolean => aggregates.get(type)?.definition.subject !== undefined
   const isShared = gate !== undefined
   const places = { store, partitions }
@@ -170,7 +170,7 @@ export function createNodeApi(init: {
   const mayPark = (): boolean => canPark({ level: () => parts.state().level })
   const parkedBy = (kind: 'handler' | 'process'): ParkedEventsApi =>
     createParkedEventsApi(leaders, { kind, canPark: mayPark })
-  const processes = { ...places, parts, clock, aggregates: aggregateApi, isPersonal }
+  const processes = { ...places, parts, clock, aggregates: aggregateApi, isPersonal, createCommandId }
   const followed = new Set<SubscriptionFilter>()
   const copies = createCopies({
     ...init,
@@ -306,7 +306,13 @@ export function createNodeApi(init: {
     query: async (...question) => decodeJson(await queryJson(...question)),
     queryJson,
     ...parkedByAll,
-    leftBehind: createLeftBehindApi({ leaders, parts, aggregates: aggregateApi, canPark: mayPark }),
+    leftBehind: createLeftBehindApi({
+      leaders,
+      parts,
+      aggregates: aggregateApi,
+      canPark: mayPark,
+      createCommandId,
+    }),
     failures: createFailuresApi({
       ...{ self: mesh.peerId, rpc, clock, log: init.log, parts, refusedCounts, closed: init.closed },
       ...{ queries: queries.host, consumerList: list, node: parkedByAll },
@@ -323,7 +329,10 @@ export function createNodeApi(init: {
         signal: signal === undefined ? init.closed : AbortSignal.any([init.closed, signal]),
       }),
     publish: message =>
-      publishMessage({ self: mesh.peerId, publisher: parts.publisher, inbox: parts.inbox, clock }, message),
+      publishMessage(
+        { self: mesh.peerId, publisher: parts.publisher, inbox: parts.inbox, clock, createCommandId },
+        message,
+      ),
     async subscribers({ timeoutMs = subscribersTimeoutMs } = {}) {
       return await subscribers.list({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })
     },
@@ -448,12 +457,13 @@ async function publishMessage(
   parts: {
     readonly self: string
     readonly publisher: Pick<Publisher, 'publish'>
+    readonly createCommandId: () => string
     readonly inbox: MessageInbox
     readonly clock: Clock
   },
   given: NewQueryMessage,
 ): Promise<PublishedMessage> {
-  const { self, publisher, inbox, clock } = parts
+  const { self, publisher, inbox, clock, createCommandId } = parts
   const message = { id: createCommandId(), ...checkMessage(given), timeMs: Math.floor(clock.wallTime()) }
   const peers = await publisher.publish(message)
   // Gossip brings nobody what he said himself.

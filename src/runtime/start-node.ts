@@ -159,6 +159,7 @@ export async function startNode(
       clock,
       random: ports.random,
       createSubjectKey: ports.createSubjectKey,
+      ...(ports.claimSecret === undefined ? {} : { claimSecret: ports.claimSecret }),
       log,
       timing: options.timing ?? defaultTiming,
       ...(pace.release === undefined ? {} : { release: pace.release }),
@@ -310,6 +311,7 @@ export async function startNode(
       certificateEnds: options.certificateEnds ?? (() => null),
       archive: backups.state,
       archiveApi: backups.api,
+      createCommandId: ports.createCommandId,
       addKeyCopy: backups.addKeyCopy,
     })
     if (wrapper !== undefined) {
@@ -319,6 +321,7 @@ export async function startNode(
     }
     ending.started(() => finishWork(parts, { clock, log, questions: queries.waiting }))
     clients.attach(api)
+    ports.onStarted?.({ parts, queries })
     const telling = { processes: api.processes, clock, log, signal: closed.signal }
     tellProcess = process => {
       if (canPark({ level: () => parts.state().level })) void tellAgain(process, telling)

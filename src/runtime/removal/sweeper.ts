@@ -1,7 +1,7 @@
 // Goes through the partitions that this node leads, and applies the rules of retention to events whose time is over. What is held up stays in memory,
 // and is tried again with each round; the log has how far all is dealt with, and the next leader goes on from there.
 import { levelForRemovals } from '../../cluster/cluster-state.ts'
-import type { Clock } from '../../core/clock.ts'
+import { type Clock, runningTime } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
@@ -9,7 +9,8 @@ import { messageOf } from '../../core/upcast.ts'
 import type { NotReached } from '../../erasure/forgetting.ts'
 import { readElsewhere } from '../../store/read-elsewhere.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { nextTurn, pause } from '../../time/waiting.ts'
+import { nextTurn } from '../../time/waiting.ts'
+import { createWaker } from '../../time/waker.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import {
   type Looked,
@@ -26,6 +27,8 @@ const roundMsMin = 1000
 const roundMsMax = 60_000
 /** Without any rule: a file may bring one. */
 const idleMs = 10_000
+/** A reader that is only about to save its checkpoint blocks a removal for less than this. */
+const briefBlockMs = 15_000
 /** Of `keepFor`: so much later than that an event may go. */
 const precision = 1 / 100
 /** While something waits, the age of a partition is written down so often at least. The rest is lost with the leadership. */
@@ -66,7 +69,7 @@ interface Scan {
 
 interface Leadership {
   readonly term: number
-  /** The age of the partition when this leadership was first looked at, and the clock's `now` then. */
+  /** The age of the partition when this leadership was first looked at, and the `runningTime` then. */
   readonly began: { readonly ageMs: number; readonly atMs: number }
   /** Undefined: it is loaded anew. */
   state: RetentionState | undefined
@@ -92,6 +95,8 @@ export function startSweeper(init: {
     const status = engine.status(partition)
     return status?.role === 'leader' && status.canServe ? status.term : undefined
   }
+
+  const ageOf = ({ began }: Leadership): number => Math.floor(began.ageMs + runningTime(clock) - began.atMs)
 
   /** One step of the way from `afterIndex` to `end`. */
   async function look(partition: number, rule: Rule, afterIndex: number, end: number) {
@@ -175,11 +180,11 @@ export function startSweeper(init: {
     const own = known?.term === term ? known : undefined
     const before =
       own?.state ?? ((await host.load(partition, retentionKey(partition))).state as RetentionState)
-    const began = { ageMs: before.ageMs, atMs: clock.now() }
+    const began = { ageMs: before.ageMs, atMs: runningTime(clock) }
     const led: Leadership = own ?? { term, began, state: before, scans: new Map() }
     led.state = before
     leaderships.set(partition, led)
-    const ageNow = (): number => Math.floor(led.began.ageMs + clock.now() - led.began.atMs)
+    const ageNow = (): number => ageOf(led)
     for (const key of led.scans.keys()) if (!rules.some(rule => rule.key === key)) led.scans.delete(key)
     const news: Record<string, RuleNews> = {}
     let isAgeDue = false
@@ -217,8 +222,39 @@ export function startSweeper(init: {
     })
   }
 
+  /** The time until an event expires, or until a rule may note newer events. */
+  function dueInMs(): number {
+    const delaysMs = [...leaderships.values()].flatMap(led =>
+      init.rules().flatMap(rule => {
+        const agesMs = led.state?.rules[rule.key]?.seen.map(([, atMs]) => atMs) ?? []
+        const expiriesMs = agesMs.map(atMs => atMs + (rule.keepMs ?? 0))
+        const nextNoteMs = agesMs.slice(-1).map(atMs => atMs + stepMsOf(rule))
+        return [...expiriesMs, ...nextNoteMs].map(atMs => atMs - ageOf(led))
+      }),
+    )
+    // What became due after the last round began has not been dealt with yet.
+    const sinceRoundMs = runningTime(clock) - roundBeganMs
+    return Math.max(1, Math.min(...delaysMs.filter(ms => ms > -sinceRoundMs)))
+  }
+
+  const waker = createWaker(closed, clock)
+  let isInRound = false
+  let roundBeganMs = 0
+  const isBusy = (): boolean =>
+    isInRound ||
+    [...leaderships.values()].some(
+      ({ state, scans }) =>
+        state === undefined ||
+        [...scans.values()].some(
+          ({ standing }) => standing !== null && clock.now() - standing.sinceMs < briefBlockMs,
+        ),
+    )
+
   async function run(): Promise<void> {
+    const unregister = clock.skips?.register({ isBusy, dueInMs, wake: waker.wake })
     while (!closed.aborted) {
+      isInRound = true
+      roundBeganMs = runningTime(clock)
       const rules = state().level >= levelForRemovals ? init.rules() : []
       for (const partition of dataPartitions()) {
         const term = rules.length === 0 || closed.aborted ? undefined : termOf(partition)
@@ -234,8 +270,10 @@ export function startSweeper(init: {
         }
       }
       const steps = rules.flatMap(rule => (rule.keepMs === null ? [] : stepMsOf(rule)))
-      await pause(clock, steps.length === 0 ? idleMs : Math.min(roundMsMax, ...steps), closed)
+      isInRound = false
+      if (!closed.aborted) await waker.next(steps.length === 0 ? idleMs : Math.min(roundMsMax, ...steps))
     }
+    unregister?.()
   }
 
   const heldByFailure = (owner: string, text: string, sinceMs: number): HeldUp => ({
