@@ -219,6 +219,8 @@ export function createReactions(init: ReactionsInit): Reactions {
     },
     hold(partition) {
       const leadership = leading.get(partition)
+      // A stopping node starts no reactions for a partition that it takes over, so there is nothing to hold.
+      if (leadership === undefined && isDraining) return () => {}
       if (leadership === undefined)
         throw new GlynError('UNAVAILABLE', `nothing reacts to partition ${partition} on this node yet`)
       leadership.isHeld = true
