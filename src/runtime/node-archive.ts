@@ -1,4 +1,4 @@
-// The archive of a node: a place outside of the cluster that its history is copied to.
+// Connects a node to its archive: the location outside of the cluster to which the history is copied.
 import { type Archiver, archiveEveryMs, createArchiver } from '../backup/archive/archiver.ts'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
@@ -10,6 +10,7 @@ import { readSeenArchive, rememberArchive } from '../platform/node-settings.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
+import { serveOffloadedEnds } from './archive/offloaded-ends.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodePorts } from './node-ports.ts'
 import type { NodeParts } from './parts/node-parts.ts'
@@ -77,8 +78,9 @@ export function checkNothingLeft(store: LocalStore, settings: ClusterSettings | 
   )
 }
 
-/** Until the node closes. */
+/** Runs the archiver until the node closes. */
 export function startArchive(init: {
+  readonly self: string
   readonly archive: ObjectStore
   readonly clock: Clock
   readonly log: Log
@@ -91,15 +93,22 @@ export function startArchive(init: {
 }): Archiver {
   const { archive, clock, log, store, parts, closed } = init
   const archiver = createArchiver({
-    ...{ store: archive, clock, log, copy: parts.logCopy, restorePoints: parts.restorePoints, closed },
-    isLeader: () => parts.controller.isLeader() && init.isServing(),
+    store: archive,
+    clock,
+    log,
+    copy: parts.logCopy,
+    restorePoints: parts.restorePoints,
+    closed,
+    isLeader: () => parts.controller.isLeader(),
+    isStopping: () => !init.isServing(),
+    offloaded: serveOffloadedEnds(init),
     heads: () => parts.feed.heads(),
     partitions: parts.dataPartitions,
     settings: () => ({ ...init.settings, ...parts.state().settings }),
     seen: () => readSeenArchive(store),
     remember: location => rememberArchive(store, location),
   })
-  // Whoever has just started a node wants to see that it works.
+  // The first round comes early, so that an operator sees at once whether the location works.
   const ends = [
     clock.after(firstMs, () => void archiver.work()),
     repeat(clock, init.everyMs ?? archiveEveryMs, archiver.work),

@@ -3,6 +3,7 @@ import t from 'tap'
 import {
   type ArchiveObject,
   chainOf,
+  gapsIn,
   nextJoin,
   objectName,
   objectsWith,
@@ -62,6 +63,44 @@ t.test('what a joined object holds already only has to go', async t => {
   const next = nextJoin(objectsOf([1, 8], [9, 9], [10, 10], [9, 16], [3, 3], ...singles(17, 24)), 100)
   t.match(next, { span: { first: 1, last: 8 }, isMade: true })
   t.strictSame(next?.parts.map(spanOf), [[3, 3]])
+})
+
+t.test('gaps are found up to a given increment', async t => {
+  const objects = objectsOf([2, 2], [3, 10], [4, 4], [13, 13])
+  t.strictSame(gapsIn(objects, 15).map(spanOf), [
+    [1, 1],
+    [11, 12],
+    [14, 15],
+  ])
+  t.strictSame(gapsIn(objects, 11).map(spanOf), [
+    [1, 1],
+    [11, 11],
+  ])
+})
+
+t.test(
+  'a group with a repaired, cold, damaged or missing object stays as it is, and later groups are merged',
+  async t => {
+    const objects = objectsOf(...singles(1, 16))
+    const [first, ...rest] = objects as [ArchiveObject, ...ArchiveObject[]]
+    const later = { span: { first: 9, last: 16 } }
+    t.match(nextJoin([first, { ...first, name: `${first.name}.17` }, ...rest], 100), later)
+    t.match(nextJoin([{ ...first, coldClass: 'GLACIER' }, ...rest], 100), later)
+    t.match(nextJoin(objects, 100, new Set([first.name])), later)
+    t.match(nextJoin(rest, 100), later)
+  },
+)
+
+// A month in a location that forbids deletion. Quadratic code would exceed the timeout of the test.
+t.test('260,000 unmerged objects are sorted, checked and planned', async t => {
+  const names = singles(1, 260_000).map(([first, last]) => ({
+    name: objectName(of, { first, last }),
+    bytes: 9,
+  }))
+  const objects = sortObjects(names).get(cluster)?.get(1) ?? []
+  t.equal(objects.length, 260_000)
+  t.strictSame(gapsIn(objects, 260_000), [])
+  t.equal(nextJoin(objects, 10), null)
 })
 
 t.test('a busy year is some hundred objects', async t => {

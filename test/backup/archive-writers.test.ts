@@ -81,6 +81,42 @@ t.test('a writer that was held up while another one wrote and joined', async t =
   t.match(await restored(place), { token: tokenOf(log) })
 })
 
+t.test(
+  'a paused writer does not count an increment that a merged object covers, wherever that starts',
+  async t => {
+    for (const [before, merged] of [
+      [8, 16],
+      [11, 16],
+      [24, 64],
+      [63, 64],
+    ] as const) {
+      const place = memoryPlace()
+      const log = growingLog()
+      const old = startArchiver(place, log)
+      for (let n = 0; n < before; n += 1) {
+        log.grow(1, 1)
+        await old.work()
+      }
+      log.grow(1, 1)
+      place.fault.create = async (_name, bytes) => {
+        place.fault = {}
+        const next = startArchiver(place, log)
+        for (let number = before; number < merged; number += 1) {
+          log.grow(2, 1)
+          await next.work()
+        }
+        await next.work()
+        return bytes
+      }
+      await old.work()
+      log.grow(3, 1)
+      await old.work()
+      t.equal(old.state().problem, null)
+      t.match(await restored(place), { token: tokenOf(log) }, `paused after increment ${before}`)
+    }
+  },
+)
+
 t.test('a clock that was a year ahead for a moment: nobody gets an old state without a word', async t => {
   const place = memoryPlace()
   const log = growingLog()

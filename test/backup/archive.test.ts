@@ -178,42 +178,50 @@ t.test('a history that lost its end goes on beside what it was, and both can be 
   t.ok((second[0]?.[1].length ?? 0) < 6000, 'what both have in common is there once')
 })
 
-t.test(
-  'an archive that forgets, or is damaged: the error says so, and what is missing is copied again',
-  async t => {
-    for (const harm of ['forget', 'damage'] as const) {
-      const place = memoryPlace()
-      const log = growingLog()
-      const archiver = startArchiver(place, log)
-      const times: number[] = []
-      for (let n = 0; n < 6; n += 1) {
-        log.grow(1, 10)
-        await archiver.work()
-        times.push(Date.parse(archiver.state().restorePoint ?? ''))
-      }
-      const [name = '', bytes = Buffer.alloc(0)] = [...place.objects][harm === 'forget' ? 3 : 5] ?? []
-      if (harm === 'forget') place.objects.delete(name)
-      else place.objects.set(name, Buffer.concat([bytes.subarray(0, -20), Buffer.alloc(20)]))
-      await t.rejects(restored(place), { code: 'FILE_DAMAGED', message: name })
-      t.match(await restored(place, { atMs: times[2] ?? 0 }), { token: /^1:31,/ })
-      await startArchiver(place, log).work()
-      t.match(await restored(place), { token: tokenOf(log) }, harm)
-    }
-  },
-)
-
-t.test('a gap is found while the same node goes on', async t => {
+t.test('a damaged newest object is reported, and its entries are copied into a new series', async t => {
   const place = memoryPlace()
   const log = growingLog()
   const archiver = startArchiver(place, log)
-  for (let n = 0; n < 20; n += 1) {
+  const times: number[] = []
+  for (let n = 0; n < 6; n += 1) {
     log.grow(1, 10)
     await archiver.work()
-    if (n === 12) place.objects.delete([...place.objects.keys()][1] ?? '')
+    times.push(Date.parse(archiver.state().restorePoint ?? ''))
   }
-  t.equal(archiver.state().problem, null)
+  const [name = '', bytes = Buffer.alloc(0)] = [...place.objects][5] ?? []
+  place.objects.set(name, Buffer.concat([bytes.subarray(0, -20), Buffer.alloc(20)]))
+  await t.rejects(restored(place), { code: 'FILE_DAMAGED', message: name })
+  t.match(await restored(place, { atMs: times[2] ?? 0 }), { token: /^1:31,/ })
+  await startArchiver(place, log).work()
   t.match(await restored(place), { token: tokenOf(log) })
 })
+
+t.test(
+  'a gap in the middle is reported for repair, and later increments stay in the same series',
+  async t => {
+    const place = memoryPlace()
+    const log = growingLog()
+    const gaps: unknown[] = []
+    let archiver = startArchiver(place, log)
+    archiver.onDamage(gap => gaps.push(gap))
+    let lost: [string, Buffer] = ['', Buffer.alloc(0)]
+    for (let n = 0; n < 26; n += 1) {
+      if (n === 20) archiver = startArchiver(place, log)
+      log.grow(1, 10)
+      await archiver.work()
+      if (n !== 12) continue
+      lost = [...place.objects][1] ?? lost
+      place.objects.delete(lost[0])
+    }
+    t.match(gaps[0], { series: 1, number: 9 })
+    t.match(archiver.state(), { problem: `${lost[0]} is missing`, completeUntil: null })
+    t.match([...place.objects.keys()].join(), '0001/0000000017-0000000024', 'later groups are merged')
+    place.objects.set(...lost)
+    await archiver.sync(AbortSignal.timeout(60_000))
+    t.equal(archiver.state().problem, null)
+    t.match(await restored(place), { token: tokenOf(log) })
+  },
+)
 
 t.test('a place that hangs gets one call, and is told as late', async t => {
   const place = memoryPlace()
@@ -279,7 +287,10 @@ t.test('a folder: it has to be there, and what was seen in it must not be gone',
   mkdirSync(folder)
   log.grow(1, 1)
   await archiver.work()
-  t.match(archiver.state().problem, /has nothing of it now: look whether the right disk is mounted/)
+  t.match(
+    archiver.state().problem,
+    /no objects of this cluster any more. Check that the right disk is mounted/,
+  )
   await t.rejects(openObjectStore('/mnt/archive'), { code: 'INVALID_ARGUMENT' })
   await t.rejects(openObjectStore('file://host/archive'), { code: 'INVALID_ARGUMENT' })
 })

@@ -64,7 +64,10 @@ t.test(
     t.equal(found({}), '')
     const completeUntil = new Date(nowMs - hourMs).toISOString()
     t.equal(found({ completeUntil }), 'lost: the archive file:///mnt/archive is 60 min behind')
-    t.match(found({ completeUntil: null, problem: 'it is full' }), /^lost: nothing can be restored from/)
+    t.match(
+      found({ completeUntil: null, problem: 'it is full' }),
+      /^lost: .* is not confirmed to be complete/,
+    )
     t.match(found({ completeUntil, copying: { done: 1, total: 3 } }), /^passing: the history is being copied/)
     t.match(found({}, true), /^note: the archive has no keys/)
     const location = 'file:///mnt/keys'
@@ -89,8 +92,11 @@ t.test('a member that could not go on with the archive is named', async t => {
   t.match(found({ location: 'file:///other' }), /node b has the archive file:\/\/\/other/)
   t.match(found({ increments: 0 }), /node b finds nothing in the archive/)
   t.equal(found({ increments: 250 }), '')
-  t.match(found({ increments: 5000 }), /node a copies to the archive .* finds 200 pieces .* node b sees 5000/)
-  t.match(found({ problem: 'there is no folder' }), /node b could not go on .* there is no folder/)
+  t.match(
+    found({ increments: 5000 }),
+    /node a copies to the archive .* finds 200 increments .* node b sees 5000/,
+  )
+  t.match(found({ problem: 'there is no folder' }), /node b could not continue .* there is no folder/)
   const silent = [{ peerId: 'peer-b', name: 'b', why: 'older' as const }]
   t.match(ofOtherArchives(sources({ state, silent, running: [archiving('a', { isWriter: false })] })), [
     { what: /^nothing is copied to the archive .* node b runs an earlier release/ },

@@ -214,7 +214,7 @@ t.test('an archive that fails is told at once, as a loss after a minute', async 
   const watch = createProblemWatch({ clock, log: silentLog, sources: () => sources({ running }) })
   const told = () => watch.look(sources({ running }))
   t.match(told(), [
-    { tone: 'passing', text: /nothing can be restored .*: the disk is full; it is tried again/ },
+    { tone: 'passing', text: /is not confirmed to be complete: the disk is full; it is tried again/ },
   ])
   await clock.advance(61_000)
   t.match(told(), [{ tone: undefined, because: 'the disk is full' }])

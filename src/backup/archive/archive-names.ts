@@ -1,9 +1,8 @@
-// The names of an archive's objects, and which of them are to be joined. Pure.
+// The names of an archive's objects, the gaps between them, and which of them to merge next. All functions are pure.
 //
-// `<cluster>/<series>/<first>-<last>`: the history is copied in increments that are numbered from 1, and an object holds one or more of
-// them. The name is all that two writers have to agree on: who comes second finds that it is taken. A series begins anew where the archive
-// does not fit the history any more, and says which increment of an earlier series it goes on from. One that was damaged, and written again, has
-// the time of that after its name, and so has what it is joined into.
+// The history is copied in increments, which are numbered from 1. An object named `<cluster>/<series>/<first>-<last>` holds one or more of
+// them. Writers need to agree on nothing but the name: the second one finds it taken. A new series starts when the end of the archive is damaged
+// or does not match the history, and records which increment of an earlier series it continues. A repaired object has the suffix `.<time>`.
 
 /** Increments of one series, both ends included. */
 export interface Span {
@@ -19,6 +18,8 @@ export interface Series {
 export interface ArchiveObject extends Span {
   readonly name: string
   readonly bytes: number
+  /** The storage class, if the object must be restored from it before it can be read. */
+  readonly coldClass?: string
 }
 
 const form = /^([0-9a-f-]{36})\/(\d{4,})\/(\d{10,})-(\d{10,})(?:\.\d+)?$/
@@ -30,30 +31,34 @@ export const seriesPrefix = ({ cluster, series }: Series): string => `${cluster}
 export const objectName = (of: Series, { first, last }: Span): string =>
   `${seriesPrefix(of)}${padded(first, 10)}-${padded(last, 10)}`
 
-/** When the last of these objects was written again; 0 when none was. */
+/** The time of the latest repair among these objects, or 0 if there was none. */
 export const writtenAgainMs = (objects: readonly Pick<ArchiveObject, 'name'>[]): number =>
   objects.reduce((most, { name }) => Math.max(most, Number(/\.(\d+)$/.exec(name)?.[1] ?? 0)), 0)
 
-/** By cluster and series, in order. What has another name is not ours, and left alone. */
+/** Orders by first increment, and puts a merged object before its parts. */
+export const compareSpans = (a: Span, b: Span): number => a.first - b.first || b.last - a.last
+
+/** Groups a listing by cluster and series, and sorts each series. Foreign names are ignored. */
 export function sortObjects(
-  found: readonly { readonly name: string; readonly bytes: number }[],
+  found: readonly Omit<ArchiveObject, keyof Span>[],
 ): ReadonlyMap<string, ReadonlyMap<number, readonly ArchiveObject[]>> {
   const clusters = new Map<string, Map<number, ArchiveObject[]>>()
-  for (const { name, bytes } of found) {
-    const [, cluster, series, first, last] = form.exec(name) ?? []
+  for (const listed of found) {
+    const [, cluster, series, first, last] = form.exec(listed.name) ?? []
     if (cluster === undefined) continue
-    const object = { name, bytes, first: Number(first), last: Number(last) }
+    const object = { ...listed, first: Number(first), last: Number(last) }
     if (object.first < 1 || object.last < object.first) continue
     const all = clusters.get(cluster) ?? new Map<number, ArchiveObject[]>()
     clusters.set(cluster, all)
-    all.set(Number(series), [...(all.get(Number(series)) ?? []), object])
+    const objects = all.get(Number(series)) ?? []
+    all.set(Number(series), objects)
+    objects.push(object)
   }
-  for (const all of clusters.values())
-    for (const objects of all.values()) objects.sort((a, b) => a.first - b.first || b.last - a.last)
+  for (const all of clusters.values()) for (const objects of all.values()) objects.sort(compareSpans)
   return clusters
 }
 
-/** Those that hold an increment: the largest, which the others were joined into, first. */
+/** The objects that hold an increment, the largest first. */
 export const objectsWith = (objects: readonly ArchiveObject[], number: number): readonly ArchiveObject[] =>
   objects
     .filter(({ first, last }) => first <= number && number <= last)
@@ -77,46 +82,73 @@ export function chainOf(objects: readonly ArchiveObject[]): {
   return { chain, last, isWhole: objects.every(object => object.last <= last) }
 }
 
-/** So many neighbours become one. */
+/** The highest increment number, regardless of gaps. 0 without objects. */
+export const highestNumber = (objects: readonly Span[]): number =>
+  objects.reduce((most, { last }) => Math.max(most, last), 0)
+
+/** The increments from 1 to `through` that none of the sorted objects holds. */
+export function gapsIn(objects: readonly Span[], through: number): readonly Span[] {
+  const gaps: Span[] = []
+  let covered = 0
+  for (const { first, last } of objects) {
+    if (first > through) break
+    if (first > covered + 1) gaps.push({ first: covered + 1, last: first - 1 })
+    covered = Math.max(covered, last)
+  }
+  return covered < through ? [...gaps, { first: covered + 1, last: through }] : gaps
+}
+
+/** This many adjacent objects are merged into one. */
 export const joinCount = 8
 
 export interface Join {
   readonly span: Span
-  /** It is there already, and only the parts have to go. */
+  /** The merged object exists already, and only its parts remain to be deleted. */
   readonly isMade: boolean
   readonly parts: readonly ArchiveObject[]
 }
 
 /**
- * The next objects to join, the smallest first; null when all is done. Groups begin at fixed numbers, so that every writer finds the same
- * ones. `bytesMax`: of the result.
+ * Returns the next objects to merge, the smallest first, or null. Groups start at fixed numbers, so every writer picks the same ones.
+ * `bytesMax` limits the merged object.
+ *
+ * Repaired, cold and damaged objects are never merged, and neither is anything that overlaps them: each may hold restore points that the
+ * others lack. This leaves at most seven more objects per level of merging.
  */
-export function nextJoin(objects: readonly ArchiveObject[], bytesMax: number): Join | null {
-  const { chain, last } = chainOf(objects)
-  // In order: what lies in a larger one follows it.
-  let outer: ArchiveObject | undefined
-  const inner: ArchiveObject[] = []
-  for (const object of objects) {
-    if (outer !== undefined && object.last <= outer.last) inner.push(object)
-    else if (inner.length > 0) break
-    else outer = object
+export function nextJoin(
+  objects: readonly ArchiveObject[],
+  bytesMax: number,
+  damaged: Pick<ReadonlySet<string>, 'has'> = new Set(),
+): Join | null {
+  const isPinned = (object: ArchiveObject): boolean =>
+    object.coldClass !== undefined || damaged.has(object.name) || writtenAgainMs([object]) > 0
+  const mergeable: ArchiveObject[] = []
+  for (const [outer, ...inner] of overlapping(objects)) {
+    if (isPinned(outer) || inner.some(object => isPinned(object) || object.last > outer.last)) continue
+    if (inner.length > 0)
+      return { span: { first: outer.first, last: outer.last }, isMade: true, parts: inner }
+    mergeable.push(outer)
   }
-  if (outer !== undefined && inner.length > 0)
-    return { span: { first: outer.first, last: outer.last }, isMade: true, parts: inner }
-  for (let size = joinCount; size <= last; size *= joinCount) {
-    const groups = new Map<number, ArchiveObject[]>()
-    for (const object of chain) {
-      const group = Math.floor((object.first - 1) / size)
-      // One that reaches into the next group is larger than this size.
-      if (Math.floor((object.last - 1) / size) !== group) continue
-      groups.set(group, [...(groups.get(group) ?? []), object])
-    }
-    for (const [group, parts] of groups) {
+  for (let size = joinCount; size <= (mergeable.at(-1)?.last ?? 0); size *= joinCount) {
+    for (const [group, parts] of Map.groupBy(mergeable, ({ first }) => Math.floor((first - 1) / size))) {
       const span = { first: group * size + 1, last: (group + 1) * size }
-      const isFull = parts[0]?.first === span.first && parts.at(-1)?.last === span.last
+      const count = parts.reduce((sum, { first, last }) => sum + last - first + 1, 0)
       const bytes = parts.reduce((sum, part) => sum + part.bytes, 0)
+      const isFull = count === size && parts.at(-1)?.last === span.last
       if (isFull && parts.length > 1 && bytes <= bytesMax) return { span, isMade: false, parts }
     }
   }
   return null
+}
+
+/** Splits sorted objects into runs that share increments. Most runs have one object. */
+function overlapping(objects: readonly ArchiveObject[]): readonly [ArchiveObject, ...ArchiveObject[]][] {
+  const runs: [ArchiveObject, ...ArchiveObject[]][] = []
+  let covered = 0
+  for (const object of objects) {
+    if (object.first <= covered) runs.at(-1)?.push(object)
+    else runs.push([object])
+    covered = Math.max(covered, object.last)
+  }
+  return runs
 }

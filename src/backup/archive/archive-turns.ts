@@ -1,15 +1,14 @@
-// All that a node reads in an archive, beside what it writes there, goes through here, one call after the other: a disk of another machine that
-// is gone can hold up a thread for hours, and Node.js has four of them.
+// Queues the reads of a node from the archive, apart from those of the writer, and runs one at a time. A hung network file system can block
+// a thread for hours, and Node.js has only four.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { createOneAtATime } from '../../time/waiting.ts'
 import type { ObjectStore } from './object-store.ts'
 import { oneCallAtATime } from './one-call-at-a-time.ts'
 
-/** What readers need of the place. */
 export type ReadOnlyStore = Pick<ObjectStore, 'location' | 'list' | 'read'>
 
-/** Under way and waiting. */
+/** Counts the running call and the waiting ones. */
 const callsMax = 100
 
 /** Rejects with UNAVAILABLE where too many wait, and TIMEOUT after `msMax`. */

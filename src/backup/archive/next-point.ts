@@ -1,4 +1,4 @@
-// Where the next increment of an archive ends: at a restore point, if there can be one. A partition that nobody leads holds up no other one.
+// Chooses where the next increment ends: at a restore point, if one can be made. A partition without a leader does not block the others.
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/format.ts'
 import type { Positions } from '../../core/position.ts'
@@ -6,14 +6,14 @@ import type { LogCopy } from '../../runtime/parts/log-copy.ts'
 import type { RestorePoints } from '../../runtime/parts/restore-points.ts'
 
 export interface NextPoint {
-  /** Of the partitions that it has. */
+  /** Partitions without a leader are left out. */
   readonly positions: Positions
   readonly closedMs: number
-  /** What it does not have, in words. Null: it is a restore point of all partitions. */
+  /** Says which partitions are left out. Null for a restore point of all partitions. */
   readonly lacks: string | null
 }
 
-/** Throws UNAVAILABLE when there can be none, also not without those that nobody leads. */
+/** Throws UNAVAILABLE if no restore point can be made, not even of the partitions that have a leader. */
 export async function nextPoint(
   partitions: readonly number[],
   {

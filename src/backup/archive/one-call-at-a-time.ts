@@ -9,8 +9,8 @@ import type { ObjectStore } from './object-store.ts'
 const slowCallMs = 10_000
 
 /**
- * Gives up waiting after `msMax`, and does not ask again before the last call has ended: a disk of another machine that is gone can hold up
- * a thread for hours, and Node.js has four of them.
+ * Stops waiting after `msMax`, but refuses further calls until the previous one has ended. A hung network file system can block a thread for
+ * hours, and Node.js has only four.
  */
 export function oneCallAtATime(
   store: ObjectStore,

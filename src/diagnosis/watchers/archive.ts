@@ -3,17 +3,19 @@ import { formatDuration } from '../../core/format.ts'
 import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 
-/** An archive with more pieces has been there for some time: each member looks every ten minutes. */
+/** Members count the increments every ten minutes, so their counts differ by less than this. */
 const emptyMax = 100
 /** A restore point is made every ten seconds. */
 const behindMsMax = 60_000
 
-/** By the member that copies. */
+/** Only the writer reports the lag. */
 export function ofArchive({ self, running, nowMs }: StatusSources): Finding[] {
   const archive = running.find(({ peerId }) => peerId === self)?.archive
   if (archive?.isWriter !== true) return []
   // The key copy has its own check.
-  const { location, copying, problem, eventsCompleteUntil: completeUntil = archive.completeUntil } = archive
+  const { location, copying, eventsCompleteUntil: completeUntil = archive.completeUntil } = archive
+  // A failed check has its own finding.
+  const problem = archive.problem === archive.failedCheck ? null : archive.problem
   const behindMs = completeUntil === null ? null : nowMs - Date.parse(completeUntil)
   if (problem === null && copying !== null) {
     const percent = Math.floor((100 * copying.done) / copying.total)
@@ -21,15 +23,25 @@ export function ofArchive({ self, running, nowMs }: StatusSources): Finding[] {
     return [{ id: 'copying', what, todo: `${percent} % are there`, tone: 'passing' }]
   }
   if (problem === null && (behindMs ?? 0) < behindMsMax) return []
-  const what =
-    behindMs === null
-      ? `nothing can be restored from the archive ${location} yet, as far as this node knows`
-      : `the archive ${location} is ${formatDuration(behindMs)} behind`
-  const todo = 'cure that; what is missing waits on the nodes and is copied by itself'
-  return [{ id: 'behind', what, because: problem ?? undefined, todo }]
+  const todo = 'fix the cause; the missing events stay on the nodes and are copied automatically'
+  return [{ id: 'behind', what: describeLag(location, behindMs), because: problem ?? undefined, todo }]
 }
 
-/** Whoever copies next has to go on in the same place. */
+function describeLag(location: string, behindMs: number | null): string {
+  if (behindMs === null) return `the archive ${location} is not confirmed to be complete`
+  if (behindMs < behindMsMax) return `the archive ${location} reports a problem`
+  return `the archive ${location} is ${formatDuration(behindMs)} behind`
+}
+
+/** Reports the writer's checks of the first and the newest object, and of the listing. */
+export function ofArchiveChecks({ self, running }: StatusSources): Finding[] {
+  const archive = running.find(({ peerId }) => peerId === self)?.archive
+  if (archive?.isWriter !== true || archive.failedCheck === undefined) return []
+  const what = `the archive ${archive.location} cannot be restored completely`
+  return [{ id: 'check', what, because: archive.failedCheck, todo: null }]
+}
+
+/** The next writer has to continue in the same location. */
 export function ofOtherArchives({ self, running, silent, state }: StatusSources): Finding[] {
   const here = running.find(({ peerId }) => peerId === self)
   const writer = running.find(({ archive }) => archive?.isWriter === true)
@@ -52,12 +64,12 @@ export function ofOtherArchives({ self, running, silent, state }: StatusSources)
     }
     if (archive === null) return []
     if (archive.problem !== null) {
-      const what = `node ${name} could not go on with the archive ${location}`
-      return [{ id: peerId, what, because: archive.problem, todo: 'cure that before it has to' }]
+      const what = `node ${name} could not continue the archive ${location}`
+      return [{ id: peerId, what, because: archive.problem, todo: 'fix that before this node takes over' }]
     }
-    // Its own count is up to ten minutes old, and nothing is ever taken away.
+    // The member's count is up to ten minutes old, and counts never fall.
     if ((archive.increments ?? 0) - many >= emptyMax) {
-      const what = `node ${copying.name} copies to the archive ${location} and finds ${many} pieces there, where node ${name} sees ${archive.increments}`
+      const what = `node ${copying.name} copies to the archive ${location} and finds ${many} increments there, where node ${name} sees ${archive.increments}`
       return [
         {
           id: peerId,

@@ -1,0 +1,148 @@
+// Archiving continues in locations that forbid deletion or have lost offloaded events, and lists little.
+import t from 'tap'
+import { onVirtualTime, slowTiming } from '../support/virtual-cluster.ts'
+import {
+  incrementNames,
+  location,
+  pay,
+  payInRounds,
+  restoredEvents,
+  startThree,
+  withArchive,
+} from './tills.ts'
+
+t.test(
+  'a location that forbids deletion gets no merged objects and one probe, however often the node restarts',
+  t =>
+    onVirtualTime(t, async world => {
+      const bucket = world.bucket(location)
+      bucket.forbidsDeletion = true
+      for (let start = 0; start < 3; start += 1) {
+        const node = await world.start('a', withArchive)
+        await payInRounds(world, node, 7)
+        t.match(await node.status(), {
+          archive: { problem: null, completeUntil: String },
+          problems: { length: 0 },
+        })
+        await world.stop('a')
+      }
+      t.equal(bucket.names().length - incrementNames(world).length, 1)
+      t.same(
+        incrementNames(world).filter(name => !/\/(\d+)-\1$/.test(name)),
+        [],
+      )
+      t.equal(await restoredEvents(world), 21)
+    }),
+)
+
+t.test('merging ends when the location starts to forbid deletion', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', withArchive)
+    await payInRounds(world, node, 2)
+    world.bucket(location).forbidsDeletion = true
+    await payInRounds(world, node, 25)
+    t.match(await node.status(), { archive: { problem: null } })
+    t.equal(incrementNames(world).filter(name => !/\/(\d+)-\1$/.test(name)).length, 1)
+    t.equal(await restoredEvents(world), 27)
+  }),
+)
+
+t.test('a bad upload that cannot be deleted does not block the archive', t =>
+  onVirtualTime(t, async world => {
+    const bucket = world.bucket(location)
+    bucket.forbidsDeletion = true
+    const node = await world.start('a', withArchive)
+    await payInRounds(world, node, 3)
+    const known = new Set(bucket.names())
+    bucket.fault = ({ operation, name }) => {
+      if (operation !== 'read' || known.has(name)) return
+      bucket.flipBit(name)
+      bucket.fault = undefined
+    }
+    await payInRounds(world, node, 3)
+    t.match(world.logs.join('\n'), /was written .* but reading it returned/)
+    t.match(await node.status(), { archive: { problem: null, completeUntil: String } })
+    t.equal(await restoredEvents(world), 6)
+  }),
+)
+
+t.test('the names that members list do not grow with the size of the archive', t =>
+  onVirtualTime(t, async world => {
+    const bucket = world.bucket(location)
+    bucket.forbidsDeletion = true
+    const [node] = await startThree(world, { timing: slowTiming })
+    if (node === undefined) throw new Error('no node has started')
+    await payInRounds(world, node, 40)
+    const before = bucket.listedCount
+    await payInRounds(world, node, 60)
+    // The writer lists two names per round, and each of the other members lists every name once.
+    t.ok(bucket.listedCount - before < 400, `${bucket.listedCount - before} names in 60 rounds`)
+  }),
+)
+
+for (const [part, offset] of [
+  ['entries', undefined],
+  ['header', 40],
+] as const)
+  for (const target of ['newest', 'old'] as const)
+    t.test(`with archiveAlone, a bad bit in the ${part} of the ${target} object does not stop archiving`, t =>
+      onVirtualTime(t, async world => {
+        const options = {
+          ...withArchive,
+          partitions: 1,
+          compressAfter: 10,
+          keepLocalMs: 1000,
+          archiveAlone: true,
+        }
+        const pace = { blocks: { charactersMin: 600 }, newestEntries: 10 }
+        const first = await world.start(
+          'a',
+          { aggregates: withArchive.aggregates, partitions: 1, compressAfter: 10 },
+          pace,
+        )
+        // The store keeps its open blocks in memory, so there must be more blocks than that.
+        await pay(first, 220)
+        await world.advance(5000)
+        await world.stop('a')
+        let node = await world.start('a', options, pace)
+        await world.until(
+          async () => ((await node.status()).archive?.left?.entries ?? 0) > 0,
+          'events are offloaded',
+        )
+        const bucket = world.bucket(location)
+        const [name = ''] = incrementNames(world)
+        if (target === 'old') await payNew(2)
+        t.equal(incrementNames(world).length > 1, target === 'old')
+        world.kill('a')
+        const intact = bucket.objects.get(name) ?? Buffer.alloc(0)
+        bucket.flipBit(name, offset)
+
+        node = await world.start('a', options, pace)
+        // The damaged object becomes due for merging meanwhile.
+        await payNew(10)
+        const { archive, problems } = await node.status()
+        t.ok(
+          world.clock.wallTime() - Date.parse(archive?.restorePoint ?? '') < 15_000,
+          'restore points are made',
+        )
+        t.equal(archive?.completeUntil, null)
+        t.match(problems.join('\n'), /cannot be restored completely/)
+
+        bucket.objects.set(name, intact)
+        await world.advance(60_000)
+        await node.archive.repair()
+        await node.archive.sync()
+        t.equal(
+          await restoredEvents(world),
+          target === 'old' ? 232 : 230,
+          'nothing is lost once the object is put back',
+        )
+
+        async function payNew(rounds: number): Promise<void> {
+          for (let round = 0; round < rounds; round += 1) {
+            await node.execute('till', `new-${world.clock.wallTime()}`, { type: 'Pay', data: {} })
+            await world.advance(10_500)
+          }
+        }
+      }),
+    )
