@@ -18,6 +18,8 @@ export interface ArchiveState {
   readonly copying: { readonly done: number; readonly total: number } | null
   /** Why it gets nothing, or cannot be read from this node, in words. */
   readonly problem: string | null
+  /** Set while a check of the writer finds that a restore would fail. It says why, and what to do. `completeUntil` is null meanwhile. */
+  readonly failedCheck?: string | undefined
   /** What this node has found damaged there, in words. */
   readonly damage?: string | null | undefined
   /** ISO 8601: when the whole archive was last verified. Null: never, or this node is not the writer. */

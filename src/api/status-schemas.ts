@@ -120,6 +120,7 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           .nullable()
           .describe('Entries, while there are many.'),
         problem: z.string().nullable(),
+        failedCheck: z.string().optional().describe('Why a restore would fail, and what to do.'),
         damage: z.string().nullable().optional().describe('What was found damaged there.'),
         verifiedAt: z.string().nullable().optional().describe('When the whole archive was last verified.'),
         left: z

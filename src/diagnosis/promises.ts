@@ -2,7 +2,7 @@
 // the dashboard, `explain`, metrics and alerts read it, and the simulator and the chaos run ask it after each fault. A new row needs
 // nothing else than a function that finds the loss, and a case in test/diagnosis/promises.test.ts that makes it do so.
 import type { TestedPromise, WatchedPromise } from './promise.ts'
-import { ofArchive, ofOtherArchives } from './watchers/archive.ts'
+import { ofArchive, ofArchiveChecks, ofOtherArchives } from './watchers/archive.ts'
 import { ofBackups } from './watchers/backups.ts'
 import {
   ofCauses,
@@ -312,6 +312,16 @@ export const watchedPromises: readonly WatchedPromise[] = [
     meanwhile: 'it is tried again all the time',
     toldWithinMs: 130_000,
     find: sources => [...ofArchive(sources), ...ofKeyCopy(sources)],
+  },
+  {
+    name: 'archive-restorable',
+    holds: 'The archive has all its objects, and a restore can read them',
+    promisedIn: ['archive.md'],
+    kind: 'backup',
+    severity: 'warning',
+    // The first and the newest object are read every minute, and the others are listed every hour.
+    toldWithinMs: 3_600_000 + lookMs,
+    find: ofArchiveChecks,
   },
   {
     name: 'same-archive',

@@ -97,7 +97,7 @@ export function startOldHistory(
     readonly parts: NodeParts
     readonly cluster: () => string
     readonly isServing: () => boolean
-    readonly archiver: Pick<Archiver, 'state' | 'goOnFrom'>
+    readonly archiver: Pick<Archiver, 'state' | 'goOnFrom' | 'onDamage' | 'recheck'>
     readonly boundOf: (partition: number) => Promise<LeavingBound>
     readonly closed: AbortSignal
     readonly keepLocalMs?: number | undefined
@@ -115,10 +115,12 @@ export function startOldHistory(
     isWriter: () => parts.controller.isLeader() && init.isServing(),
     partitions: parts.dataPartitions,
     goOnFrom: init.archiver.goOnFrom,
+    onRepaired: init.archiver.recheck,
     paceMs: init.pace.checkEveryMs,
     members: connectVerificationMembers({ ...init, onSuspect: place => check.suspect(place) }),
   })
   onDamage(check.suspect)
+  init.archiver.onDamage(check.suspect)
   const stopRechecking = repeat(clock, recheckLocationMs, offloaded.recheck)
   closed.addEventListener('abort', stopRechecking, { once: true })
 

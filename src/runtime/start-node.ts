@@ -319,7 +319,11 @@ export async function startNode(
       const node = { clusterId, partitions, parts, append, store, gate, aggregates }
       ending.onClose(attachStore(wrapper, node))
     }
-    ending.started(() => finishWork(parts, { clock, log, questions: queries.waiting }))
+    ending.started(async () => {
+      const deadline = clock.now() + finishMsMax
+      await finishWork(parts, { clock, log, questions: queries.waiting })
+      await backups.finalCopy?.(Math.max(finalCopyMsMin, deadline - clock.now()))
+    })
     clients.attach(api)
     ports.onStarted?.({ parts, queries })
     const telling = { processes: api.processes, clock, log, signal: closed.signal }
@@ -341,6 +345,8 @@ export async function startNode(
  * too. Whoever still waits then, for a query that does not get there for instance, is told that the node stops.
  */
 const finishMsMax = 5000
+/** The final copy to the archive gets this long even if the rest has used up its time. */
+const finalCopyMsMin = 2000
 /** Between the last answer and hanging up, for a node that has handed something over. */
 const lingerMs = 300
 /** Leaderships may still arrive during the first. */

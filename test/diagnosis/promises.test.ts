@@ -62,6 +62,7 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
     },
   },
   archive: { running: [archiving('a', { completeUntil: null, problem: 'the disk is full' })] },
+  'archive-restorable': { running: [archiving('a', { failedCheck: '0000000001-0000000008 is missing' })] },
   'same-archive': {
     state: stateOf([node('a'), node('b')], []),
     running: [archiving('a'), archiving('b', null)],

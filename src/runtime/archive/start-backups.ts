@@ -6,6 +6,7 @@ import type { LeavingBound } from '../../backup/archive/leave-blocks.ts'
 import type { ObjectStore } from '../../backup/archive/object-store.ts'
 import { startKeyCopier } from '../../backup/keys/key-copier.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
+import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -13,6 +14,7 @@ import { startArchive } from '../node-archive.ts'
 import { type HistoryPace, type OldHistory, startOldHistory } from '../old-history.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import { createArchiveApi, type RunningArchive } from './archive-api.ts'
+import { createFinalCopy, type FinalCopy } from './final-copy.ts'
 import { type AddKeyCopy, createForgetInCopy } from './forget-in-copy.ts'
 import { withKeyCopy } from './node-key-copy.ts'
 import type { WriterCallsInit } from './writer-calls.ts'
@@ -37,6 +39,8 @@ export interface Backups {
   state(): ArchiveState | null
   readonly api: ArchiveApi
   readonly addKeyCopy: AddKeyCopy
+  /** Undefined without `--archive`. */
+  readonly finalCopy: FinalCopy | undefined
 }
 
 /** Runs until `closed` is aborted. */
@@ -46,10 +50,13 @@ export function startBackups(init: BackupsInit): Backups {
     state: () => running?.state() ?? null,
     api: createArchiveApi(init, running),
     addKeyCopy: createForgetInCopy(init, running?.keyCopier),
+    finalCopy: running?.finalCopy,
   }
 }
 
-function startRunningArchive(init: BackupsInit): RunningArchive | undefined {
+function startRunningArchive(
+  init: BackupsInit,
+): (RunningArchive & { readonly finalCopy: FinalCopy }) | undefined {
   const { archive, oldHistory, keysTo, parts, pace } = init
   if (archive === undefined || oldHistory === undefined) return undefined
   const { clusterId } = init.settings
@@ -70,8 +77,15 @@ function startRunningArchive(init: BackupsInit): RunningArchive | undefined {
     })
   return {
     state: () => withKeyCopy(history(), keyCopier),
-    sync: archiver.sync,
+    async sync(signal) {
+      await archiver.sync(signal)
+      // The verification finds damage that the writer's own checks do not see.
+      const { location, damage, completeUntil } = history()
+      if (completeUntil === null && damage != null)
+        throw new GlynError('UNAVAILABLE', `the archive ${location} is not complete: ${damage}`)
+    },
     repair: options => history.repair(options),
     keyCopier,
+    finalCopy: createFinalCopy(init, { archiver, keyCopier }),
   }
 }
