@@ -3,6 +3,7 @@ import t from 'tap'
 import type { BackupNote, ClusterNode } from '../../src/cluster/cluster-state.ts'
 import { ofArchive, ofOtherArchives } from '../../src/diagnosis/watchers/archive.ts'
 import { ofBackups } from '../../src/diagnosis/watchers/backups.ts'
+import { ofKeyCopy } from '../../src/diagnosis/watchers/key-copies.ts'
 import { ofOldEvents } from '../../src/diagnosis/watchers/old-events.ts'
 import { archiving, node, nowMs, sources, stateOf } from './some-sources.ts'
 
@@ -58,7 +59,8 @@ t.test(
     const state = { ...stateOf(machines, []), backups: [at(9 * dayMs)] }
     t.same(ofBackups(sources({ state, running: [archiving('a')] })), [])
     const found = (partial: object, hasKeys = false): string =>
-      ofArchive(sources({ running: [archiving('a', partial)], hasKeys }))
+      [ofArchive, ofKeyCopy]
+        .flatMap(find => find(sources({ running: [archiving('a', partial)], hasKeys })))
         .map(({ tone, what }) => `${tone ?? 'lost'}: ${what}`)
         .join()
     t.equal(found({}), '')
@@ -117,7 +119,7 @@ t.test(
         .join()
     t.equal(found({ damage: null, left }), '')
     t.match(found({ damage: 'it is cut off' }), /^lost: node a has found the archive .* damaged/)
-    t.match(found({ left: { ...left, problem: 'no folder' } }), /^lost: old events that node a has left/)
+    t.match(found({ left: { ...left, problem: 'no folder' } }), /^lost: old events that node a has offloaded/)
     t.match(
       found({ left: { ...left, heldUpBy: 'query balance has not read them' } }),
       /^note: .* query balance/,
