@@ -7,6 +7,7 @@ import { type ElsewhereBlock, HistoryElsewhere } from '../../core/history-elsewh
 import type { StoredEvent } from '../../core/record.ts'
 import { type ConfigurationEntry, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, genesisHash } from '../../raft/entry.ts'
+import type { BlockText } from '../archivable.ts'
 import { type Block, type OpenBlock, openBlock, termIn } from '../block.ts'
 import { staysHere } from '../block-rest.ts'
 import { archiveSetting } from '../check-write.ts'
@@ -18,7 +19,7 @@ import { readStreams, scatteredMin } from './block-streams.ts'
 import { commandBitsDefault, commandHash, hasBlockTables } from './block-tables.ts'
 import { corrupt, plainBytes } from './log-entries.ts'
 import { readRemovals } from './removals.ts'
-import { sqliteCodeOf } from './sqlite-errors.ts'
+import { sqliteCodeOf, unlessCorrupt } from './sqlite-errors.ts'
 
 /** A page of a partition ends after so many bytes of text: with a filter that little passes, others would wait for all of them. */
 const pageBytesMax = 2 * 1024 * 1024
@@ -30,6 +31,8 @@ export interface BlockReaderOptions {
   readonly commandBits?: number | undefined
   /** Told of an aggregate that was read from many blocks, one by one. */
   readonly onScattered?: ((aggregate: AggregateKey) => void) | undefined
+  /** Called when a read got by without a derived table, because the table is damaged. */
+  readonly onDamage?: (() => void) | undefined
 }
 
 /** Archived blocks that are asked for together: what reads a partition, or an aggregate, fetches once for all of them. */
@@ -105,7 +108,7 @@ const columns =
 export function createBlockReader(database: Database, options: BlockReaderOptions): BlockReader {
   if (!hasBlockTables(database)) return noBlocks
   const { location, openMax, commandBits = commandBitsDefault } = options
-  const readStream = readStreams(database)
+  const readStream = readStreams(database, options.onDamage)
   const readLast = database
     .prepare<[number], number>(
       'select last_idx from blocks where partition = ? order by last_idx desc limit 1',
@@ -144,7 +147,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     .pluck() as Statement<[string], string>
   /** By their numbers, the one that was used last at the end. Numbers are never given again. */
   const opened = new Map<number, { readonly rewrites: number; readonly block: OpenBlock }>()
-  const removals = readRemovals(database)
+  const removals = readRemovals(database, options.onDamage)
 
   /** What came back from the archive, and is open, still has what was removed since. */
   const stateOf = (number: number): ReturnType<typeof removals.ofBlock> => {
@@ -158,12 +161,13 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     const { rewrites } = stateOf(number)
     const last = opened.get(number)
     const known = last?.rewrites === rewrites ? last.block : undefined
-    if (known === undefined && isElsewhere(row)) {
+    const openLocal = (): OpenBlock => guarded(row, () => openBlock(localBlock(row)))
+    const block = known ?? (isArchived(row) ? openFetched(row)?.opened : openLocal())
+    if (block === undefined) {
       if (!isRestEnough) throw elsewhere([row, ...followingElsewhere(row)])
-      return guarded(row, () => openBlock(blockOf(row)))
+      return openLocal()
     }
     opened.delete(number)
-    const block = known ?? guarded(row, () => openBlock(blockOf(row)))
     opened.set(number, { rewrites, block })
     for (const oldest of opened.keys()) {
       if (opened.size <= openMax) break
@@ -172,17 +176,33 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     return block
   }
 
-  function blockOf(row: BlockRow): Block {
+  /** Of an archived block, only the events that stay on the node. */
+  function localBlock(row: BlockRow): Block {
     const terms = JSON.parse(row.terms)
-    const fetched = archived.fetched(row.number)
-    if (fetched !== undefined) return { ...row, ...fetched, terms }
     const text = readText.get(row.number)
     if (text === undefined) throw new Error('its text is missing')
     return { ...row, terms, text }
   }
 
-  const isElsewhere = ({ number }: BlockRow): boolean =>
-    archived.placeOf(number) !== undefined && archived.fetched(number) === undefined
+  const isArchived = ({ number }: BlockRow): boolean => archived.placeOf(number) !== undefined
+  const readFetched = ({ number }: BlockRow): BlockText | undefined =>
+    unlessCorrupt(
+      () => archived.fetched(number),
+      () => void options.onDamage?.(),
+    )
+  const isElsewhere = (row: BlockRow): boolean => isArchived(row) && readFetched(row) === undefined
+
+  /** Undefined if the cache lacks the block. A damaged copy counts as missing, so the block is fetched again, which replaces the copy. */
+  function openFetched(row: BlockRow): { readonly block: Block; readonly opened: OpenBlock } | undefined {
+    const fetched = readFetched(row)
+    if (fetched === undefined) return undefined
+    const block = { ...row, ...fetched, terms: JSON.parse(row.terms) }
+    try {
+      return { block, opened: openBlock(block) }
+    } catch {
+      return undefined
+    }
+  }
 
   const hashBefore = ({ partition, firstIndex }: BlockRow): Uint8Array =>
     plainBytes((firstIndex === 1 ? undefined : readAfter.get(partition, firstIndex - 2)?.hash) ?? genesisHash)
@@ -240,8 +260,8 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       return eventsOf(place, aggregate)
     } catch (error) {
       if (!(error instanceof HistoryElsewhere)) throw error
-      const rows: BlockRow[] = []
-      let next: typeof place | undefined = place
+      const rows: BlockRow[] = [place]
+      let next = readPlaceFrom.get(number, place.sequence + 1)
       while (
         next !== undefined &&
         rows.length < fetchedAtOnce &&
@@ -291,12 +311,13 @@ export function createBlockReader(database: Database, options: BlockReaderOption
         const row = readAfter.get(partition, after)
         // The rest of a damaged block has no hash.
         if (row === undefined || row.firstIndex !== after + 1 || row.hash.length === 0) break
-        if (isElsewhere(row)) {
+        const block = isArchived(row) ? openFetched(row)?.block : localBlock(row)
+        if (block === undefined) {
           if (blocks.length > 0) break
           throw elsewhere([row, ...followingElsewhere(row)])
         }
         const { firstIndex, lastIndex, hash } = row
-        const { terms, textBytes, linesBytes, text } = blockOf(row)
+        const { terms, textBytes, linesBytes, text } = block
         blocks.push({ firstIndex, lastIndex, terms, textBytes, linesBytes, text, hash })
         bytes += text.length
         after = lastIndex

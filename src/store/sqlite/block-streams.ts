@@ -7,6 +7,7 @@ import { deflateSync, inflateSync } from 'node:zlib'
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { StoredEvent } from '../../core/record.ts'
+import { isCorrupt } from './sqlite-errors.ts'
 
 /** Blocks that one read has opened: from here on it is worth a copy. */
 export const scatteredMin = 20
@@ -23,7 +24,7 @@ export type ReadStream = (
   sequence: number,
 ) => { readonly last: number; readonly events: readonly StoredEvent[] } | undefined
 
-export function readStreams(database: Database): ReadStream {
+export function readStreams(database: Database, onDamage?: () => void): ReadStream {
   const read = database.prepare<
     [number, number],
     { readonly last: number; readonly bytes: number; readonly text: Buffer }
@@ -38,7 +39,8 @@ export function readStreams(database: Database): ReadStream {
       const text = inflateSync(row.text, { maxOutputLength: Math.max(1, row.bytes) }).toString()
       const items = JSON.parse(text) as readonly EventItem[]
       return { last: row.last, events: items.map(item => ({ ...item, aggregateType, aggregateId })) }
-    } catch {
+    } catch (error) {
+      if (isCorrupt(error)) onDamage?.()
       return undefined
     }
   }

@@ -6,6 +6,7 @@ import { beginnings } from '../removed-events.ts'
 import type { EventKind } from '../store.ts'
 import { hasRemovals } from './removals.ts'
 import { rowIndexMax, rowsBetween } from './row-id.ts'
+import { unlessCorrupt } from './sqlite-errors.ts'
 
 /**
  * Of each partition, as the log holds it; the tail is counted when it is read. Removed events count until they leave the blocks. Invariant: no entry of the
@@ -28,7 +29,19 @@ select partition, aggregate_type, event_type, event_version, count(*), sum(seque
 from log where kind = 'command' group by partition, aggregate_type, event_type, event_version;
 `
 
+/**
+ * Stands for events of unknown kinds: those of offloaded or damaged blocks at the time of a recount. Filtered reads skip no block of
+ * such a partition. The event type makes whoever looks for removals assume that there are some.
+ */
+export const uncountedKind = {
+  aggregateType: 'glyn.uncounted',
+  eventType: removedEventType,
+  version: 1,
+} as const
+
 export interface KindsOfLog {
+  /** Records that some blocks of the partition are not counted. */
+  markUncounted(partition: number): void
   /** Inside the transaction that has written these entries to the log. */
   folded(partition: number, range: { readonly after: number; readonly through: number }): void
   /** Inside the transaction that has brought them into blocks, where they were not in the log before. In their order. */
@@ -101,6 +114,10 @@ export function createKindsOfLog(database: Database): KindsOfLog {
   }
 
   return {
+    markUncounted(partition) {
+      const { aggregateType, eventType, version } = uncountedKind
+      addOne.run(partition, aggregateType, eventType, version, 1, 0, 1)
+    },
     folded(partition, { after, through }) {
       add.run(partition, after, partition, through)
     },
@@ -123,8 +140,11 @@ export function createKindsOfLog(database: Database): KindsOfLog {
   }
 }
 
-/** Log and tail together, over all partitions; by aggregate type, event type and version. */
-export function prepareEventKinds(database: Database): () => readonly EventKind[] {
+/**
+ * Log and tail together, over all partitions; by aggregate type, event type and version. While the table is damaged, this
+ * returns the last result and {@link uncountedKind}.
+ */
+export function prepareEventKinds(database: Database, onDamage?: () => void): () => readonly EventKind[] {
   const unfolded = hasRemovals(database)
     ? {
         ...{ aggregates: countAggregates('tail'), isLeft },
@@ -150,11 +170,19 @@ export function prepareEventKinds(database: Database): () => readonly EventKind[
      from everywhere group by aggregate_type, event_type, event_version
      order by aggregate_type, event_type, event_version`,
   )
-  return () =>
-    read.all().map(({ partition, firstIndex, place: _, ...kind }) => ({
+  let last: readonly EventKind[] = []
+  function readAll(): readonly EventKind[] {
+    last = read.all().map(({ partition, firstIndex, place: _, ...kind }) => ({
       ...kind,
       first: { partition, index: firstIndex },
     }))
+    return last
+  }
+  return () =>
+    unlessCorrupt(readAll, () => {
+      onDamage?.()
+      return [...last, { ...uncountedKind, events: 1, aggregates: 0, first: { partition: 1, index: 1 } }]
+    })
 }
 
 type KindRow = Omit<EventKind, 'first'> & {

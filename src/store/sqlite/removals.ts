@@ -6,6 +6,7 @@ import type { StoredEvent } from '../../core/record.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { decodeRecord } from '../record-codec.ts'
 import { removedEntry } from '../removed-entry.ts'
+import { unlessCorrupt } from './sqlite-errors.ts'
 
 export const removalsTable = `
 create table if not exists removals (
@@ -41,7 +42,8 @@ export interface Removals {
 export const hasRemovals = (database: Database): boolean =>
   database.prepare("select 1 from sqlite_schema where name = 'removals'").get() !== undefined
 
-export function readRemovals(database: Database): Removals {
+/** `onDamage` is called when `block_rewrites` cannot be read. */
+export function readRemovals(database: Database, onDamage?: () => void): Removals {
   if (!hasRemovals(database))
     return {
       through: () => 0,
@@ -70,6 +72,12 @@ export function readRemovals(database: Database): Removals {
   }
   const through = ({ type, id }: AggregateKey): number => (hasAny() ? (readThrough.get(type, id) ?? 0) : 0)
 
+  /** The block may hold removed events. NaN equals nothing, so no cached copy of the block is used. */
+  function unknownState(): BlockState {
+    onDamage?.()
+    return { rewrites: Number.NaN, isDue: 2 }
+  }
+
   function* replaceRemoved(entries: Iterable<Entry>): Generator<Entry, void, void> {
     for (const entry of entries) {
       const record = entry.kind === 'command' ? decodeRecord(entry.payload) : null
@@ -92,7 +100,7 @@ export function readRemovals(database: Database): Removals {
         return sequence > removed
       })
     },
-    ofBlock: number => (hasAny() ? (readBlock.get(number) ?? whole) : whole),
+    ofBlock: number => (hasAny() ? unlessCorrupt(() => readBlock.get(number) ?? whole, unknownState) : whole),
     entriesLeft: entries => (hasAny() ? replaceRemoved(entries) : entries),
   }
 }

@@ -30,3 +30,24 @@ export function syncCommits(database: Database.Database): void {
   database.pragma('synchronous = full')
   database.pragma('fullfsync = on')
 }
+
+/**
+ * Makes a function whose reads all see one state of the database. The transaction ends with a rollback: after a statement has met a
+ * damaged page, SQLite fails the commit, even if the reader got by without that page.
+ */
+export function readTransaction<Parameters extends readonly unknown[], Result>(
+  database: Database.Database,
+  read: (...parameters: Parameters) => Result,
+): (...parameters: Parameters) => Result {
+  const begin = database.prepare('begin')
+  const rollback = database.prepare('rollback')
+  return (...parameters) => {
+    if (database.inTransaction) return read(...parameters)
+    begin.run()
+    try {
+      return read(...parameters)
+    } finally {
+      if (database.inTransaction) rollback.run()
+    }
+  }
+}

@@ -49,6 +49,20 @@ export function sqliteCodeOf(error: unknown): string | null {
   return typeof code === 'string' && code.startsWith('SQLITE_') ? code : null
 }
 
+/** SQLite found a page that it cannot read. */
+export const isCorrupt = (error: unknown): boolean =>
+  sqliteCodeOf(error)?.startsWith('SQLITE_CORRUPT') === true
+
+/** Reads from a derived table (see `derived-tables.ts`). If the table is damaged, the reader gets by without it. */
+export function unlessCorrupt<Result>(read: () => Result, otherwise: () => Result): Result {
+  try {
+    return read()
+  } catch (error) {
+    if (isCorrupt(error)) return otherwise()
+    throw error
+  }
+}
+
 /** Another connection held a lock for longer than the busy timeout. */
 export const isLocked = (error: unknown): boolean => sqliteCodeOf(error)?.startsWith('SQLITE_BUSY') === true
 

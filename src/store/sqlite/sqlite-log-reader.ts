@@ -6,10 +6,11 @@ import type { StoredEvent } from '../../core/record.ts'
 import { staysHere } from '../block-rest.ts'
 import type { EventPage } from '../event-page.ts'
 import { type BlockReader, createBlockReader } from './block-reader.ts'
+import { uncountedKind } from './event-kinds.ts'
 import { type Removals, readRemovals } from './removals.ts'
-import { boundedIndex, rowOffsetMax, rowsBetween } from './row-id.ts'
-import { openReadConnection } from './sqlite-connection.ts'
-import { toStoreError } from './sqlite-errors.ts'
+import { boundedIndex, rowIndexMax, rowOffsetMax, rowsBetween } from './row-id.ts'
+import { openReadConnection, readTransaction } from './sqlite-connection.ts'
+import { toStoreError, unlessCorrupt } from './sqlite-errors.ts'
 import { applicationId, formatsOf, migrations, readLevel } from './sqlite-schema.ts'
 import { createTailPlaces, type TailPlaces } from './tail-follower.ts'
 
@@ -99,6 +100,16 @@ export function preparePartitionReader(
     `select aggregate_type as aggregateType, event_type as type, min(first_idx) as firstIndex from event_kinds
      where partition = ? group by aggregate_type, event_type`,
   )
+  /** Slow. It stands in while `event_kinds` is damaged, until the writer has rebuilt that table. */
+  const scanKinds = database.prepare<[number, number, number, number], KindOfPartition>(
+    `select aggregate_type as aggregateType, event_type as type, min(idx) as firstIndex from log
+     where ${rowsBetween} and kind = 'command' group by aggregate_type, event_type`,
+  )
+  const uncounted = {
+    aggregateType: uncountedKind.aggregateType,
+    type: uncountedKind.eventType,
+    firstIndex: 1,
+  }
   const readChosen = database
     .prepare<unknown[], EventRow>(
       `select ${eventColumns} from log where ${rowsBetween} and kind = 'command' and (aggregate_type, event_type) in (
@@ -111,9 +122,15 @@ export function preparePartitionReader(
     .prepare<[number], EventRow>(`select ${eventColumns} from tail where id = ? and kind = 'command'`)
     .raw() as Statement<[number], EventRow>
 
-  /** The kinds of events in log and blocks that are wanted, and the index before the first of them: up to there nothing is looked through. */
+  /** The wanted kinds of events in log and blocks, and the index before the first of them. Nothing up to that index is read. */
   function wantedKinds(partition: number, filter: EventFilter) {
-    const kinds = readKinds.all(partition).filter(kind => passesStored(filter, kind))
+    const all = unlessCorrupt(
+      () => readKinds.all(partition),
+      () => [...scanKinds.all(partition, 0, partition, rowIndexMax), uncounted],
+    )
+    const kinds = all.filter(
+      kind => kind.aggregateType === uncounted.aggregateType || passesStored(filter, kind),
+    )
     return { kinds, before: Math.min(...kinds.map(({ firstIndex }) => firstIndex)) - 1 }
   }
 
@@ -186,7 +203,7 @@ export function preparePartitionReader(
     return { ...page, events: removals.left(page.events) }
   }
 
-  return database.transaction((partition: number, range: PartitionRange) => {
+  return readTransaction(database, (partition: number, range: PartitionRange) => {
     const old = readBlocks(partition, { ...range, limit: Math.max(1, range.limit) })
     if (old === null) return readRowsLeft(partition, range)
     const { events, throughIndex, isFull } = old

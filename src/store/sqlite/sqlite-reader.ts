@@ -25,6 +25,8 @@ import {
 import { type AggregateRow, type FindCommand, prepareReaderStatements } from './reader-statements.ts'
 import { readRemovals } from './removals.ts'
 import { boundedIndex, rowIndexMax, rowOffsetMax } from './row-id.ts'
+import { readTransaction } from './sqlite-connection.ts'
+import { unlessCorrupt } from './sqlite-errors.ts'
 import { prepareLastIndex, preparePartitionReader, sequenceColumn, toEvents } from './sqlite-log-reader.ts'
 import { createTailAggregates, createTailPlaces } from './tail-follower.ts'
 
@@ -52,13 +54,18 @@ export type SqliteReader = Pick<
 export function createSqliteReader(
   database: Database,
   location: string,
-  { commandBits, onScattered }: Partial<Pick<BlockReaderOptions, 'commandBits' | 'onScattered'>> = {},
+  options: Pick<BlockReaderOptions, 'commandBits' | 'onScattered' | 'onDamage'> & {
+    /** The text of this snapshot is damaged. It counts as missing until the next snapshot of the aggregate replaces it. */
+    readonly onUnreadableSnapshot?: (aggregate: AggregateKey) => void
+  } = {},
 ): SqliteReader {
+  const { commandBits, onScattered, onDamage } = options
   const statements = prepareReaderStatements(database)
   const blocks = createBlockReader(database, {
     location,
     openMax: openBlocksMax,
     onScattered,
+    onDamage,
     ...(commandBits === undefined ? {} : { commandBits }),
   })
   const places = createTailPlaces(database)
@@ -68,6 +75,10 @@ export function createSqliteReader(
   const readLastIndex = prepareLastIndex(database, { blocks, tail: places })
 
   const corrupt = (message: string): GlynError => corruptStore(location, message)
+
+  /** A damaged cache counts as empty. */
+  const readCache = <Row>(read: () => Row): Row | undefined =>
+    unlessCorrupt<Row | undefined>(read, () => void onDamage?.())
 
   /** The rows of entries from..to: what the log has, then what the tail has beyond it. */
   function* entryRows(partition: number, from: number, to: number): Iterable<EntryRow> {
@@ -102,14 +113,17 @@ export function createSqliteReader(
     return undefined
   }
 
-  const readEntries = database.transaction((partition: number, from: number, to: number, bytesMax: number) =>
-    takeEntries(allEntries(partition, from, to), { location, partition, from, bytesMax }),
+  const readEntries = readTransaction(
+    database,
+    (partition: number, from: number, to: number, bytesMax: number) =>
+      takeEntries(allEntries(partition, from, to), { location, partition, from, bytesMax }),
   )
-  const readTerm = database.transaction(
+  const readTerm = readTransaction(
+    database,
     (partition: number, index: number) =>
       blocks.term(partition, index) ?? readFirstRow(partition, index)?.term,
   )
-  const readHash = database.transaction((partition: number, index: number) => {
+  const readHash = readTransaction(database, (partition: number, index: number) => {
     const hash = blocks.hash(partition, index) ?? readFirstRow(partition, index)?.hash
     return hash === undefined || hash === null || !isKnownHash(hash) ? undefined : plainBytes(hash)
   })
@@ -187,10 +201,11 @@ export function createSqliteReader(
     return low
   }
 
-  const readAggregate: LocalStore['readAggregate'] = database.transaction(readStream)
+  const readAggregate: LocalStore['readAggregate'] = readTransaction(database, readStream)
 
   /** Whole entries of one aggregate, along its own index. */
-  const readOneOf = database.transaction(
+  const readOneOf = readTransaction(
+    database,
     (
       aggregate: AggregateKey & { readonly fromSequence: number },
       range: Omit<Parameters<typeof readStream>[1], 'fromSequence'>,
@@ -265,7 +280,8 @@ export function createSqliteReader(
     )
   }
 
-  const readCommand: LocalStore['readCommand'] = database.transaction(
+  const readCommand: LocalStore['readCommand'] = readTransaction(
+    database,
     (aggregate: AggregateKey, command: Parameters<LocalStore['readCommand']>[1]) => {
       const events = readEventsOf(aggregate, command)
       const isLeft =
@@ -356,7 +372,8 @@ export function createSqliteReader(
     return undefined
   }
 
-  const aggregates: LocalStore['aggregates'] = database.transaction(
+  const aggregates: LocalStore['aggregates'] = readTransaction(
+    database,
     ({ type, after, limit, commitIndexOf }: Parameters<LocalStore['aggregates']>[0]) => {
       const stored = commitIndexOf === undefined ? storedCommits() : undefined
       const committed = commitIndexOf ?? (partition => stored?.get(partition) ?? 0)
@@ -389,17 +406,20 @@ export function createSqliteReader(
 
   return {
     // One transaction: a commit between the statements would look like a log that does not end where it should.
-    recover: database.transaction(recover),
+    recover: readTransaction(database, recover),
     log: logOf,
-    readBlocks: database.transaction(blocks.readBlocks),
+    readBlocks: readTransaction(database, blocks.readBlocks),
     archived: readArchivedBlocks(database, commandBits),
     entriesLeft: entries => [...removals.entriesLeft(entries)],
     readAggregate,
     readCommand,
     readPartition,
     latestSnapshot({ type, id }) {
-      const row = statements.readSnapshot.get(type, id)
-      return row === undefined ? undefined : { aggregate: { type, id }, ...row }
+      const row = readCache(() => statements.readSnapshot.get(type, id))
+      if (row === undefined) return undefined
+      if (isJson(row.state)) return { aggregate: { type, id }, ...row }
+      options.onUnreadableSnapshot?.({ type, id })
+      return undefined
     },
     settings: () =>
       new Map(statements.readSettings.all(storageIdSetting).map(({ name, value }) => [name, value])),
@@ -408,14 +428,24 @@ export function createSqliteReader(
       ...(statements.readBytes.get() ?? { bytes: 0, freeBytes: 0 }),
     }),
     aggregates,
-    eventKinds: prepareEventKinds(database),
+    eventKinds: prepareEventKinds(database, onDamage),
     countRemoved: removals.count,
     snapshots({ type, after, limit }) {
-      const rows = statements.readSnapshots.all(after?.type ?? type ?? '', after?.id ?? '', limit)
+      const rows =
+        readCache(() => statements.readSnapshots.all(after?.type ?? type ?? '', after?.id ?? '', limit)) ?? []
       return rows
         .filter(row => type === undefined || row.type === type)
         .map(({ type: ofType, id, ...row }) => ({ aggregate: { type: ofType, id }, ...row }))
     },
+  }
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
   }
 }
 

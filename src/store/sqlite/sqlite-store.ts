@@ -64,7 +64,15 @@ function createStore(components: {
 }): LocalStore {
   const { path, log, writer, releaseLock, compresses } = components
   const database = openReadConnection(path)
-  const reader = createSqliteReader(database, path, { onScattered: writer.scattered })
+  const reader = createSqliteReader(database, path, {
+    onScattered: writer.scattered,
+    onDamage: writer.repair,
+    onUnreadableSnapshot: aggregate =>
+      log.warn(
+        { store: path, aggregate },
+        'a snapshot is damaged, so its aggregate is loaded from the events',
+      ),
+  })
   let closing: Promise<void> | null = null
   /** What reads have found missing or damaged. It stays so. */
   const damage = new Set<string>()

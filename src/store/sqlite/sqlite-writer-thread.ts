@@ -95,6 +95,8 @@ function open(onErased: () => void): SqliteWriter {
         packing,
         onPackingFault: fault => tell({ type: 'not-packed', ...fault }),
         onNotDeleted: partition => tell({ type: 'not-deleted', partition }),
+        onRebuilding: tables => tell({ type: 'rebuilding', tables }),
+        onRebuilt: tables => tell({ type: 'rebuilt', tables }),
         onErased,
         onNotErased: (aggregate, error) =>
           tell({ type: 'not-erased', aggregate, error: toErrorMessage(toStoreError(error, path)) }),
@@ -158,6 +160,11 @@ function run(): void {
       }
       if (next.type === 'scattered') {
         scattered.push(next.aggregate)
+        next = receive()
+        continue
+      }
+      if (next.type === 'repair') {
+        writer.repair()
         next = receive()
         continue
       }

@@ -19,6 +19,7 @@ import { createStreamWriter } from './block-streams.ts'
 import { blocksLevel, blockTables } from './block-tables.ts'
 import { createBlockWriter } from './block-writer.ts'
 import { walBytesKept } from './checkpoints.ts'
+import type { DerivedTable } from './derived-tables.ts'
 import { createKindsOfLog } from './event-kinds.ts'
 import { createEventRemover } from './event-remover.ts'
 import { createLastSequences } from './last-sequences.ts'
@@ -31,6 +32,7 @@ import {
   type PackingOptions,
 } from './packer.ts'
 import { readRemovals } from './removals.ts'
+import { createRepairingWriter, type PlainWriter } from './repairing-writer.ts'
 import { createRowEraser } from './row-eraser.ts'
 import { checkPlace, rowIndexMax } from './row-id.ts'
 import { syncCommits } from './sqlite-connection.ts'
@@ -79,6 +81,8 @@ export interface SqliteWriter {
   leaveBlocks(blocks: readonly LeavingBlock[]): void
   /** What was fetched from there, for a while. */
   keepFetched(blocks: readonly FetchedBlock[]): void
+  /** Checks the derived tables and rebuilds the damaged ones. For damage that a reader has met: the writer handles its own. */
+  repair(): void
   /** Grows until it is checkpointed, which is not done here. */
   readonly wal: Wal
   close(): void
@@ -96,6 +100,9 @@ export interface SqliteWriterOptions extends Pick<Parameters<typeof migrate>[1],
   readonly onErased?: () => void
   /** Damage keeps removed events in rows: those of this aggregate, or of unknown ones. */
   readonly onNotErased?: (aggregate: AggregateKey | null, error: unknown) => void
+  /** Called before and after damaged tables are rebuilt. Nothing is committed in between. */
+  readonly onRebuilding?: (tables: readonly DerivedTable[]) => void
+  readonly onRebuilt?: (tables: readonly DerivedTable[]) => void
   /** For tests: of the hashes that lead to commands; with few, many have the same. */
   readonly commandBits?: number | undefined
   /** For tests of readers: what is not committed goes into blocks, too. */
@@ -131,7 +138,9 @@ export function openSqliteWriter(path: string, options: SqliteWriterOptions = {}
     // Compiled with SQLITE_DEFAULT_WAL_SYNCHRONOUS=1, SQLite may fall back to NORMAL at the first write.
     const synchronous = database.pragma('synchronous', { simple: true })
     invariant(synchronous === 2, `store ${path}: synchronous is ${synchronous} after a write, not 2 (full)`)
-    return createWriter(database, { ...options, storageId, path })
+    return createRepairingWriter(database, options, own =>
+      createWriter(database, { ...own, storageId, path }),
+    )
   } catch (error) {
     database.close()
     throw error
@@ -161,7 +170,7 @@ const undone = new Error('undone')
 function createWriter(
   database: Database.Database,
   facts: SqliteWriterOptions & { readonly storageId: string; readonly path: string },
-): SqliteWriter {
+): PlainWriter {
   const { storageId, path, waiting = waitNoLonger, packing, commandBits, packsAll = false } = facts
   const statements = prepareWriterStatements(database)
   const partitions = new Map<number, WrittenPartition>()

@@ -15,6 +15,8 @@ export type StoreTrouble =
   | ({ readonly type: 'not-packed' } & PackingFault)
   /** The log of a replica that moved away stays: SQLite cannot delete what it cannot follow. */
   | { readonly type: 'not-deleted'; readonly partition: number }
+  /** Derived tables were damaged. Commits wait from the first of these messages to the second. */
+  | { readonly type: 'rebuilding' | 'rebuilt'; readonly tables: readonly string[] }
 
 export interface StoreProblems {
   heard(trouble: StoreTrouble): void
@@ -37,6 +39,8 @@ export function createStoreProblems({
   /** By partition: after a truncation it is tried again. */
   const faults = new Map<number, PackingFault>()
   const notDeleted = new Set<number>()
+  let rebuilding: readonly string[] = []
+  const rebuilt = new Set<string>()
   return {
     heard(trouble) {
       switch (trouble.type) {
@@ -72,6 +76,15 @@ export function createStoreProblems({
           faults.set(trouble.partition, trouble)
           log.error({ store: path, ...trouble }, faultText(path, trouble))
           return
+        case 'rebuilding':
+          rebuilding = trouble.tables
+          log.error({ store: path, tables: rebuilding }, rebuildingText(path, rebuilding))
+          return
+        case 'rebuilt':
+          rebuilding = []
+          for (const table of trouble.tables) rebuilt.add(table)
+          log.warn({ store: path, tables: trouble.tables }, rebuiltText(path, trouble.tables))
+          return
         case 'not-deleted':
           notDeleted.add(trouble.partition)
           log.error({ store: path, partition: trouble.partition }, notDeletedText(path, trouble.partition))
@@ -81,6 +94,8 @@ export function createStoreProblems({
       ...(lock === undefined ? [] : [{ text: lockedText(path, lock), stopsWrites: true }]),
       ...[...faults.values()].map(fault => ({ text: faultText(path, fault), stopsWrites: false })),
       ...[...notDeleted].map(partition => ({ text: notDeletedText(path, partition), stopsWrites: false })),
+      ...(rebuilding.length === 0 ? [] : [{ text: rebuildingText(path, rebuilding), stopsWrites: true }]),
+      ...(rebuilt.size === 0 ? [] : [{ text: rebuiltText(path, [...rebuilt]), stopsWrites: false }]),
       ...(wal === undefined ? [] : [{ text: walText(path, wal), stopsWrites: false }]),
     ],
   }
@@ -110,3 +125,10 @@ const faultText = (path: string, { partition, index }: PackingFault): string =>
 const notDeletedText = (path: string, partition: number): string =>
   `${path}: the log of partition ${partition}, whose replica moved away, cannot be deleted: the file is damaged there. Nothing is lost, and its ` +
   'room stays taken. To end this, remove the node, and let it join again with an empty data directory'
+
+const rebuildingText = (path: string, tables: readonly string[]): string =>
+  `${path}: damage was found in ${tables.join(', ')}, which this node is rebuilding. It acknowledges nothing until that is done`
+
+const rebuiltText = (path: string, tables: readonly string[]): string =>
+  `${path}: damage was found in ${tables.join(', ')}, which this node has rebuilt. No event was lost. Check the disk. Then stop the node, ` +
+  `run sqlite3 ${path} vacuum to remove the abandoned pages, and check the rest of the file with \`glyn-node doctor --deep\``

@@ -8,6 +8,8 @@ export interface LockWaiting {
   onLocked(error: unknown): void
   /** It was free again, and the transaction has begun. */
   onUnlocked(): void
+  /** The transaction was rolled back, and this error is about to be thrown. */
+  onFailed?(error: unknown): void
 }
 
 /**
@@ -34,7 +36,10 @@ export function prepareTransaction<Parameter>(
         transaction.immediate(parameter)
         return
       } catch (error) {
-        if (hasBegun || !isLocked(error)) throw error
+        if (hasBegun || !isLocked(error)) {
+          waiting.onFailed?.(error)
+          throw error
+        }
         waiting.onLocked(error)
         hasWaited = true
       }

@@ -27,6 +27,8 @@ const committedMs = 1000
 const scatteredNamesMax = 10_000
 /** Aggregates whose events are removed between two commits: an old one takes some ten milliseconds. */
 const removalsAtOnce = 4
+/** Every read may meet the same damage. The thread is notified at most this often. */
+const repairEveryMs = 1000
 /** To open and replay the WAL. */
 const openTimeoutMs = 120_000
 /** To rewrite a large database in a newer format. */
@@ -50,6 +52,8 @@ export interface WriterClient {
   }): Promise<void>
   /** The aggregate was read from many blocks: its events are put together in a pause. */
   scattered(aggregate: AggregateKey): void
+  /** A reader has met damage in a derived table, which the thread then rebuilds. */
+  repair(): void
   /** Transactions so far. */
   commits(): number
   syncs(): SyncTimes
@@ -102,6 +106,7 @@ export async function startWriterClient(options: {
   const tasks = new Map<number, PromiseWithResolvers<CommittedEnd | null>>()
   let closing: Promise<void> | null = null
   let isThreadDone = false
+  let repairAtMs = 0
 
   function tell(message: ToWriter, transfer: ArrayBuffer[] = []): void {
     worker.postMessage(message, transfer)
@@ -162,6 +167,11 @@ export async function startWriterClient(options: {
           'the store is brought to a newer format',
         )
         begun.resolve('migrating')
+        break
+      case 'rebuilding':
+        // While the store opens, a recount may take as long as a migration.
+        begun.resolve('migrating')
+        problems.heard(message)
         break
       case 'open':
         begun.resolve('open')
@@ -265,6 +275,11 @@ export async function startWriterClient(options: {
         if (toldScattered.size >= scatteredNamesMax) toldScattered.clear()
         toldScattered.add(name)
         tell({ type: 'scattered', aggregate: { type: aggregate.type, id: aggregate.id } })
+      },
+      repair() {
+        if (failure !== null || closing !== null || performance.now() < repairAtMs) return
+        repairAtMs = performance.now() + repairEveryMs
+        tell({ type: 'repair' })
       },
       problems: problems.list,
       write(batch) {

@@ -74,6 +74,8 @@ export type ToWriter =
   | ScatteredMessage
   | TakeMessage
   | RemoveMessage
+  /** A reader has met damage in a derived table. */
+  | { readonly type: 'repair' }
   | { readonly type: 'close' }
 
 export type FromWriter =
