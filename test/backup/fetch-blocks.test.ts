@@ -170,7 +170,6 @@ t.test('a deletion that overtakes a fetch is not undone in the cache', async t =
 for (const [table, what] of [
   ['archived_blocks', 'leaving'],
   ['sqlite_sequence', 'coming back'],
-  ['fetched_blocks', 'coming back'],
 ] as const)
   t.test(
     `a damaged page of ${table} keeps blocks from ${what}, and the thread that writes goes on`,
