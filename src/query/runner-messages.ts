@@ -15,7 +15,7 @@ export interface Head {
 }
 
 /** What an ask is for: a question of the plugin, a look at its position, or something about what is parked. */
-export type AskKind = 'question' | 'seen' | 'parked' | 'retry' | 'drop'
+export type AskKind = 'question' | 'seen' | 'parked' | 'parked-aggregates' | 'retry' | 'drop'
 
 export type ToRunner =
   | {

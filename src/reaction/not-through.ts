@@ -2,7 +2,7 @@
 // past them. What one has put aside is not handled.
 
 import type { AggregateKey } from '../core/command.ts'
-import type { EventFilter } from '../core/event-filter.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../core/event-filter.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import { type LeftBehindInit, leftPlaces, parkedOfLeft, standInsOf } from './left-behind.ts'
 import { lastFilterOf } from './missed.ts'
@@ -17,6 +17,8 @@ export interface LastEvent {
   readonly partition: number
   /** Of its entry. */
   readonly index: number
+  /** The stored types of all its events, if they were loaded. A reader whose filter passes none of them blocks nothing. */
+  readonly history?: { readonly eventTypes: readonly string[]; readonly renamed: RenamedTypes }
 }
 
 /** A handler or process that has loaded. */
@@ -30,6 +32,21 @@ export interface LoadedReader {
 
 export const readsType = ({ aggregateTypes }: EventFilter, { type }: AggregateKey): boolean =>
   aggregateTypes === undefined || aggregateTypes.includes(type)
+
+export function mayRead(filter: EventFilter, { aggregate, history }: LastEvent): boolean {
+  if (history === undefined) return readsType(filter, aggregate)
+  const { eventTypes, renamed } = history
+  return eventTypes.some(type => passesSinceRenamed(filter, { aggregateType: aggregate.type, type }, renamed))
+}
+
+const starting = 'begins on this partition just now: where it was is not known yet'
+const leftUnknown = 'it is not known yet where handlers and processes were that have no file on this node'
+const lagging = (aggregate: AggregateKey): string => `has not handled all events of ${nameOf(aggregate)}`
+const unfinished = ({ id }: AggregateKey): string => `has not done all that its instance ${id} has decided`
+
+/** Whether a line from this file only says that a reader is starting or lagging, and names no failure. */
+export const isOnlyLag = (line: string, aggregate: AggregateKey): boolean =>
+  [starting, leftUnknown, lagging(aggregate), unfinished(aggregate)].some(end => line.endsWith(end))
 
 /** `partition`: undefined where this node has just begun to lead it. */
 export async function whoIsNotThrough(
@@ -47,17 +64,15 @@ export async function whoIsNotThrough(
   const { aggregate, index } = last
   const lines: string[] = []
   const look = async (who: string, place: number | undefined, owner: ParkedOwner | undefined) => {
-    if (place === undefined || owner === undefined)
-      lines.push(`${who} begins on this partition just now: where it was is not known yet`)
-    else if (place < index)
-      lines.push(`${who} has not handled all events of ${nameOf(aggregate)}${failureOf(owner)}`)
+    if (place === undefined || owner === undefined) lines.push(`${who} ${starting}`)
+    else if (place < index) lines.push(`${who} ${lagging(aggregate)}${failureOf(owner)}`)
     else if ((await owner.parked()).some(parked => isSame(parked.aggregate, aggregate)))
       lines.push(
         `${who} has put events of ${nameOf(aggregate)} aside: ${listCommandOf(who)}, then retry or drop them`,
       )
   }
   for (const { kind, name, key, filter } of readers) {
-    if (!readsType(filter, aggregate)) continue
+    if (!mayRead(filter, last)) continue
     const own = partition?.cursor(key)
     await look(`${kind} ${name}`, own?.status().position, own)
     // What handlers without a file have left, it does in their place: up to where it began itself, and no further.
@@ -68,7 +83,7 @@ export async function whoIsNotThrough(
     }
   }
   for (const consumer of consumers) {
-    if (!readsType(consumer.filter, aggregate)) continue
+    if (!mayRead(consumer.filter, last)) continue
     const own = partition?.consumer(consumer)
     const { places } = (await own?.status()) ?? { places: null }
     await look(consumerKey(consumer).split('/').slice(0, 2).join(' '), places?.get(last.partition), own)
@@ -86,7 +101,7 @@ export function whatIsUndone(
   const isDone = [timers, out, unlisted].every(
     key => (partition?.cursor(key)?.status().position ?? 0) >= index,
   )
-  return isDone ? [] : [`process ${process} has not done all that its instance ${aggregate.id} has decided`]
+  return isDone ? [] : [`process ${process} ${unfinished(aggregate)}`]
 }
 
 /** A file that is gone may come back, or be on other nodes: what it had still to do waits for it. `init`: undefined until it is known. */
@@ -95,8 +110,7 @@ async function whatIsLeftBehind(
   readers: readonly LoadedReader[],
   init: LeftBehindInit | undefined,
 ): Promise<readonly string[]> {
-  if (init === undefined)
-    return ['it is not known yet where handlers and processes were that have no file on this node']
+  if (init === undefined) return [leftUnknown]
   const places = init.checkpointer.places()
   const owned = new Set(readers.flatMap(({ key }) => ownersOf({ [key]: 0 })))
   const lines: string[] = []

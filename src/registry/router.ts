@@ -32,6 +32,8 @@ export interface RouterInit {
 export interface Route<T> {
   readonly partition: number
   readonly timeoutMs: number
+  /** For requests that can take a healthy leader longer than the default of three seconds. */
+  readonly attemptMsMax?: number
   readonly signal?: AbortSignal | undefined
   readonly here: (attempt: Attempt) => Promise<T>
   readonly there: (peerId: string, attempt: Attempt) => Promise<T>
@@ -174,7 +176,10 @@ class Request<T> implements Waiting {
       this.#failed(new GlynError('UNAVAILABLE', `no leader of partition ${partition} is known`))
       return
     }
-    const attempt = { timeoutMs: Math.min(left, attemptMsMax), isRetry: this.#isRetry }
+    const attempt = {
+      timeoutMs: Math.min(left, this.#route.attemptMsMax ?? attemptMsMax),
+      isRetry: this.#isRetry,
+    }
     this.#begin('asking', attempt.timeoutMs, now)
     const number = this.#failures
     try {

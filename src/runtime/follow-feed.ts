@@ -24,6 +24,7 @@ import { describeTruncation, type Truncation } from '../store/shared-log.ts'
 import { createWaker } from '../time/waker.ts'
 import { createOrderedPages, type OrderedPages, type OrderSource, type ReadEvents } from './ordered-pages.ts'
 import type { Copies, Copy } from './removal/copies.ts'
+import type { ExportCheck } from './removal/overlap.ts'
 
 /** Events read at a time from one partition: what takes half a millisecond with all that is made of them. */
 const pageEvents = 50
@@ -47,6 +48,8 @@ export interface FollowInit {
   readonly followed?: Set<SubscriptionFilter> | undefined
   /** Holds each reader that ends somewhere, as an export does, while it reads. */
   readonly copies?: Pick<Copies, 'begin' | 'end'> | undefined
+  /** Makes such a reader fail if a deletion beyond `heads` has left it with part of an aggregate. */
+  readonly checkExport?: ((heads: Positions) => ExportCheck) | undefined
   readonly signal?: AbortSignal | undefined
   /** The node stops: the iteration ends with SHUTTING_DOWN, because there may be more. */
   readonly closed?: AbortSignal
@@ -137,6 +140,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       const ends = until && own(until)
       if (ends !== null && followed === undefined) copy = { name: 'an export', filter: reading, ends }
       if (copy !== undefined) await init.copies?.begin(copy, ended)
+      const exportCheck = copy && init.checkExport?.(heads)
       let isFarBehind = false
       let lacking: unknown
       const onFailure = (error: unknown): void => {
@@ -207,6 +211,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
           const before = positions
           positions = page.after
           hasRead = true
+          exportCheck?.add(page.events)
           const rows = page.events.filter(row => !isSeen(row, open.get(row.partition)))
           for (const [partition, { index }] of open)
             if (index <= (positions.get(partition) ?? 0)) open.delete(partition)
@@ -228,7 +233,12 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
         }
         if (isAborted()) return
         isFarBehind ||= ordered?.isInOrder() === false
-        if (ends !== null && hasPassed(positions, ends)) return
+        if (ends !== null && hasPassed(positions, ends)) {
+          await exportCheck?.finish(ended).catch((error: unknown) => {
+            if (!isAborted()) throw error
+          })
+          return
+        }
         if (hasRead || lacking === undefined) lackingSince = undefined
         else lackingSince ??= clock.now()
         if (ends !== null && lackingSince !== undefined && clock.now() - lackingSince >= lackMsMax)

@@ -18,6 +18,7 @@ import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { upcastingFeed } from './parts/upcast-events.ts'
 import { backupFrom, type Copies } from './removal/copies.ts'
+import { checkExport, refusingOverlap } from './removal/overlap.ts'
 import { subscribeToFeed } from './subscription.ts'
 
 export type LogApi = Pick<NodeApi, 'subscribe' | 'heads' | 'backup'>
@@ -107,6 +108,7 @@ export function createLogApi(init: {
         closed,
         followed: init.followed,
         copies: init.copies,
+        checkExport: elsewhere === null ? heads => checkExport(parts.feed, heads) : undefined,
         partitions: parts.dataPartitions(),
         partitionOf: parts.partitionOf,
       })
@@ -120,7 +122,7 @@ export function createLogApi(init: {
         await init.copies?.begin(copy, ended)
         yield* writeBackup({
           elsewhere,
-          copy: parts.logCopy,
+          copy: refusingOverlap(parts.logCopy),
           restorePoints: parts.restorePoints,
           settings: () => ({ ...settings, ...parts.state().settings }),
           timeMs: clock.wallTime(),

@@ -19,7 +19,7 @@ async function copyInGap<Part>(
   t: Test,
   through: 'a' | 'b',
   copyOf: (api: LogApi) => AsyncIterable<Part>,
-  gapMs = 0,
+  { gapMs = 0, isUnnoticed = false } = {},
 ) {
   const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })
   const closed = new AbortController()
@@ -61,7 +61,9 @@ async function copyInGap<Part>(
         },
       },
     })
-    apis.set(self, createLogApi({ ...init, copies, settings, elsewhere: null, followed: new Set() }))
+    // This is what happens if the copy cannot reach the deleting node and stops waiting for it.
+    const known = isUnnoticed ? {} : { copies }
+    apis.set(self, createLogApi({ ...init, ...known, settings, elsewhere: null, followed: new Set() }))
     return startRemovals({
       ...{ ...init, store, copies, aggregates: new Map() },
       here: { queries: async () => [], archive: () => null },
@@ -117,8 +119,29 @@ for (const through of ['a', 'b'] as const) {
 t.test(
   'a deletion that takes long asks again, and waits for the backup that has begun meanwhile',
   async t => {
-    const { deletion } = await copyInGap(t, 'b', api => api.backup(), 2100)
+    const { deletion } = await copyInGap(t, 'b', api => api.backup(), { gapMs: 2100 })
     t.match(deletion, { isDeleted: false, waitsFor: [{ text: 'a backup is being made', nodes: ['b'] }] })
+  },
+)
+
+t.test('a backup that the deletion has not waited for fails instead of losing events', async t => {
+  await t.rejects(
+    copyInGap(t, 'b', api => api.backup(), { isUnnoticed: true }),
+    {
+      code: 'UNAVAILABLE',
+      message: /^counter\/gone was deleted during the backup.*Run the backup again/,
+    },
+  )
+})
+
+t.test(
+  'an export that the deletion has not waited for fails instead of ending with half an aggregate',
+  async t => {
+    const exportOf = (api: LogApi) => api.subscribe({ from: 'start', until: 'now' })
+    await t.rejects(copyInGap(t, 'a', exportOf, { isUnnoticed: true }), {
+      code: 'UNAVAILABLE',
+      message: /^counter\/gone was deleted during the export/,
+    })
   },
 )
 

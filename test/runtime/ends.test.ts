@@ -37,6 +37,8 @@ const has = (node: NodeApi, type: string, id: string, types: string): Promise<vo
   eventually(async () => (await typesOf(node, type, id)) === types, `${type}/${id} has only ${types}`)
 const says = (node: NodeApi, pattern: RegExp): Promise<void> =>
   eventually(async () => pattern.test((await node.status()).problems.join('\n')), `status says ${pattern}`)
+const notes = (node: NodeApi, pattern: RegExp): Promise<void> =>
+  eventually(async () => pattern.test(String((await node.status()).notes)), `status notes ${pattern}`)
 const tell = (node: NodeApi, id: string, ...types: readonly string[]): Promise<unknown> =>
   Promise.all(types.map(type => node.execute('order', id, { type, data: {} }, { commandId: type })))
 
@@ -118,7 +120,7 @@ t.test('who is not through holds up one aggregate, and is named', async t => {
   isBroken = false
   await node.handlers.retryParked('mail', { all: true })
   await has(node, 'order', 'unsent', 'glyn.Removed')
-  await says(node, /events of order promised stay.*process reminder needs an event.*timer ask/)
+  await notes(node, /events of order promised stay.*process reminder needs an event.*timer ask/)
   await node.execute('order', 'other', { type: 'Kept', data: { about: 'r' } })
   await has(node, 'order', 'promised', 'glyn.Removed')
 })
@@ -131,7 +133,7 @@ t.test('nothing goes that a backup or an export still has to read', async t => {
   const events = node.subscribe({ from: 'start', until: 'now' })[Symbol.asyncIterator]()
   await events.next()
   await tell(node, 'first', 'Delivered')
-  await says(node, /events of order first stay.*a backup is being made.*an export is being made/)
+  await notes(node, /events of order first stay.*a backup is being made.*an export is being made/)
   t.equal(await typesOf(node, 'order', 'first'), 'Placed Delivered glyn.Removed')
   await backup.return?.()
   await events.return?.()

@@ -34,13 +34,22 @@ export const ofNeedingQueries = ({ needingQueries: queries = [] }: StatusSources
     }
   })
 
-export const ofHeldUp = ({ heldUp = [] }: StatusSources): Finding[] =>
-  heldUp.map(({ owner, id, by, sinceMs }) => ({
-    id: `${owner} ${id ?? ''}`,
-    what: `events of ${id === null ? owner : `${owner} ${id}`} stay, although their time is over`,
-    because: by
-      .map(({ text, nodes }) => (nodes.length === 0 ? text : `${text} (${nodes.join(', ')})`))
-      .join('; '),
-    todo: null,
-    sinceMs,
-  }))
+/** Retention retries at least once a minute, so a healthy reader or archive has caught up after this long. */
+const lagMsMax = 150_000
+
+/** A wait that is by design is a note. Normal lag is not reported at all. */
+export const ofHeldUp = ({ heldUp = [], nowMs }: StatusSources): Finding[] =>
+  heldUp.flatMap(({ owner, id, by: all, sinceMs }) => {
+    const by = all.filter(({ wait }) => wait !== 'lag' || nowMs - sinceMs >= lagMsMax)
+    if (by.length === 0) return []
+    return {
+      id: `${owner} ${id ?? ''}`,
+      what: `events of ${id === null ? owner : `${owner} ${id}`} stay, although their time is over`,
+      because: by
+        .map(({ text, nodes }) => (nodes.length === 0 ? text : `${text} (${nodes.join(', ')})`))
+        .join('; '),
+      todo: null,
+      sinceMs,
+      tone: by.every(({ wait }) => wait === 'planned') ? 'note' : undefined,
+    }
+  })

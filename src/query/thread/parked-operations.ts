@@ -57,6 +57,8 @@ export interface ParkedOperationsInit {
 
 export interface ParkedOperations {
   list(limit: number): ParkedList
+  /** The aggregates that have parked entries, optionally only those `among` a list. Loads no events. */
+  aggregates(among?: readonly AggregateKey[]): readonly AggregateKey[]
   /** Throws ENTITY_NOT_FOUND for what is not parked, INVALID_ARGUMENT for an entry that is held behind another. */
   retry(selection: ParkedSelection): Promise<ParkedOutcome>
   /** Discards; what was held behind a single entry is handled. Throws as `retry`. */
@@ -174,6 +176,10 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     list(limit) {
       const { parked } = opened()
       return { counts: parked.counts(), entries: parked.list(limit).map(summaryOf) }
+    },
+    aggregates(among) {
+      const { parked } = opened()
+      return among?.filter(parked.isHeld) ?? parked.aggregates()
     },
     async retry(selection) {
       const tally: Tally = { dropped: 0, handled: 0, failed: [] }

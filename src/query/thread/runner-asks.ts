@@ -1,4 +1,5 @@
 // What a runner is asked, and its replies: questions of the plugin, and what people want done with dead letters.
+import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, isGlynError, toErrorBody } from '../../core/errors.ts'
 import { encodeJson } from '../../core/json.ts'
 import type { NormalQuery } from '../define-query.ts'
@@ -72,6 +73,10 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
         return encodeJson(null)
       case 'parked':
         return encodeJson(operations(id).list((parameters as { readonly limit: number }).limit))
+      case 'parked-aggregates':
+        return encodeJson(
+          operations(id).aggregates((parameters as { readonly among?: AggregateKey[] }).among),
+        )
       case 'retry':
       case 'drop':
         return encodeJson(await operations(id)[kind](parameters as ParkedSelection))

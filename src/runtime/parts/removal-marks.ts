@@ -32,9 +32,18 @@ interface Place {
   readonly hash: string
 }
 
+interface LookRequest {
+  readonly partition: number
+  readonly index: number
+  /** Only the entry at `index` is urgent. Releases up to 0.4.0 ignore this and scan up to their commit index. */
+  readonly isSingle?: boolean
+}
+
 export interface RemovalMarks {
   /** Resolves when the events that are gone through this entry are gone on every replica that answers; on the others it will be so soon. */
   tell(partition: number, index: number): Promise<void>
+  /** The same for the removal in this one entry. It does not wait for a scan of the entries before it, which takes seconds on a busy node. */
+  tellEntry(partition: number, index: number): Promise<void>
   /** Tells the store of all that is committed, and resolves with the index that it has come to. */
   look(partition: number): Promise<number>
   start(): void
@@ -106,18 +115,26 @@ export function createRemovalMarks(init: {
     await store.write({ partitions: [], snapshots: [], settings })
   }
 
+  /** Marks the removals in one page of the range, and returns where that page ends. */
+  async function markPage(partition: number, afterIndex: number, throughIndex: number) {
+    const range = { afterIndex, throughIndex, limit: marksAtOnce, filter: { eventTypes: removingTypes } }
+    const page = await readElsewhere(store, () => store.readPartition(partition, range))
+    const removals = await readElsewhere(store, () => page.events.flatMap(one => removalsOf(one, store)))
+    for (let at = 0; at < removals.length; at += marksAtOnce)
+      await store.removeEvents(partition, removals.slice(at, at + marksAtOnce))
+    return { throughIndex: page.throughIndex, hasRemovals: removals.length > 0 }
+  }
+
   async function lookAt(partition: number): Promise<void> {
     let afterIndex = placeOf(partition)
     let hasRemoved = false
+    // The end is fixed now. On a busy node, a scan that followed the commit index might never finish.
+    const endIndex = readableIndexOf(partition)
     for (;;) {
-      const throughIndex = Math.min(readableIndexOf(partition), afterIndex + entriesPerLook)
+      const throughIndex = Math.min(endIndex, readableIndexOf(partition), afterIndex + entriesPerLook)
       if (throughIndex <= afterIndex || over.signal.aborted) break
-      const range = { afterIndex, throughIndex, limit: marksAtOnce, filter: { eventTypes: removingTypes } }
-      const page = await readElsewhere(store, () => store.readPartition(partition, range))
-      const removals = await readElsewhere(store, () => page.events.flatMap(one => removalsOf(one, store)))
-      for (let at = 0; at < removals.length; at += marksAtOnce)
-        await store.removeEvents(partition, removals.slice(at, at + marksAtOnce))
-      hasRemoved ||= removals.length > 0
+      const page = await markPage(partition, afterIndex, throughIndex)
+      hasRemoved ||= page.hasRemovals
       if (page.throughIndex <= afterIndex) break
       afterIndex = page.throughIndex
       places.set(partition, afterIndex)
@@ -137,38 +154,38 @@ export function createRemovalMarks(init: {
     }
   }
 
-  async function lookHere(partition: number, index: number): Promise<void> {
+  async function lookHere({ partition, index, isSingle }: LookRequest): Promise<void> {
     for (const untilMs = clock.now() + commitMsMax; readableIndexOf(partition) < index; ) {
       if (clock.now() >= untilMs || over.signal.aborted) return
       await pause(clock, commitLookMs, over.signal)
     }
-    await turns.run(() => lookAt(partition))
+    if (isSingle === true) await markPage(partition, index - 1, index)
+    else await turns.run(() => lookAt(partition))
   }
 
   rpc.serve(lookMethod, async (from, body) => {
     init.checkMember(from)
-    const { partition, index } = decodeJson<{ readonly partition: number; readonly index: number }>(body)
-    await lookHere(partition, index)
+    await lookHere(decodeJson<LookRequest>(body))
     return encodeJson(null)
   })
 
+  async function tellReplicas(request: LookRequest): Promise<void> {
+    const { partition, index } = request
+    const telling = init
+      .replicasOf(partition)
+      .map(peerId =>
+        peerId === self
+          ? lookHere(request)
+          : rpc.request(peerId, lookMethod, encodeJson(request), { timeoutMs: commitMsMax }),
+      )
+    for (const told of await Promise.allSettled(telling))
+      if (told.status === 'rejected')
+        log.debug({ partition, index, error: String(told.reason) }, 'removed events: a replica follows later')
+  }
+
   return {
-    async tell(partition, index) {
-      const body = encodeJson({ partition, index })
-      const telling = init
-        .replicasOf(partition)
-        .map(peerId =>
-          peerId === self
-            ? lookHere(partition, index)
-            : rpc.request(peerId, lookMethod, body, { timeoutMs: commitMsMax }),
-        )
-      for (const told of await Promise.allSettled(telling))
-        if (told.status === 'rejected')
-          log.debug(
-            { partition, index, error: String(told.reason) },
-            'removed events: a replica follows later',
-          )
-    },
+    tell: (partition, index) => tellReplicas({ partition, index }),
+    tellEntry: (partition, index) => tellReplicas({ partition, index, isSingle: true }),
     async look(partition) {
       await turns.run(() => lookAt(partition))
       return placeOf(partition)

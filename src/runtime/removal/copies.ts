@@ -54,7 +54,7 @@ export function createCopies(init: {
     return encodeJson(null)
   })
 
-  /** Gives up without an error: a backup is needed most when a node is in trouble. */
+  /** Gives up without an error, because a backup is needed most when a node is in trouble. overlap.ts catches what slips through. */
   async function waitFor(
     peerId: string,
     { name, timeoutMs, outer }: { name: string; timeoutMs: number; outer: AbortSignal | undefined },
@@ -70,7 +70,7 @@ export function createCopies(init: {
       if (outer?.aborted === true) return
       log.warn(
         { peer: peerId, error: fullMessage(error) },
-        `${name} begins, and a node has not said that its deletion is over. It may have only some events of the deleted aggregate: make another one afterwards`,
+        `${name} begins, and a node has not said that its deletion is over. It fails if that deletion leaves it with only some events of an aggregate`,
       )
     }
   }

@@ -1,4 +1,4 @@
-// Deletes aggregates. Their leader writes that the events of one are gone, when nobody holds that up; until then it says who does.
+// Deletes aggregates. The leader appends `glyn.Removed` when nothing blocks the deletion, and otherwise reports the blockers.
 import type { Deletion } from '../../api/deletion.ts'
 import { checkMember, levelForRemovals } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -10,10 +10,11 @@ import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../.
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { AggregateHost } from '../../partition/aggregate-host.ts'
 import type { RemoveOrder } from '../../partition/own-decisions.ts'
-import { pause } from '../../time/waiting.ts'
+import { pause, within } from '../../time/waiting.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
+import { type Blocker, nameOf } from './blocker.ts'
 import type { Copies } from './copies.ts'
-import { type Answers, type Holders, nameOf, whoHoldsDeletion } from './holders.ts'
+import { type Answers, askTimeoutMs, copiesInTheWay, type Holders } from './holders.ts'
 import { notReachedBy, withStoreLine } from './not-reached.ts'
 
 const method = 'aggregate.delete'
@@ -21,6 +22,22 @@ const method = 'aggregate.delete'
 const askAgainMs = 250
 /** What members have said of their copies is no older when a deletion is written: one that began since waits only so long. */
 const answersMsMax = 2000
+
+/** Members get a third of the timeout to answer, but at least this long, so that the result can name a member that hangs. */
+const askMsMin = 1000
+/** The leader stops waiting for replicas this long before the caller's deadline. */
+const replyMs = 250
+
+/** The longest wait for one attempt, whatever the timeout. */
+const attemptMsMax = 60_000
+
+/** Releases up to 0.4.0 send and read only the aggregate. */
+interface Request extends AggregateKey {
+  /** How long members have to answer. */
+  readonly askMs?: number
+  /** How long the caller waits for this attempt. */
+  readonly leftMs?: number
+}
 
 /** What the leader has done. */
 type Attempt = Omit<Deletion, 'aggregate'>
@@ -47,35 +64,47 @@ export function createDeleteAggregate(init: {
   const { rpc, clock, parts, holders } = init
   const { router, leaderWait, host, partitionOf } = parts
 
-  const deleteHere = (partition: number, aggregate: AggregateKey): Promise<Attempt> =>
-    init.copies.deleting(() => attemptHere(partition, aggregate))
+  const deleteHere = (partition: number, request: Request): Promise<Attempt> =>
+    init.copies.deleting(() => attemptHere(partition, request))
 
-  async function attemptHere(partition: number, aggregate: AggregateKey): Promise<Attempt> {
+  async function attemptHere(partition: number, request: Request): Promise<Attempt> {
+    const { type, id, askMs = askTimeoutMs, leftMs = Number.POSITIVE_INFINITY } = request
+    const aggregate = { type, id }
+    const replyByMs = clock.now() + leftMs - replyMs
     const sequence = await host.sequenceOf(partition, aggregate)
     if (sequence === 0)
       throw new GlynError('ENTITY_NOT_FOUND', `${nameOf(aggregate)} has no events; look at how it is written`)
     const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
-    const ask = (): Promise<Answers> => holders.ask(partition, { isDeleting: true })
+    const ask = (aggregates: readonly AggregateKey[]): Promise<Answers> =>
+      holders.ask(partition, { isDeleting: true, aggregates, timeoutMs: askMs })
     const askedMs = clock.now()
-    const answers = await ask()
+    const answers = await ask([aggregate])
     const notReached = notReachedBy(aggregate, answers)
-    if (last === undefined) return { isDeleted: false, waitsFor: [], notReached }
+    const blocked = (blockers: readonly Blocker[]): Attempt => ({
+      isDeleted: false,
+      waitsFor: blockers.map(({ text, nodes }) => ({ text, nodes })),
+      notReached,
+    })
+    if (last === undefined) return blocked([])
+    let index: number | null = last.index
     if (!isDeletion(last)) {
-      const place = { aggregate, partition, index: last.index }
-      const [held = []] = await holders.whoHolds([place], { answers, purpose: 'delete' })
+      const target = { aggregate, partition, index }
+      const [held = []] = await holders.whoHolds([target], { answers, purpose: 'delete' })
       const isStale = held.length === 0 && clock.now() - askedMs > answersMsMax
-      const waitsFor = isStale ? whoHoldsDeletion(await ask(), place) : held
-      const order = { isAgain: last.type === removedEventType }
-      const isRemoved = waitsFor.length === 0 && (await remove(host, { ...place, sequence }, order))
-      if (!isRemoved) return { isDeleted: false, waitsFor, notReached }
+      const blockers = isStale ? copiesInTheWay(await ask([]), target) : held
+      if (blockers.length > 0) return blocked(blockers)
+      index = await appendRemoved(host, { ...target, sequence }, { isAgain: last.type === removedEventType })
+      if (index === null) return blocked([])
     }
-    await parts.removalMarks.tell(partition, await host.head(partition))
+    // The deletion is committed. A slow replica finds it in its own log later, and must not turn it into a timeout.
+    const waitMs = Math.min(askMs, Math.max(replyMs, replyByMs - clock.now()))
+    await within(clock, waitMs, parts.removalMarks.tellEntry(partition, index))
     return { isDeleted: true, waitsFor: [], notReached }
   }
 
-  async function deleteThere(peerId: string, aggregate: AggregateKey, timeoutMs: number): Promise<Attempt> {
+  async function deleteThere(peerId: string, request: Request, timeoutMs: number): Promise<Attempt> {
     try {
-      const body = await rpc.request(peerId, method, encodeJson(aggregate), { timeoutMs })
+      const body = await rpc.request(peerId, method, encodeJson(request), { timeoutMs })
       const attempt = decodeJson<Attempt>(body)
       return { ...attempt, notReached: withStoreLine(attempt.notReached) }
     } catch (error) {
@@ -89,9 +118,9 @@ export function createDeleteAggregate(init: {
 
   rpc.serve(method, async (from, body) => {
     checkMember(parts.state(), from)
-    const aggregate = decodeJson<AggregateKey>(body)
-    const partition = partitionOf(aggregate)
-    return encodeJson(await leaderWait.run(partition, () => deleteHere(partition, aggregate)))
+    const request = decodeJson<Request>(body)
+    const partition = partitionOf(request)
+    return encodeJson(await leaderWait.run(partition, () => deleteHere(partition, request)))
   })
 
   return async (aggregate, { timeoutMs, signal }) => {
@@ -104,14 +133,18 @@ export function createDeleteAggregate(init: {
     await parts.controller.requireLevel(levelForRemovals, 'delete', 'UNAVAILABLE')
     const partition = partitionOf(aggregate)
     const untilMs = clock.now() + timeoutMs
+    const askMs = Math.min(askTimeoutMs, Math.max(askMsMin, Math.floor(timeoutMs / 3)))
     for (;;) {
       const beganMs = clock.now()
       const attempt = await router.route({
         partition,
-        timeoutMs: Math.max(1, untilMs - clock.now()),
+        timeoutMs: Math.max(1, Math.round(untilMs - clock.now())),
+        // An attempt takes many round trips. If it were abandoned after the usual time, each retry would start over and fail in the same way.
+        attemptMsMax,
         signal,
-        here: () => deleteHere(partition, aggregate),
-        there: (peerId, { timeoutMs: attemptMs }) => deleteThere(peerId, aggregate, attemptMs),
+        here: ({ timeoutMs: leftMs }) => deleteHere(partition, { ...aggregate, askMs, leftMs }),
+        there: (peerId, { timeoutMs: leftMs }) =>
+          deleteThere(peerId, { ...aggregate, askMs, leftMs }, leftMs),
       })
       // An attempt that runs out of time names nobody: there has to be time for one like the last, and some to spare.
       const lastBeginMs = untilMs - (clock.now() - beganMs) - askAgainMs
@@ -123,12 +156,16 @@ export function createDeleteAggregate(init: {
   }
 }
 
-/** Writes that its events through the last one, `sequence`, count no more. False: something has happened to it meanwhile. */
-export async function remove(
+/** Marks all events through the last one, `sequence`, as removed. Returns false if the aggregate has changed meanwhile. */
+export const remove = async (...parameters: Parameters<typeof appendRemoved>): Promise<boolean> =>
+  (await appendRemoved(...parameters)) !== null
+
+/** As {@link remove}, but returns the index of the new entry, or null. */
+async function appendRemoved(
   host: Pick<AggregateHost, 'execute'>,
   { aggregate, partition, sequence }: { aggregate: AggregateKey; partition: number; sequence: number },
   order: RemoveOrder,
-): Promise<boolean> {
+): Promise<number | null> {
   try {
     const outcome = await host.execute(partition, {
       aggregate,
@@ -138,9 +175,9 @@ export async function remove(
       expectedSequence: sequence,
       metadata: {},
     })
-    return outcome.type === 'accepted'
+    return outcome.type === 'accepted' ? outcome.position.index : null
   } catch (error) {
-    if (hasCode(error, 'SEQUENCE_CONFLICT')) return false
+    if (hasCode(error, 'SEQUENCE_CONFLICT')) return null
     throw error
   }
 }

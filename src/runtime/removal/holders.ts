@@ -1,32 +1,33 @@
-// Who holds it up that events are removed: every query, handler, process and consumer of the cluster that has not handled them, and what is being
-// copied. Each member answers for itself, and is asked each time: only it knows what is put aside there. Who does not answer holds it up, too.
+// Finds what blocks the removal of events: queries, handlers, processes and consumers that have not handled them, and copies in progress.
+// Every member is asked each time, because only the member knows what its queries have parked. A member that does not answer blocks, too.
 import type { ArchiveState } from '../../api/archive-status.ts'
 import type { ConsumersApi } from '../../api/consumers-api.ts'
 import { checkMember } from '../../cluster/cluster-state.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
-import type { EventFilter } from '../../core/event-filter.ts'
+import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../core/event-filter.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
-import type { EventPlace } from '../../core/record.ts'
+import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import { parseToken } from '../../core/token.ts'
-import type { NotReached } from '../../erasure/forgetting.ts'
+import { messageOf } from '../../core/upcast.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { QueryReads } from '../../query/define-query.ts'
 import type { QueryHost } from '../../query/query-host.ts'
-import type { ParkedList } from '../../query/thread/parked-operations.ts'
 import type { StoredConsumer } from '../../reaction/consumer.ts'
-import { type LastEvent, readsType } from '../../reaction/not-through.ts'
+import { isOnlyLag, type LastEvent, mayRead, readsType } from '../../reaction/not-through.ts'
 import { isSame } from '../../reaction/parked-events.ts'
-import { type InstanceState, instanceType, processOf } from '../../reaction/process-aggregate.ts'
-import { type RefusedCommands, refusedKey } from '../../reaction/refused-commands.ts'
-import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { processOf } from '../../reaction/process-aggregate.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
+import { type Blocker, type Check, type Line, nameOf, type Purpose, type Reason } from './blocker.ts'
 import type { Copies, Copy } from './copies.ts'
+import { createProcessBlockers } from './process-blockers.ts'
 
 const method = 'removals.readers'
-const askTimeoutMs = 5000
-/** All that a query parks. */
-const parkedMax = 10_000
+export const askTimeoutMs = 5000
+/** Older leaders do not say how long they wait, and give a deletion three seconds in total. */
+const olderLeaderTimeoutMs = 2000
+/** A query gets this share of the time that its member has, so that a stuck query is named instead of the member. */
+const queryTimeShare = 0.5
 const pageEvents = 1000
 
 /** How far a query of one member is in a partition. */
@@ -38,12 +39,25 @@ export interface QueryPlace extends Pick<QueryReads, 'form' | 'filter'> {
   readonly index: number
   /** Why it does not get further, as far as that is known. */
   readonly standing: string
+  /** Whether its lag is normal. Releases up to 0.4.0 leave this out. */
+  readonly wait?: Reason['wait']
+  /** Of the aggregates in the question, or of all. */
   readonly parked: readonly AggregateKey[]
+  /** The stored event types that can pass its filter, after renames on its node. Absent if any type can. */
+  readonly storedTypes?: readonly string[] | undefined
+}
+
+/** What a leader wants to remove. Releases up to 0.4.0 neither send nor read these fields. */
+export interface Wanted {
+  /** Absent: any aggregate. */
+  readonly aggregates?: readonly AggregateKey[]
+  /** How long the leader waits for the answer. */
+  readonly timeoutMs?: number
 }
 
 /** Of one member. */
 export interface HoldersHere {
-  queries(partition: number): Promise<readonly QueryPlace[]>
+  queries(partition: number, wanted: Wanted): Promise<readonly QueryPlace[]>
   /** As `unclaimedReadModels` of its queries. None when left out. */
   unclaimed?(): readonly string[]
   /** Null: it has none. */
@@ -64,12 +78,7 @@ interface MemberAnswer {
 /** `answer`: a text says why there is none. */
 export type Answers = readonly { readonly node: string; readonly answer: MemberAnswer | string }[]
 
-/**
- * `delete`: somebody wants it. `end`: the aggregate is closed, and its events stay. `release`: they go; the last event is the one that has said so.
- */
-export type Purpose = 'delete' | 'end' | 'release'
-
-interface Question {
+interface Question extends Wanted {
   readonly partition: number
   readonly isDeleting?: boolean
 }
@@ -78,12 +87,12 @@ export interface Holders {
   /** Of this member, as answers have it. */
   ownName(): string
   /** All members. `isDeleting`: from within {@link Copies.deleting}. */
-  ask(partition: number, options?: { readonly isDeleting: boolean }): Promise<Answers>
+  ask(partition: number, options?: Omit<Question, 'partition'>): Promise<Answers>
   /** For each of these, which are of one type and partition: who holds it up. Throws what calls to leaders throw. */
   whoHolds(
     lasts: readonly LastEvent[],
     facts: { readonly answers: Answers; readonly purpose: Purpose },
-  ): Promise<readonly (readonly NotReached[])[]>
+  ): Promise<readonly (readonly Blocker[])[]>
 }
 
 export interface HoldersInit {
@@ -101,19 +110,23 @@ export interface HoldersInit {
   readonly consumersApi: Pick<ConsumersApi, 'list' | 'parked'>
 }
 
-/** What holds up one of them, if anything. */
-type Check = (last: LastEvent) => readonly string[]
-
 export function createHolders(init: HoldersInit): Holders {
   const { self, rpc, parts, here } = init
-  const { router, host, remote, state, reactions } = parts
+  const { host, state, reactions, upcaster } = parts
+  const { listedBy, neededByInstances } = createProcessBlockers(parts)
 
   const ownName = (): string => state().nodes.get(self)?.name ?? self
 
-  const answerHere = async (asker: string, { partition, isDeleting }: Question): Promise<MemberAnswer> => ({
+  const answerHere = async (
+    asker: string,
+    { partition, isDeleting, ...wanted }: Question,
+  ): Promise<MemberAnswer> => ({
     // In one turn with the queries: the file of one may come or go.
     unclaimed: here.unclaimed?.() ?? [],
-    queries: await here.queries(partition),
+    queries: (await here.queries(partition, wanted)).map(query => ({
+      ...query,
+      storedTypes: storedTypesOf(query.filter, upcaster.renamed),
+    })),
     copies: init.copies
       .list(isDeleting === true ? asker : undefined)
       .map(({ ends, ...copy }) => ({ ...copy, index: ends.get(partition) ?? 0 })),
@@ -126,14 +139,15 @@ export function createHolders(init: HoldersInit): Holders {
     return encodeJson(await answerHere(from, decodeJson<Question>(body)))
   })
 
-  async function ask(partition: number, { isDeleting } = { isDeleting: false }): Promise<Answers> {
-    const question: Question = { partition, isDeleting }
+  async function ask(partition: number, options: Omit<Question, 'partition'> = {}): Promise<Answers> {
+    const { timeoutMs = askTimeoutMs } = options
+    const question: Question = { ...options, partition, timeoutMs }
     const members = [...state().nodes.values()].filter(node => node.state !== 'removed')
     return await Promise.all(
       members.map(async ({ peerId, name: node }) => {
         try {
           if (peerId === self) return { node, answer: await answerHere(self, question) }
-          const answer = await rpc.request(peerId, method, encodeJson(question), { timeoutMs: askTimeoutMs })
+          const answer = await rpc.request(peerId, method, encodeJson(question), { timeoutMs })
           return { node, answer: decodeJson<MemberAnswer>(answer) }
         } catch (error) {
           return { node, answer: error instanceof Error ? error.message : String(error) }
@@ -142,25 +156,17 @@ export function createHolders(init: HoldersInit): Holders {
     )
   }
 
-  /** The state of one of our own aggregates, from its leader. */
-  async function load<State>(aggregate: AggregateKey): Promise<State> {
-    const partition = parts.partitionOf(aggregate)
-    const loaded = await router.route({
-      ...{ partition, timeoutMs: askTimeoutMs },
-      here: () => host.load(partition, aggregate),
-      there: (peerId, { timeoutMs }) => remote.load(peerId, partition, aggregate, timeoutMs),
-    })
-    return loaded.state as State
-  }
-
   async function consumersInOrder(consumers: readonly StoredConsumer[]): Promise<readonly Check[]> {
     const known = consumers.length === 0 ? [] : await init.consumersApi.list()
     return await Promise.all(
-      consumers.map(async ({ name }): Promise<Check> => {
+      consumers.map(async ({ name, filter }): Promise<Check> => {
         const { token, parked = 0 } = known.find(one => one.name === name) ?? {}
-        if (token === undefined) return () => [`consumer ${name}: where it is is not known yet`]
+        if (token === undefined)
+          return last => (mayRead(filter, last) ? [`consumer ${name}: its position is not known yet`] : [])
         const aside = parked === 0 ? [] : await init.consumersApi.parked(name)
-        return ({ aggregate, partition, index }) => {
+        return last => {
+          const { aggregate, partition, index } = last
+          if (!mayRead(filter, last)) return []
           if ((parseToken(token).get(partition) ?? 0) < index)
             return [`consumer ${name} has not handled all events of ${nameOf(aggregate)}`]
           if (!aside.some(one => isSame(one.aggregate, aggregate))) return []
@@ -172,70 +178,25 @@ export function createHolders(init: HoldersInit): Holders {
     )
   }
 
-  /** Events wait in instances of a process, behind one that it has failed at. And a command that it lists rests with the step that decided it. */
-  async function listedBy({ name, formerly }: { name: string; formerly: string }): Promise<Check> {
-    const listed = Object.values(await load<RefusedCommands>(refusedKey(formerly)))
-    const type = instanceType(formerly)
-    const kept = listed.map(({ instance: id, aggregate }) => (id === '' ? aggregate : { type, id }))
-    const failed = new Set(listed.flatMap(({ event, instance }) => (event === undefined ? [] : instance)))
-    failed.delete('')
-    for (const id of failed) {
-      const { waiting = [] } = await load<InstanceState>({ type, id })
-      kept.push(...waiting.flatMap(one => (one.type === 'event' ? one.aggregate : [])))
+  /** Adds the types of the aggregate's events, if it can be loaded. */
+  async function withHistory(last: LastEvent, purpose: Purpose): Promise<LastEvent> {
+    const eventTypes = new Set<string>()
+    for (let fromSequence = 1; ; ) {
+      const page = await host
+        .loadEvents(last.partition, last.aggregate, { fromSequence, limit: pageEvents })
+        .catch((error: unknown) => {
+          whyUnloaded(last.aggregate, error)
+          return null
+        })
+      if (page === null) return last
+      for (const { type } of page) eventTypes.add(type)
+      const end = page.at(-1)
+      if (end === undefined || page.length < pageEvents) break
+      // Retention checks hundreds of aggregates in every round, so it does not read long ones.
+      if (purpose !== 'delete') return last
+      fromSequence = end.sequence + 1
     }
-    return ({ aggregate }) => {
-      if (!kept.some(one => isSame(one, aggregate))) return []
-      const what =
-        aggregate.type === type
-          ? `something of its instance ${aggregate.id}`
-          : `events of ${nameOf(aggregate)}`
-      return [
-        `process ${name} has put ${what} aside: glyn-node processes refused ${name}, then retry or drop them`,
-      ]
-    }
-  }
-
-  /** The instances that were told of the events that are to go, and the last sequence of those. */
-  async function toldOf({ aggregate, partition, index }: LastEvent, purpose: Purpose) {
-    const instances = new Map<string, { readonly name: string; readonly key: AggregateKey }>()
-    // The word stays, and so does what closed the books.
-    const throughIndex = purpose === 'release' ? index - 1 : index
-    let through = 0
-    for (let isAll = false; !isAll; ) {
-      const page = await host.loadEvents(partition, aggregate, {
-        fromSequence: through + 1,
-        limit: pageEvents,
-      })
-      const rows = page.filter(row => row.index <= throughIndex)
-      for (const row of parts.upcaster.upcast(rows))
-        for (const { name, stored, id } of reactions.instancesOf(toEventEnvelope(row)))
-          instances.set(`${stored}/${id}`, { name, key: { type: instanceType(stored), id } })
-      through = rows.at(-1)?.sequence ?? through
-      isAll = rows.length < pageEvents
-    }
-    return { instances: [...instances.values()], through }
-  }
-
-  /**
-   * What waits in an instance is on the list of its process only some time later, and no longer once those before it are dealt with. And a timer with
-   * `again()` asks its process once more, with the event that set it.
-   */
-  async function neededByInstances(last: LastEvent, purpose: Purpose): Promise<readonly string[]> {
-    const { aggregate } = last
-    const { instances, through } = await toldOf(last, purpose)
-    const goes = (place: EventPlace): boolean =>
-      isSame(place.aggregate, aggregate) && place.sequence <= through
-    for (const { name, key } of instances) {
-      const { timers, waiting = [] } = await load<InstanceState>(key)
-      if (waiting.some(one => one.type === 'event' && goes(one)))
-        return [`process ${name} has not handled all events of ${nameOf(aggregate)}: they wait in ${key.id}`]
-      for (const [timer, { again }] of Object.entries(timers))
-        if (purpose !== 'delete' && again !== undefined && goes(again))
-          return [
-            `process ${name} needs an event of ${nameOf(aggregate)} for the timer ${timer} of ${key.id}`,
-          ]
-    }
-    return []
+    return { ...last, history: { eventTypes: [...eventTypes], renamed: upcaster.renamed } }
   }
 
   async function whoHolds(
@@ -249,8 +210,13 @@ export function createHolders(init: HoldersInit): Holders {
       process === undefined && readsType(filter, first.aggregate)
     const consumers = (await init.consumers()).filter(({ filter }) => reads(filter))
     const byPartition = consumers.filter(({ order }) => order === undefined)
-    // Places first: what is put aside meanwhile is on the lists by the time that they are read.
-    const behind = await Promise.all(lasts.map(last => reactions.notThrough(last, byPartition)))
+    const queries = answers.flatMap(({ answer }) => (typeof answer === 'string' ? [] : answer.queries))
+    const hasEventFilter = [...queries, ...reactions.reads(), ...consumers].some(
+      ({ filter }) => reads(filter) && filter.eventTypes !== undefined,
+    )
+    const targets = hasEventFilter ? await Promise.all(lasts.map(last => withHistory(last, purpose))) : lasts
+    // Positions are read first, so that an event that is parked meanwhile is on the lists when those are read.
+    const behind = await Promise.all(targets.map(last => reactions.notThrough(last, byPartition)))
     const processes = reactions
       .reads()
       .filter(({ kind, formerly, filter }) => kind === 'process' && (formerly === process || reads(filter)))
@@ -261,17 +227,20 @@ export function createHolders(init: HoldersInit): Holders {
     const own = ownName()
     const isTold = process === undefined && processes.length > 0
     return await Promise.all(
-      lasts.map(async (last, at) => {
+      targets.map(async (last, at) => {
         const texts = [...(behind[at] ?? []), ...checks.flatMap(check => check(last))]
         const lines = [
           ...linesOf(answers, last, { purpose, reads }),
-          ...texts.map(text => ({ node: own, text })),
+          ...texts.map(
+            (text): Line =>
+              isOnlyLag(text, last.aggregate) ? { node: own, text, wait: 'lag' } : { node: own, text },
+          ),
         ]
         if (lines.length > 0 || !isTold) return byText(lines)
         const needed = await neededByInstances(last, purpose).catch((error: unknown) => [
-          whyUnloaded(last.aggregate, error),
+          { text: whyUnloaded(last.aggregate, error) },
         ])
-        return needed.map(text => ({ text, nodes: [own] }))
+        return needed.map(reason => ({ ...reason, nodes: [own] }))
       }),
     )
   }
@@ -279,55 +248,79 @@ export function createHolders(init: HoldersInit): Holders {
   return { ownName, ask, whoHolds }
 }
 
+function storedTypesOf(filter: EventFilter, renamed: RenamedTypes): readonly string[] | undefined {
+  const isAddedForStores = (type: string): boolean =>
+    [forgottenEventType, removedEventType].includes(type) && filter.eventTypes?.includes(type) === false
+  return toStoredFilter(filter, renamed).eventTypes?.filter(type => !isAddedForStores(type))
+}
+
 const archivedOf = (archive: ReturnType<HoldersHere['archive']>, partition: number): number | null =>
   archive && (parseToken(archive.token ?? '').get(partition) ?? 0)
 
-interface Line {
-  readonly node: string
-  readonly text: string
-}
+/** Checks only the members' answers. For a deletion whose other checks have passed already. */
+export const copiesInTheWay = (answers: Answers, last: LastEvent): readonly Blocker[] =>
+  byText(linesOf(answers, last, { purpose: 'delete', reads: () => false }))
 
-/** Of the members alone, without what takes long to find out. */
-export const whoHoldsDeletion = (answers: Answers, last: LastEvent): readonly NotReached[] =>
-  byText(linesOf(answers, last, { purpose: 'delete', reads: filter => readsType(filter, last.aggregate) }))
-
-/** What the members have said. */
+/** The blockers in the members' answers. */
 function linesOf(
   answers: Answers,
-  { aggregate, partition, index }: LastEvent,
+  { aggregate, partition, index, history }: LastEvent,
   { purpose, reads }: { readonly purpose: Purpose; readonly reads: (filter: EventFilter) => boolean },
 ): readonly Line[] {
-  const lines = answers.flatMap(({ node, answer }) => {
-    const texts =
-      typeof answer === 'string'
-        ? [`how far its queries are is not known (${answer}): start it, or remove it from the cluster`]
-        : [
-            ...answer.queries.filter(({ filter }) => reads(filter)).flatMap(ofQuery),
-            // It hears of a deletion when it is back. Whether it needs what has ended only its file can say.
-            ...(purpose !== 'delete' && reads({}) ? answer.unclaimed : []).map(
-              path =>
-                `a query whose file is gone may come back and need them: its read model is kept for a day, unless you remove ${path}`,
-            ),
-            ...answer.copies.filter(isInTheWay).map(({ name }) => `${name} is being made`),
-          ]
-    return texts.map(text => ({ node, text }))
+  const lines = answers.flatMap(({ node, answer }): readonly Line[] => {
+    if (typeof answer === 'string')
+      return [
+        {
+          node,
+          text: `how far its queries are is not known (${answer}): start it, or remove it from the cluster`,
+        },
+      ]
+    // A query that returns receives the deletion. Only its file can say whether it needs events that have ended.
+    const unclaimed = purpose !== 'delete' && reads({}) ? answer.unclaimed : []
+    const planned = [
+      ...unclaimed.map(
+        path =>
+          `a query whose file is gone may come back and need them: its read model is kept for a day, unless you remove ${path}`,
+      ),
+      ...answer.copies.filter(isInTheWay).map(({ name }) => `${name} is being made`),
+    ]
+    return [
+      ...answer.queries
+        .filter(isReader)
+        .flatMap(ofQuery)
+        .map(reason => ({ ...reason, node })),
+      ...planned.map((text): Line => ({ node, text, wait: 'planned' })),
+    ]
   })
   const archives = answers.flatMap(({ node, answer }) =>
     typeof answer === 'string' || answer.archived === null ? [] : { node, through: answer.archived },
   )
   if (purpose !== 'release' || archives.some(({ through }) => through >= index)) return lines
   const text = `the archive does not have entry ${index} of partition ${partition} yet`
-  return [...lines, ...archives.map(({ node }) => ({ node, text }))]
+  return [...lines, ...archives.map(({ node }): Line => ({ node, text, wait: 'lag' }))]
 
-  function ofQuery({ name, index: place, standing, parked }: QueryPlace): readonly string[] {
-    if (place < index) return [`query ${name} has not handled all of its events: ${standing}`]
+  function isReader({ filter, storedTypes }: QueryPlace): boolean {
+    if (!reads(filter)) return false
+    return storedTypes === undefined || (history?.eventTypes.some(type => storedTypes.includes(type)) ?? true)
+  }
+
+  function ofQuery({ name, index: position, standing, wait, parked }: QueryPlace): readonly Reason[] {
+    if (position < index)
+      return [
+        {
+          text: `query ${name} has not handled all of its events: ${standing}`,
+          ...(wait === undefined ? {} : { wait }),
+        },
+      ]
     if (!parked.some(one => isSame(one, aggregate))) return []
     return [
-      `query ${name} has put events of it aside: glyn-node queries retry ${name} ${aggregate.id}, or drop`,
+      {
+        text: `query ${name} has put events of it aside: glyn-node queries retry ${name} ${aggregate.id}, or drop`,
+      },
     ]
   }
 
-  /** The word of a deletion is yet to be written: it lies behind the end of any. */
+  /** The `glyn.Removed` of a deletion is not written yet, so no copy in progress will contain it. */
   function isInTheWay(copy: MemberAnswer['copies'][number]): boolean {
     return (
       readsType(copy.filter, aggregate) &&
@@ -336,49 +329,66 @@ function linesOf(
   }
 }
 
-/** Of the queries that run on a node. */
+/** The positions of this node's queries. Only a query that reads a wanted aggregate is asked for its parked events. */
 export async function placesOfQueries(
   queries: Pick<QueryHost, 'status' | 'reads' | 'ask'>,
   partition: number,
+  { aggregates, timeoutMs = olderLeaderTimeoutMs }: Wanted = {},
 ): Promise<readonly QueryPlace[]> {
   const reads = new Map(queries.reads().map(one => [one.name, one]))
-  async function parkedOf(name: string): Promise<readonly AggregateKey[]> {
-    const options = { kind: 'parked', timeoutMs: askTimeoutMs, signal: undefined } as const
-    const { entries } = (await queries.ask(name, 'parked', { limit: parkedMax }, options)) as ParkedList
-    return entries.map(({ aggregate }) => aggregate)
+
+  async function withParked(place: QueryPlace): Promise<QueryPlace> {
+    const among = aggregates?.filter(one => processOf(one.type) === undefined && readsType(place.filter, one))
+    if (among?.length === 0) return place
+    const options = { kind: 'parked-aggregates', timeoutMs: Math.ceil(timeoutMs * queryTimeShare) } as const
+    try {
+      const parked = await queries.ask(place.name, 'parked', among === undefined ? {} : { among }, options)
+      return { ...place, parked: parked as readonly AggregateKey[] }
+    } catch (error) {
+      // Index 0 blocks whatever this query reads, and nothing else. Leaders of older releases understand that, too.
+      const standing = `it has parked events and cannot list them (${messageOf(error)})`
+      return { ...place, index: 0, standing, wait: undefined }
+    }
   }
+
   return await Promise.all(
-    queries.status().map(async ({ name, state, reason, positions, building, parked, held }) => {
+    queries.status().map(({ name, state, reason, positions, building, parked, held }) => {
       const { form = 'definition', filter = {}, needsEnded = true, next } = reads.get(name) ?? {}
       const isKnown = reads.has(name)
       const why = reason === undefined ? '' : `: ${reason}`
-      return {
-        ...{ name, form, filter: next === undefined ? filter : withTypesOf(next.filter, filter) },
-        // One that is being built holds everything up by its place, and is named for that.
+      const isHealthy = state === 'running' || state === 'catching-up'
+      const lag = isHealthy ? 'lag' : undefined
+      const place: QueryPlace = {
+        name,
+        form,
+        filter: next === undefined ? filter : unionOf(filter, next.filter),
+        // A query that is being rebuilt blocks by its position already.
         needsEnded: isKnown && needsEnded && next === undefined,
         index: isKnown && building === null ? (positions[partition] ?? 0) : 0,
         standing: building === null ? `it is ${state}${why}` : 'its next version is being built',
-        parked: parked + held === 0 ? [] : await parkedOf(name),
+        wait: building === null ? lag : 'planned',
+        parked: [],
       }
+      return parked + held === 0 ? place : withParked(place)
     }),
   )
 }
 
-const withTypesOf = ({ aggregateTypes: more }: EventFilter, { aggregateTypes, ...rest }: EventFilter) =>
-  aggregateTypes === undefined || more === undefined
-    ? rest
-    : { ...rest, aggregateTypes: [...aggregateTypes, ...more] }
+/** A filter that passes at least what either of the two passes. */
+const unionOf = (one: EventFilter, other: EventFilter): EventFilter => ({
+  ...(one.aggregateTypes &&
+    other.aggregateTypes && { aggregateTypes: [...one.aggregateTypes, ...other.aggregateTypes] }),
+  ...(one.eventTypes && other.eventTypes && { eventTypes: [...one.eventTypes, ...other.eventTypes] }),
+})
 
-/** One that cannot be loaded holds up no other. Throws all other errors. */
+/** An aggregate that cannot be loaded must not block the others. Rethrows every other error. */
 export function whyUnloaded(aggregate: AggregateKey, error: unknown): string {
   if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'AGGREGATE_FAILED', 'KEY_UNAVAILABLE')) throw error
   return `${nameOf(aggregate)}: ${error.message}`
 }
 
-export const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
-
-export const byText = (lines: readonly Line[]): readonly NotReached[] =>
-  [...Map.groupBy(lines, ({ text }) => text)].map(([text, all]) => ({
-    text,
-    nodes: all.map(({ node }) => node).sort(),
-  }))
+export const byText = (lines: readonly Line[]): readonly Blocker[] =>
+  [...Map.groupBy(lines, ({ text }) => text)].map(([text, all]) => {
+    const wait = all.every(line => line.wait === all[0]?.wait) ? all[0]?.wait : undefined
+    return { text, nodes: all.map(({ node }) => node).sort(), ...(wait === undefined ? {} : { wait }) }
+  })

@@ -6,12 +6,12 @@ import type { Log } from '../../core/log.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
 import { messageOf } from '../../core/upcast.ts'
-import type { NotReached } from '../../erasure/forgetting.ts'
 import { readElsewhere } from '../../store/read-elsewhere.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { createWaker } from '../../time/waker.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
+import type { Blocker } from './blocker.ts'
 import {
   type Looked,
   lookedType,
@@ -48,7 +48,7 @@ export interface HeldUp {
   readonly owner: string
   /** The aggregate that has waited longest; null where the partition cannot be looked through. */
   readonly id: string | null
-  readonly by: readonly NotReached[]
+  readonly by: readonly Blocker[]
   /** Wall time. */
   readonly sinceMs: number
 }
@@ -203,7 +203,7 @@ export function startSweeper(init: {
         if (closed.aborted || termOf(partition) !== term) return
         scan.failure = failureOf(partition, error)
       }
-      const index = scan.failure === null ? scan.held.find(({ by }) => by.length > 0)?.event.index : 0
+      const index = scan.failure === null ? firstToReport(scan.held)?.event.index : 0
       if (index !== scan.standing?.index)
         scan.standing = index === undefined ? null : { index, sinceMs: clock.now() }
       // Soon at first, so that short leaderships count, too.
@@ -291,14 +291,16 @@ export function startSweeper(init: {
       if (standing === null) return []
       if (failure !== null) return [heldByFailure(owner, failure, standing.sinceMs)]
       const sinceMs = toWallTime(standing.sinceMs)
-      const first = held.find(({ by }) => by.length > 0)
+      const first = firstToReport(held)
       return first === undefined ? [] : [{ owner, id: first.event.aggregateId, by: first.by, sinceMs }]
     })
     const failed = [...failing.values()].flatMap(({ text, sinceMs }) =>
       init.rules().map(({ owner }) => heldByFailure(owner, text, sinceMs)),
     )
-    const oldestLast = [...all, ...failed].sort((a, b) => b.sinceMs - a.sinceMs)
-    return [...new Map(oldestLast.map(one => [one.owner, one])).values()]
+    const urgentLast = [...all, ...failed].sort(
+      (a, b) => urgencyOf(a.by) - urgencyOf(b.by) || b.sinceMs - a.sinceMs,
+    )
+    return [...new Map(urgentLast.map(one => [one.owner, one])).values()]
   }
 }
 
@@ -308,6 +310,16 @@ export const keptByStore = (rules: readonly Rule[], clock: Clock): readonly Held
     ...{ owner, id: null, sinceMs: clock.wallTime() },
     by: [{ text: 'nothing is removed from a shared store, so leave out keepFor', nodes: [] }],
   }))
+
+/** A wait that is by design can last for months, and must not hide a reader that has failed or stalled. */
+function urgencyOf(by: readonly Blocker[]): number {
+  if (by.some(({ wait }) => wait === undefined)) return 2
+  return by.some(({ wait }) => wait === 'lag') ? 1 : 0
+}
+
+/** The oldest of the most urgent events. */
+const firstToReport = (held: readonly Held[]): Held | undefined =>
+  held.filter(({ by }) => by.length > 0).sort((a, b) => urgencyOf(b.by) - urgencyOf(a.by))[0]
 
 const failureOf = (partition: number, error: unknown): string => `partition ${partition}: ${messageOf(error)}`
 
