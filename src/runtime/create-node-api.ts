@@ -195,7 +195,7 @@ export function createNodeApi(init: {
   const { deleteAggregate, heldUp } = startRemovals({
     ...{ ...init, self: mesh.peerId, store: isShared ? null : store, consumersApi: consumers, copies },
     here: {
-      queries: partition => placesOfQueries(queries.host, partition),
+      queries: (partition, wanted) => placesOfQueries(queries.host, partition, wanted),
       unclaimed: () => queries.host.unclaimedReadModels(),
       archive: init.archive,
     },

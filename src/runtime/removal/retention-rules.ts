@@ -95,7 +95,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     async (partition, events) => {
       const type = events[0]?.aggregateType
       if (type === undefined) return []
-      const answers = await holders.ask(partition)
+      const answers = await holders.ask(partition, { aggregates: events.map(keyOf) })
       const needing = answers.flatMap(({ node, answer }) =>
         (typeof answer === 'string' || type.startsWith(processPrefix) ? [] : answer.queries)
           .filter(({ needsEnded, filter }) => needsEnded && readsType(filter, { type, id: '' }))

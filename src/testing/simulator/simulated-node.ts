@@ -303,7 +303,7 @@ export function createSimulatedNode(
           closed: closed.signal,
         },
         here: {
-          queries: partition => placesOfQueries(started.queries, partition),
+          queries: (partition, wanted) => placesOfQueries(started.queries, partition, wanted),
           archive: () => null,
         },
         copies: started.copies,
