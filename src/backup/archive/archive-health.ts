@@ -108,6 +108,9 @@ export function createArchiveHealth(
     const messages: string[] = []
     for (const { series, number } of [...state.ancestors, tail]) {
       const objects = inventory.objects(series)
+      // A cold object, or a gap that cannot be repaired, must not hide the gaps after it.
+      const present = objects.filter(({ name }) => !inventory.damaged.has(name))
+      for (const { first } of gapsIn(present, number)) onDamage({ series, number: first })
       const [gap] = gapsIn(objects.filter(isUsable), number)
       if (gap === undefined) continue
       const [holder] = objectsWith(objects, gap.first)
@@ -119,7 +122,6 @@ export function createArchiveHealth(
         )
         continue
       }
-      onDamage({ series, number: gap.first })
       const missing = objectName({ cluster: context.settings().clusterId, series }, gap)
       messages.push(
         `${holder === undefined ? `${missing} is missing` : `${holder.name} is damaged`}. ${repairAdvice}`,
