@@ -157,7 +157,8 @@ export function startArchiveCheck(
         { location, objects: cold },
         'archive: the verification skipped objects in a cold storage class',
       )
-    if (progress?.rounds !== from.rounds) return retryMs
+    // An archive that has vanished during the step is not verified.
+    if (progress?.rounds !== from.rounds || layout.archive.series().length === 0) return retryMs
     const isComplete = layout.seek(next) === null
     await save(isComplete ? nextRound(from, clock.wallTime()) : { startedMs, steppedMs: clock.wallTime() })
     if (isComplete) listing = undefined
