@@ -196,7 +196,10 @@ t.test('while old events cannot be read, no query, handler or subscription moves
   await t.rejects(node.query('all', 'sum', {}, { after, timeoutMs: 1500 }), 'the query is not there')
   t.strictSame(handled, [])
   const problems = async (): Promise<string> => (await node.status()).problems.join('\n')
-  await eventually(async () => /query all is waiting for the archive/.test(await problems()), 'status says why')
+  await eventually(
+    async () => /query all is waiting for the archive/.test(await problems()),
+    'status says why',
+  )
   t.notMatch(await problems(), /Correct its code/)
   for (const failure of await Promise.all(subscribed))
     t.match(failure, unreadable, 'an export ends, and says why')
