@@ -1,6 +1,8 @@
 // A node that has offloaded events depends on the archive that holds them. It accepts another location only if that is a copy of the archive.
-import { ignoreDamage, readArchive } from '../backup/archive/archive-series.ts'
+import { gapsIn } from '../backup/archive/archive-names.ts'
+import { type ArchiveReader, ignoreDamage, pathOf, readArchive } from '../backup/archive/archive-series.ts'
 import type { ReadOnlyStore } from '../backup/archive/archive-turns.ts'
+import type { VerificationProgress } from '../backup/archive/verification-progress.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -10,6 +12,7 @@ import {
   offloadedThrough,
   readClusterSettings,
   readSeenArchive,
+  readVerification,
 } from '../platform/node-settings.ts'
 import type { LocalStore } from '../store/store.ts'
 import { withHardDeadline } from '../time/waiting.ts'
@@ -39,8 +42,22 @@ export function trackOffloadLocation(init: {
   let location = archive.location
   let problem: string | null = null
 
+  /** A gap that the original is known to have does not make a copy incomplete. */
+  async function hasNewGap(reader: ArchiveReader): Promise<boolean> {
+    const verification = readVerification<VerificationProgress>(store)
+    const known = verification?.location === location ? verification.damaged : []
+    const path = await pathOf(reader).catch(ignoreDamage)
+    if (path === null) return true
+    return path.some(({ series, number }) =>
+      gapsIn(reader.objects(series), number).some(
+        ({ first, last }) => !known.some(at => at.series === series && first <= at.number && at.number <= last),
+      ),
+    )
+  }
+
   async function hasOffloaded(signal: AbortSignal): Promise<boolean> {
     const reader = await readArchive(archive, readClusterSettings(store)?.clusterId ?? '', signal)
+    if (await hasNewGap(reader)) return false
     const needed = [...offloadedThrough(store)]
     for (const series of reader.series().toReversed()) {
       const number = reader.objects(series).reduce((most, { last }) => Math.max(most, last), 0)
@@ -57,7 +74,7 @@ export function trackOffloadLocation(init: {
     const late = (): Error => new GlynError('TIMEOUT', `it has not answered for ${checkMsMax / 1000} s`)
     try {
       if (!(await withHardDeadline(clock, checkMsMax, hasOffloaded, { late, outer: closed }))) {
-        problem = `this node was started with the archive ${archive.location}, which does not have them`
+        problem = `this node was started with the archive ${archive.location}, which does not have all of them`
         return false
       }
       await moveArchive(store, archive.location)
@@ -83,7 +100,7 @@ export function trackOffloadLocation(init: {
       if (!(await check()))
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `${text}, and ${archive.location} does not have them. Start the node with --archive ${location}, or first copy the whole archive to the new location`,
+          `${text}, and ${archive.location} does not have all of them. Start the node with --archive ${location}, or first copy the whole archive to the new location`,
         )
       if (problem !== null) log.warn({ location }, `archive: ${text}, and ${problem}`)
     },

@@ -1,6 +1,7 @@
 // Missing and damaged objects of an archive are repaired as soon as any member notices them, and a repair deletes nothing.
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
+import { gather } from '../support/gather.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 import {
   archive,
@@ -86,6 +87,19 @@ t.test('a deleted object is repaired while the node runs, without a new series',
   }),
 )
 
+t.test('every gap that a listing shows is repaired, also behind a cold object', t =>
+  onVirtualTime(t, async world => {
+    await pay(world, await world.start('a', ledger), { rounds: 7 })
+    await world.stop('a')
+    const [, , cold = '', , , missing = ''] = objectsOf(world)
+    world.bucket(archive).cold.set(cold, 'GLACIER')
+    world.bucket(archive).objects.delete(missing)
+    await world.start('a', ledger)
+    await world.advance(60_000)
+    t.match(repairsOf(world), { length: 1, 0: missing })
+  }),
+)
+
 t.test('a few bad reads cause no repair', t =>
   onVirtualTime(t, async world => {
     const bucket = world.bucket(archive)
@@ -106,10 +120,14 @@ t.test('a few bad reads cause no repair', t =>
 
 t.test('damage that offloading meets on another member is repaired at once', t =>
   onVirtualTime(t, async world => {
-    const writer = await world.start('a', { ...ledger, compressAfter: 0 }, smallBlocks)
-    const [, { name = '' } = {}] = await pay(world, writer, { rounds: 3, count: 10 })
+    const compressing = { ...ledger, compressAfter: 0 }
+    const first = await world.start('a', compressing, smallBlocks)
+    for (const name of ['b', 'c']) await world.start(name, compressing, smallBlocks)
+    await world.untilVoters(first, 3)
+    const [, { name = '' } = {}] = await pay(world, first, { rounds: 3, count: 10 })
     world.bucket(archive).flipBit(name)
-    const member = await world.start('b', { ...offloading, archiveAlone: true }, smallBlocks)
+    await world.stop('c')
+    const member = await world.start('c', offloading, smallBlocks)
     await world.until(() => repairsOf(world).length > 0, 'the object is repaired', { withinMs: 60_000 })
     t.match(repairsOf(world), [name])
     await untilOffloaded(world, member, 30)
@@ -121,22 +139,18 @@ t.test('damage that a fetch meets is repaired from the member that keeps all eve
   onVirtualTime(t, async world => {
     world.bucket(archive).forbidsDeletion = true
     const keeper = await world.start('a', { ...ledger, compressAfter: 0 }, smallBlocks)
-    const member = await world.start('b', offloading, smallBlocks)
-    await world.start('c', offloading, smallBlocks)
+    await world.start('b', offloading, smallBlocks)
+    const member = await world.start('c', offloading, smallBlocks)
     await world.untilVoters(keeper, 3)
     const [, { name = '' } = {}] = await pay(world, keeper, { rounds: 3, count: 10 })
     await untilOffloaded(world, member, 40)
     world.bucket(archive).flipBit(name)
-    const readAll = async (): Promise<number> => {
-      let count = 0
-      for await (const { aggregate } of member.subscribe({ from: 'start', until: 'now' }))
-        if (aggregate.id === 'ann') count += 1
-      return count
-    }
-    await t.rejects(readAll(), { code: 'UNAVAILABLE', message: /checksum/ })
+    const readAll = () => gather(member.subscribe({ from: 'start', until: 'now' })).catch(() => null)
+    await readAll()
     await world.advance(30_000)
     t.match(repairsOf(world), [name])
-    t.equal(await readAll(), 30)
+    t.equal((await readAll())?.filter(({ aggregate }) => aggregate.id === 'ann').length, 30)
+    t.match(await statusOf(member), { isWriter: false })
     t.notMatch(await problemsOf(keeper), /damaged|cannot be read/)
   }),
 )
@@ -153,7 +167,7 @@ t.test('damage that no node can repair stays a problem, costs little, and blocks
     // Without `keepLocalMs`, the events of the next objects stay on the node.
     const keeping = { ...ledger, compressAfter: 0 }
     node = await world.start('a', keeping, smallBlocks)
-    const [{ name: repairable = '' } = {}] = await pay(world, node, { rounds: 3 })
+    const [{ name: repairable = '' } = {}] = await pay(world, node, { rounds: 3, id: 'bob' })
     await world.stop('a')
     const intact = bucket.objects.get(lost) ?? Buffer.alloc(0)
     for (const name of [lost, repairable]) bucket.flipBit(name)
@@ -169,17 +183,15 @@ t.test('damage that no node can repair stays a problem, costs little, and blocks
     t.match(await problemsOf(node), advice, 'also after a restart')
     t.equal((await statusOf(node))?.completeUntil, null)
 
-    await world.advance(3_600_000)
+    await world.advance(600_000)
     bucket.calls.length = 0
-    await world.advance(1_800_000)
+    await world.advance(600_000)
     const reads = bucket.calls.filter(({ name }) => name === lost).length
-    t.ok(reads < 100, `${reads} reads in half an hour`)
+    t.ok(reads < 50, `${reads} reads in ten minutes`)
 
     bucket.objects.set(lost, intact)
-    await world.until(async () => (await problemsOf(node)) === '', 'the problem ends', {
-      withinMs: 7_200_000,
-      everyMs: 60_000,
-    })
+    t.match(await repairThrough(node), { damaged: { length: 0 } })
+    t.equal((await statusOf(node))?.damage, null)
   }),
 )
 

@@ -42,20 +42,21 @@ t.test('a new writer continues where the previous one stopped', t =>
     for (const name of ['b', 'c']) await world.start(name, ledger)
     await world.untilVoters(a, 3)
     const points = await pay(world, a, { rounds: 12 })
-    const changeWriter = async (): Promise<void> => {
+    const writer = async (): Promise<string | undefined> => {
       const states = await Promise.all(world.nodes().map(statusOf))
-      const { peerId = '' } = world.nodes()[states.findIndex(state => state?.isWriter)] ?? {}
-      world.kill(peerId)
-      await world.advance(25_000)
-      await world.start(peerId, ledger)
+      return world.nodes()[states.findIndex(state => state?.isWriter)]?.peerId
     }
+    const first = (await writer()) ?? ''
+    world.kill(first)
     world.turnCalendar(14 * dayMs)
-    await changeWriter()
+    await world.advance(25_000)
+    world.turnCalendar(7 * dayMs)
     const reads = watchReads(world)
-    world.turnCalendar(15 * dayMs)
-    await changeWriter()
-    t.notOk(reads().includes(points[2]?.name ?? ''), 'the first half is not read again')
-    t.ok(reads().includes(points[9]?.name ?? ''), 'the second half is read')
+    await world.start(first, ledger)
+    await world.until(async () => (await writer()) === first, 'the first node is the writer again')
+    await world.advance(15_000)
+    t.notOk(reads().includes(points[3]?.name ?? ''), 'what was verified in its absence is not read again')
+    t.ok(reads().includes(points[8]?.name ?? ''), 'the third quarter is read')
   }),
 )
 

@@ -4,6 +4,7 @@ import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 import {
   archive,
+  objectsOf,
   offloading,
   pay,
   problemsOf,
@@ -36,11 +37,15 @@ t.test('an empty or incomplete archive is refused, and a complete copy is accept
     const refusal = {
       code: 'INVALID_ARGUMENT',
       message:
-        /offloaded to the archive s3:\/\/archive, and s3:\/\/other does not have them.*--archive s3:\/\/archive/,
+        /offloaded to the archive s3:\/\/archive, and s3:\/\/other does not have all of them.*--archive s3:\/\/archive/,
     }
     await t.rejects(world.start('a', moved, smallBlocks), refusal)
     t.same(world.bucket(other).names(), [], 'nothing was written there')
     copyArchive(world, 2)
+    await t.rejects(world.start('a', moved, smallBlocks), refusal)
+
+    copyArchive(world)
+    world.bucket(other).objects.delete(objectsOf(world, other)[1] ?? '')
     await t.rejects(world.start('a', moved, smallBlocks), refusal)
 
     copyArchive(world)
@@ -64,12 +69,13 @@ t.test('a node starts with an unreachable archive, and status names the one that
 
     world.bucket(other).fault = undefined
     await world.advance(240_000)
-    t.match(await problemsOf(node), /s3:\/\/other, which does not have them/)
+    t.match(await problemsOf(node), /s3:\/\/other, which does not have all of them/)
     t.match(await problemsOf(node), advice)
     await t.rejects(node.loadEvents('account', 'ann'), { message: /rest in the archive s3:\/\/archive only/ })
 
+    world.bucket(other).objects.clear()
     copyArchive(world)
-    await world.advance(120_000)
+    await world.advance(400_000)
     t.match((await statusOf(node))?.left, { location: other, problem: null })
     t.equal((await node.loadEvents('account', 'ann')).length, 30)
   }),

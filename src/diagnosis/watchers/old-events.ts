@@ -31,7 +31,7 @@ export function ofOldEvents({ running }: StatusSources): Finding[] {
               todo:
                 holder === location
                   ? 'fix the archive. Readers that need these events wait, and everything else continues'
-                  : `start the node with --archive ${holder}, or copy that whole archive to ${location}`,
+                  : `start the node with --archive ${holder}, or replace the contents of ${location} with a copy of that archive`,
             },
           ]
     const held: Finding[] =
