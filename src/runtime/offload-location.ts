@@ -50,7 +50,8 @@ export function trackOffloadLocation(init: {
     if (path === null) return true
     return path.some(({ series, number }) =>
       gapsIn(reader.objects(series), number).some(
-        ({ first, last }) => !known.some(at => at.series === series && first <= at.number && at.number <= last),
+        ({ first, last }) =>
+          !known.some(at => at.series === series && first <= at.number && at.number <= last),
       ),
     )
   }

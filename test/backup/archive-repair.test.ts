@@ -15,6 +15,7 @@ import {
   smallBlocks,
   statusOf,
   untilOffloaded,
+  writerOf,
 } from './damaged-archive.ts'
 
 /** Restarts the node a month later, so that its verification is due. */
@@ -118,31 +119,30 @@ t.test('a few bad reads cause no repair', t =>
   }),
 )
 
-t.test('damage that offloading meets on another member is repaired at once', t =>
+t.test('damage that offloading meets is repaired at once, and offloading continues', t =>
   onVirtualTime(t, async world => {
-    const compressing = { ...ledger, compressAfter: 0 }
-    const first = await world.start('a', compressing, smallBlocks)
-    for (const name of ['b', 'c']) await world.start(name, compressing, smallBlocks)
-    await world.untilVoters(first, 3)
-    const [, { name = '' } = {}] = await pay(world, first, { rounds: 3, count: 10 })
+    const node = await world.start('a', { ...offloading, archiveAlone: true }, smallBlocks)
+    // The consumer keeps the events on the node until the object is damaged.
+    await node.consumers.create('slow', { from: 'start' })
+    const [, { name = '' } = {}] = await pay(world, node, { rounds: 3, count: 10 })
     world.bucket(archive).flipBit(name)
-    await world.stop('c')
-    const member = await world.start('c', offloading, smallBlocks)
-    await world.until(() => repairsOf(world).length > 0, 'the object is repaired', { withinMs: 60_000 })
+    await node.consumers.remove('slow')
+    await world.advance(30_000)
     t.match(repairsOf(world), [name])
-    await untilOffloaded(world, member, 30)
-    t.match(await statusOf(member), { isWriter: false, damage: null })
+    await untilOffloaded(world, node, 30)
+    t.equal(await problemsOf(node), '')
   }),
 )
 
-t.test('damage that a fetch meets is repaired from the member that keeps all events', t =>
+t.test('damage that a fetch meets on another member is repaired from the node that keeps all events', t =>
   onVirtualTime(t, async world => {
     world.bucket(archive).forbidsDeletion = true
     const keeper = await world.start('a', { ...ledger, compressAfter: 0 }, smallBlocks)
-    await world.start('b', offloading, smallBlocks)
-    const member = await world.start('c', offloading, smallBlocks)
+    const b = await world.start('b', offloading, smallBlocks)
+    const c = await world.start('c', offloading, smallBlocks)
     await world.untilVoters(keeper, 3)
     const [, { name = '' } = {}] = await pay(world, keeper, { rounds: 3, count: 10 })
+    const member = (await writerOf(b)) === 'b' ? c : b
     await untilOffloaded(world, member, 40)
     world.bucket(archive).flipBit(name)
     const readAll = () => gather(member.subscribe({ from: 'start', until: 'now' })).catch(() => null)
@@ -150,7 +150,7 @@ t.test('damage that a fetch meets is repaired from the member that keeps all eve
     await world.advance(30_000)
     t.match(repairsOf(world), [name])
     t.equal((await readAll())?.filter(({ aggregate }) => aggregate.id === 'ann').length, 30)
-    t.match(await statusOf(member), { isWriter: false })
+    t.not(await writerOf(member), member.peerId)
     t.notMatch(await problemsOf(keeper), /damaged|cannot be read/)
   }),
 )

@@ -1,7 +1,16 @@
 // The monthly verification reads every object, whatever happens to the nodes.
 import t from 'tap'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
-import { archive, ledger, objectsOf, pay, problemsOf, repairsOf, statusOf } from './damaged-archive.ts'
+import {
+  archive,
+  ledger,
+  objectsOf,
+  pay,
+  problemsOf,
+  repairsOf,
+  statusOf,
+  writerOf,
+} from './damaged-archive.ts'
 
 const dayMs = 86_400_000
 
@@ -42,20 +51,17 @@ t.test('a new writer continues where the previous one stopped', t =>
     for (const name of ['b', 'c']) await world.start(name, ledger)
     await world.untilVoters(a, 3)
     const points = await pay(world, a, { rounds: 12 })
-    const writer = async (): Promise<string | undefined> => {
-      const states = await Promise.all(world.nodes().map(statusOf))
-      return world.nodes()[states.findIndex(state => state?.isWriter)]?.peerId
-    }
-    const first = (await writer()) ?? ''
+    const first = await writerOf(a)
     world.kill(first)
     world.turnCalendar(14 * dayMs)
     await world.advance(25_000)
-    world.turnCalendar(7 * dayMs)
+    const second = await writerOf(world.nodes()[0] ?? a)
     const reads = watchReads(world)
     await world.start(first, ledger)
-    await world.until(async () => (await writer()) === first, 'the first node is the writer again')
-    await world.advance(15_000)
-    t.notOk(reads().includes(points[3]?.name ?? ''), 'what was verified in its absence is not read again')
+    world.turnCalendar(7 * dayMs)
+    world.kill(second)
+    await world.advance(25_000)
+    t.notOk(reads().includes(points[3]?.name ?? ''), 'what the previous writer verified is not read again')
     t.ok(reads().includes(points[8]?.name ?? ''), 'the third quarter is read')
   }),
 )

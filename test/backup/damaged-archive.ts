@@ -31,6 +31,10 @@ export const repairsOf = (world: World): string[] => objectsOf(world).filter(nam
 
 export const statusOf = async (node: GlynNode) => (await node.status({ own: true })).archive
 
+/** The peer id of the member that writes the archive, which is the leader of the controller. */
+export const writerOf = async (node: GlynNode): Promise<string> =>
+  (await node.status()).partitions[0]?.leader ?? ''
+
 export const problemsOf = async (node: GlynNode): Promise<string> => (await node.status()).problems.join('\n')
 
 /** Makes `count` payments in each of `rounds` restore points. Returns the time and the object of each. */
