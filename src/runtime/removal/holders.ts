@@ -390,5 +390,9 @@ export function whyUnloaded(aggregate: AggregateKey, error: unknown): string {
 export const byText = (lines: readonly Line[]): readonly Blocker[] =>
   [...Map.groupBy(lines, ({ text }) => text)].map(([text, all]) => {
     const wait = all.every(line => line.wait === all[0]?.wait) ? all[0]?.wait : undefined
-    return { text, nodes: all.map(({ node }) => node).sort(), ...(wait === undefined ? {} : { wait }) }
+    return {
+      text,
+      nodes: [...new Set(all.map(({ node }) => node))].sort(),
+      ...(wait === undefined ? {} : { wait }),
+    }
   })
