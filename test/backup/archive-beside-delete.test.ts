@@ -33,19 +33,22 @@ t.test('every restore point has all events of an aggregate, or its deletion', t 
     await a.archive.sync()
     t.ok((await Promise.all(deletions)).every(({ isDeleted }) => isDeleted))
     for (const name of ['a', 'b']) world.kill(name)
+    states.set(archive.names().join(), new Map(archive.objects))
 
     const later = [...states.values()].slice(1)
     t.ok(later.length > 0, 'the archive has grown during the deletions')
+    let found = new Set<string>()
     for (const [number, objects] of later.entries()) {
       const name = `restored-${number}`
       for (const [key, bytes] of objects) world.bucket(`s3://${name}`).objects.set(key, bytes)
       await world.restore(name, { archive: `s3://${name}` })
       const node = await world.start(name, { aggregates, partitions: 4 })
       const histories = await Promise.all(ids.map(id => node.loadEvents('order', id)))
-      const found = [...new Set(histories.map(events => events.map(({ type }) => type).join(' ')))].sort()
-      // Until the next restore point is complete, the restore uses the one before all payments.
-      t.match(found.join(', '), /^(Placed|(Placed Paid)?(, )?(glyn\.Removed)?)$/)
+      found = new Set(histories.map(events => events.map(({ type }) => type).join(' ')))
+      // All orders were paid before the new restore point. Until that is complete, the restore uses the one before all payments.
+      t.notOk(found.has('Placed') && found.has('Placed Paid'), `no order has lost its payment in ${name}`)
       world.kill(name)
     }
+    t.notOk(found.has('Placed'), 'the last restore used the new restore point')
   }),
 )

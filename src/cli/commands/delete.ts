@@ -1,4 +1,4 @@
-// `delete`: removes the events of an aggregate on every node, and shows who has not handled them yet.
+// `delete`: removes the events of an aggregate on every node, or shows what blocks that.
 import { Command } from 'commander'
 import type { Deletion } from '../../api/deletion.ts'
 import { suggesting } from '../../api/suggest.ts'
@@ -11,13 +11,13 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node delete order o-300          asks before it does it
+  $ glyn-node delete order o-300          asks for confirmation
   $ glyn-node delete order o-300 --yes    in scripts
 
-There is no way back. The aggregate takes no more commands, and its id is not free again.
-Queries, handlers, processes and consumers get all of its events first: whoever has not handled them is named, and nothing is deleted
-before. Personal data in backups need keys as well: see docs/erasure.md.
-Exit code: 0 when it is deleted, 4 when somebody holds it up.`
+The aggregate takes no more commands, and its id cannot be used again.
+Queries, handlers, processes and consumers that read the aggregate must handle all of its events first. Until they have, nothing is deleted, and
+the command names them. Backups keep the events: to erase personal data there, too, see docs/erasure.md.
+Exit code: 0 if the aggregate is deleted, 4 if something blocks the deletion.`
 
 interface DeleteFlags extends TargetFlags {
   readonly yes?: boolean
@@ -35,7 +35,7 @@ export function createDeleteCommand({ io, setExitCode }: CommandContext): Comman
     .option('--yes', 'do not ask')
     .option(
       '--timeout <duration>',
-      'how long to wait for those who have not handled all of its events',
+      'how long to wait for readers that have not handled all of its events',
       '10s',
     )
     .option('--json', 'one JSON object')
@@ -68,11 +68,13 @@ async function show(
   const name = showText(`${type}/${id}`)
   if (isDeleted) {
     await writeLine(io.stdout, `${name} is deleted`)
-    await writeLine(io.stdout, '\nNot reached, and up to you:')
+    await writeLine(io.stdout, '\nIts data can remain in these places:')
     await list(notReached)
   } else {
     const why =
-      waitsFor.length === 0 ? 'it was changed all the time' : 'these have not handled all of its events:'
+      waitsFor.length === 0
+        ? 'it keeps receiving commands. Stop the sender and try again'
+        : 'these block the deletion:'
     await writeLine(io.stdout, `${name} is not deleted yet: ${why}`)
     await list(waitsFor)
   }
