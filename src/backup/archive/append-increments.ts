@@ -1,6 +1,7 @@
 // Copies the entries up to the next restore point into the archive, as one or more increments.
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { packageVersion } from '../../platform/version.ts'
+import { findDeletionAfter } from '../../runtime/removal/overlap.ts'
 import type { Inventory } from './archive-inventory.ts'
 import { type ArchiveObject, objectName, seriesPrefix, sortObjects } from './archive-names.ts'
 import { isCompletePoint, lagOf, staleTail, type Tail } from './archive-tail.ts'
@@ -8,6 +9,9 @@ import { type Ends, encodeObject, frameOf, gatheredBytes, type Increment, pack }
 import { nextPoint } from './next-point.ts'
 import { removeIfAllowed } from './probe-location.ts'
 import type { WriterContext } from './writer-context.ts'
+
+/** Each further attempt reads only what was written during the previous one, so an overlap with a deletion becomes unlikely. */
+const pointAttemptsMax = 5
 
 export interface Appended {
   readonly tail: Tail
@@ -23,7 +27,11 @@ export interface Appended {
  */
 export async function appendIncrements(
   context: WriterContext,
-  { inventory, from }: { readonly inventory: Inventory; readonly from: Tail },
+  {
+    inventory,
+    from,
+    attempt = 1,
+  }: { readonly inventory: Inventory; readonly from: Tail; readonly attempt?: number },
   onAppended: (appended: Appended) => void,
 ): Promise<string | null> {
   const { clock, copy, closed } = context
@@ -56,16 +64,32 @@ export async function appendIncrements(
     onAppended({ tail, newestSeries, progress })
   }
 
+  let overlapsDeletion = false
   for (const [partition, index] of positions) {
+    let hasRemoved = false
     for await (const entries of copy.entries(partition, index, closed, from.ends.get(partition))) {
       const last = entries.at(-1)
       if (last === undefined) continue
+      hasRemoved ||= entries.some(({ kind }) => kind === 'removed')
       const frame = frameOf(partition, entries)
       batch.frames.push(frame)
       batch.bytes += frame.length
       ends.set(partition, { index: last.index, hash: Uint8Array.from(last.hash) })
       if (batch.bytes >= (context.limits?.gatheredBytes ?? gatheredBytes)) await flush(null)
     }
+    const end = ends.get(partition)
+    if (hasRemoved && end !== undefined)
+      overlapsDeletion ||= (await findDeletionAfter(copy, { partition, end }, closed)) !== null
+  }
+  if (overlapsDeletion) {
+    // These entries may lack events of an aggregate whose deletion comes after them. Only a later restore point is consistent.
+    await flush(null)
+    if (attempt >= pointAttemptsMax)
+      throw new GlynError(
+        'UNAVAILABLE',
+        `aggregates were deleted during ${attempt} restore points in a row. The next round tries again`,
+      )
+    return await appendIncrements(context, { inventory, from: tail, attempt: attempt + 1 }, onAppended)
   }
   await flush(lacks === null ? { closedMs } : { closedMs, lacks })
   return lacks
