@@ -88,7 +88,7 @@ export const quarantined = named(
     sequence: count().describe('Of the first event that its code cannot read.'),
     eventType: z.string(),
     version: count(),
-    misfit: z.enum(['unknown-type', 'unknown-version', 'upcast-failed', 'apply-failed']),
+    misfit: z.enum(['unknown-type', 'unknown-version', 'upcast-failed', 'apply-failed', 'events-lost']),
     reason: z.string(),
     since: time(),
   }),

@@ -13,7 +13,13 @@ import { carriedIn, differenceOf } from './retention.ts'
 import { eventIssues, schemaIssues, validateAtOnce } from './schema-issues.ts'
 import { isLikeSealed, sealedField } from './sealed-data.ts'
 import { onLoan, type StateAccess } from './state-access.ts'
-import { type Forgotten, forgottenEventType, isOwnEvent, removedEventType } from './system-types.ts'
+import {
+  type Forgotten,
+  forgottenEventType,
+  isLossEvent,
+  isOwnEvent,
+  removedEventType,
+} from './system-types.ts'
 import {
   atOnce,
   currentTypes,
@@ -118,6 +124,7 @@ export function applyNew(aggregate: AnyAggregate, state: unknown, event: Require
 export function applyEvent(aggregate: AnyAggregate, state: unknown, event: Required<DomainEvent>): unknown {
   if (event.type === forgottenEventType) return applyForgotten(aggregate, state, event.data as Forgotten)
   if (event.type === removedEventType) return copyState(aggregate.emptyState, true)
+  if (isLossEvent(event.type)) return state
   const call = `${aggregate.type}: apply(${event.type} v${event.version})`
   let next = state
   for (const current of upcastEvent(aggregate, event)) {

@@ -92,8 +92,17 @@ export interface Released {
 /** Ids of the commands that remove events begin so: the sequence of the last of them follows. */
 export const removeIdPrefix = `${ownIdPrefix}remove:`
 
+/** Written by a restore from a damaged archive, in place of a lost event or where events may be lost. See `lost-events.ts`. */
+export const lostEventType = `${systemPrefix}Lost`
+
+/** An operator has accepted that the events before this one are incomplete. */
+export const lossAcceptedEventType = `${systemPrefix}LossAccepted`
+
+export const isLossEvent = (type: string): boolean => type === lostEventType || type === lossAcceptedEventType
+
 /** Only glyn-node writes these. They fit every aggregate, whatever its code says of its events. */
-export const isOwnEvent = (type: string): boolean => type === forgottenEventType || type === removedEventType
+export const isOwnEvent = (type: string): boolean =>
+  type === forgottenEventType || type === removedEventType || isLossEvent(type)
 
 /** Ids of the commands that tell an aggregate that a key was destroyed: it follows. */
 export const forgetIdPrefix = `${ownIdPrefix}forget:`

@@ -1,10 +1,12 @@
 // One aggregate on the leader of its partition: its committed state, and the state with everything proposed on top.
+
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey } from '../core/command.ts'
 import type { GlynError } from '../core/errors.ts'
+import { lossAfter, type OpenLoss } from '../core/lost-events.ts'
 import { copyState } from '../core/own-state.ts'
 import type { CommandRecord, StoredEvent } from '../core/record.ts'
-import { forgottenEventType, removedEventType } from '../core/system-types.ts'
+import { forgottenEventType, isSystemType, removedEventType } from '../core/system-types.ts'
 import { type AggregateBinding, applyStored } from './aggregate-code.ts'
 import { CommandIds, IdFilter } from './command-ids.ts'
 
@@ -47,6 +49,8 @@ export interface AggregateActor {
   readonly commandIds: CommandIds
   /** Of the last event that says that those before it are gone, also of one that is proposed; 0 without any. */
   removedSequence: number
+  /** Set while the committed history lacks events and no operator has accepted that. */
+  loss: OpenLoss | undefined
   /**
    * Retries that were rejected or had nothing to do, and whose outcome is kept: their ids, and how many there are. Those that are
    * proposed count. Undefined for none: so most commands pay nothing for them.
@@ -147,6 +151,7 @@ export function newActor(
     cachedBytes: 0,
     commandIds: new CommandIds({ unreadThrough: snapshot?.sequence ?? 0, recentMax }),
     removedSequence: 0,
+    loss: undefined,
     keptRetries: undefined,
     keys: new Set(snapshot?.keys),
     isStale: false,
@@ -167,6 +172,7 @@ export function takeStored(actor: AggregateActor, event: StoredEvent): void {
   actor.committedTimeMs = event.timeMs
   if (event.key !== undefined && event.type !== forgottenEventType) actor.keys.add(event.key)
   actor.commandIds.remember(event.commandId)
+  if (!isSystemType(event.aggregateType)) actor.loss = lossAfter(actor.loss, event, event.sequence)
   if (event.type === removedEventType) {
     actor.removedSequence = event.sequence
     actor.keys.clear()
@@ -187,6 +193,8 @@ export function takeCommitted(
   actor.committedIndex = index
   actor.committedTimeMs = record.timeMs
   actor.commandIds.remember(record.commandId)
+  let sequence = record.firstSequence
+  for (const event of record.events) actor.loss = lossAfter(actor.loss, event, sequence++)
   if (record.events[0]?.type === removedEventType) actor.keys.clear()
   for (const key of keys) if (key !== undefined) actor.keys.add(key)
 }

@@ -23,7 +23,7 @@ export interface AggregateActors {
     binding: AggregateBinding,
     work: (actor: AggregateActor) => Promise<Result>,
   ): Promise<Result>
-  /** One that is in memory, and stays until it is released. Undefined for all others, and for one that is stale. */
+  /** One that is in memory, and stays until it is released. Undefined for all others, and for one that is stale or has lost events. */
   hold(leadership: Leadership, key: AggregateKey): AggregateActor | undefined
   /** One less needs it; with none left it goes to those that may be forgotten. */
   release(leadership: Leadership, actor: AggregateActor): void
@@ -163,15 +163,24 @@ export function createAggregateActors(init: {
     async use(leadership, key, binding, work) {
       const found = acquire(leadership, key, binding)
       const actor = found instanceof Promise ? await found : found
+      const { loss } = actor
       try {
+        if (loss !== undefined && binding.allowsLoss !== true) throw quarantine.refuseLoss(actor, loss)
         return await work(actor)
       } finally {
+        if (loss !== undefined && actor.loss === undefined) quarantine.release(key)
         release(leadership, actor)
       }
     },
-    hold,
+    hold(leadership, key) {
+      const actor = hold(leadership, key)
+      if (actor?.loss === undefined) return actor
+      release(leadership, actor)
+      return undefined
+    },
     release,
-    outdate({ actors }) {
+    outdate({ actors, partition }) {
+      quarantine.forgetLosses(partition)
       for (const actor of actors.values()) actor.isStale = true
     },
     forgetKeysOf(aggregates) {

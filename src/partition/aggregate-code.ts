@@ -17,7 +17,14 @@ import { refusalOf } from './outcomes.ts'
 export interface AggregateBinding {
   readonly definition: AnyAggregate
   readonly definitionId: string
+  /** The work does not decide on the state, so it may use an aggregate that is quarantined because of lost events. */
+  readonly allowsLoss?: true
 }
+
+export const allowingLoss = (binding: AggregateBinding): AggregateBinding => ({
+  ...binding,
+  allowsLoss: true,
+})
 
 /** The code of this node by aggregate type. With `glyn-node dev` it changes while the node runs. */
 export interface AggregateBindings {
@@ -54,7 +61,7 @@ const opaqueAggregate: AnyAggregate = {
 
 /** For what asks nothing of the code of an aggregate: it need not be loaded. */
 export const findBindingOrOpaque = (aggregates: AggregateBindings, type: string): AggregateBinding =>
-  aggregates.get(type) ?? { definition: opaqueAggregate, definitionId: '' }
+  allowingLoss(aggregates.get(type) ?? { definition: opaqueAggregate, definitionId: '' })
 
 type Failed = { readonly type: 'failed'; readonly error: GlynError }
 

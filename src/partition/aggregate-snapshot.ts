@@ -17,6 +17,7 @@ type Snapped = Pick<
   | 'partition'
   | 'keys'
   | 'isStale'
+  | 'loss'
 >
 
 /** Called whenever the committed state moved on, by a command or by reading a history. Does something when a snapshot is due. */
@@ -62,6 +63,8 @@ export function snapshotOf(
 ): Snapshot | undefined {
   const { key, committedSequence, committedIndex, partition } = actor
   if (actor.removedSequence > 0 && actor.removedSequence === committedSequence) return undefined
+  // A load from this snapshot would skip the events that mark the loss.
+  if (actor.loss !== undefined) return undefined
   const text = actor.isStale ? undefined : textOf(actor, log)
   if (text === undefined) return undefined
   const place = { aggregate: key, sequence: committedSequence, definition: facts.definition }

@@ -1,5 +1,6 @@
 // Commands on the leader of their partition: each is decided on all that was proposed before it, and answered when what it was decided on,
 // and what it led to, is committed. One whose id has led to an outcome before gets that.
+
 import { invariant } from '../core/assert.ts'
 import { claimCommand, claimed, claimedTwice, heldBy, newClaims } from '../core/claims.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
@@ -7,6 +8,7 @@ import type { Decided, OtherChange } from '../core/decide.ts'
 import type { Member } from '../core/decide-in-group.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
+import { acceptLossCommand } from '../core/lost-events.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { Positions } from '../core/position.ts'
@@ -46,7 +48,7 @@ import {
   rejectedWith,
   retriesKey,
 } from './outcomes.ts'
-import { type RemoveOrder, refuseEnded, removeEvents, tellForgotten } from './own-decisions.ts'
+import { acceptLoss, type RemoveOrder, refuseEnded, removeEvents, tellForgotten } from './own-decisions.ts'
 import type { OtherEvents } from './proposals.ts'
 import type { Refusals } from './refusals.ts'
 
@@ -133,6 +135,7 @@ export function createCommandExecutor(
       refuseOtherSequence(actor.proposedSequence, envelope) ?? refuseChangedGroup(leadership, actor, envelope)
     if (refused !== undefined) return refused
     if (isRemoval) return removeEvents(actor, command.data as RemoveOrder)
+    if (command.type === acceptLossCommand) return acceptLoss(actor)
     if (command.type === claimCommand) return claimHeld(leadership, actor, taking)
     return decideOrFail(actor.definition, actor.proposedState, envelope, {
       sequence: actor.proposedSequence,
@@ -324,7 +327,10 @@ export function createCommandExecutor(
     checkName('command id', commandId)
     if (commandId === holdsId) return await tellWhetherHeld(partition, envelope)
     // A type whose file is gone forgets all the same, and loses its events: that asks nothing of its code.
-    const asksNothing = commandId.startsWith(forgetIdPrefix) || commandId.startsWith(removeIdPrefix)
+    const asksNothing =
+      commandId.startsWith(forgetIdPrefix) ||
+      commandId.startsWith(removeIdPrefix) ||
+      envelope.command.type === acceptLossCommand
     const find = asksNothing ? findBindingOrOpaque : findBinding
     find(aggregates, aggregate.type)
     const taking: Taking = {}

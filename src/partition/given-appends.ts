@@ -11,7 +11,13 @@ import type { SubjectCipher } from '../store/subject-cipher.ts'
 import { nextTurn } from '../time/waiting.ts'
 import { type AggregateActor, actorName, hasEnded, type Proposal } from './aggregate-actor.ts'
 import type { AggregateActors } from './aggregate-actors.ts'
-import { type AggregateBindings, findBinding, findBindingOrOpaque, stateAfter } from './aggregate-code.ts'
+import {
+  type AggregateBindings,
+  allowingLoss,
+  findBinding,
+  findBindingOrOpaque,
+  stateAfter,
+} from './aggregate-code.ts'
 import type { Calls } from './calls.ts'
 import { Conflict, TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
@@ -148,7 +154,7 @@ export function createEventAppender(init: {
             // Another store may have had types that this one lacks. A record of one's own with such a type has a slip of the pen in it.
             const isPast = group.some(({ append }) => append.commandId.startsWith(pastIdPrefix))
             const binding = (isPast ? findBinding : findBindingOrOpaque)(aggregates, aggregate.type)
-            await actors.use(leadership, aggregate, binding, actor =>
+            await actors.use(leadership, aggregate, allowingLoss(binding), actor =>
               appendGroup(leadership, actor, { group, answers }),
             )
           })

@@ -4,7 +4,12 @@ import type { CommandEnvelope } from '../core/command.ts'
 import type { Decided } from '../core/decide.ts'
 import { copyState } from '../core/own-state.ts'
 import { removedEvent } from '../core/retention.ts'
-import { type Forgotten, forgottenEventType, processPrefix } from '../core/system-types.ts'
+import {
+  type Forgotten,
+  forgottenEventType,
+  lossAcceptedEventType,
+  processPrefix,
+} from '../core/system-types.ts'
 import { type AggregateActor, hasEnded } from './aggregate-actor.ts'
 import type { DecidedOrFailed } from './aggregate-code.ts'
 import { aggregateEnded } from './outcomes.ts'
@@ -46,5 +51,12 @@ export const tellForgotten = (actor: AggregateActor, forgotten: Forgotten): Deci
     actor.proposedSequence === 0 || hasEnded(actor)
       ? []
       : [{ type: forgottenEventType, version: 1, data: JSON.stringify(forgotten) }],
+  state: actor.proposedState,
+})
+
+/** The aggregate continues from the state that its remaining events produce. */
+export const acceptLoss = (actor: AggregateActor): Decided => ({
+  type: 'accepted',
+  events: actor.loss === undefined ? [] : [{ type: lossAcceptedEventType, version: 1, data: '{}' }],
   state: actor.proposedState,
 })

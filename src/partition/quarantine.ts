@@ -1,9 +1,11 @@
 // Aggregates whose history does not fit the code that is loaded: found out once, remembered, and refused from then on,
-// until the code is another. All other aggregates go on.
+// until the code is another. All other aggregates go on. Aggregates with lost events are reported here, too.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
+import type { OpenLoss } from '../core/lost-events.ts'
+import { lostEventType } from '../core/system-types.ts'
 import type { Misfit } from '../core/upcast.ts'
 import { type ActorInit, type AggregateActor, actorName } from './aggregate-actor.ts'
 import { placeOfMisfit } from './aggregate-code.ts'
@@ -16,7 +18,8 @@ export interface QuarantinedAggregate {
   readonly sequence: number
   readonly eventType: string
   readonly version: number
-  readonly misfit: Misfit
+  /** `events-lost`: a restore could not recover all of its events. Otherwise the code does not fit the history. */
+  readonly misfit: Misfit | 'events-lost'
   /** What is wrong with it, in words. */
   readonly reason: string
   /** ISO 8601: when it was found out. */
@@ -37,6 +40,10 @@ export interface Quarantine {
     actor: ActorInit,
     load: () => AggregateActor | Promise<AggregateActor | undefined>,
   ): AggregateActor | Promise<AggregateActor | undefined>
+  /** Remembers the aggregate for `status`, and returns AGGREGATE_QUARANTINED. */
+  refuseLoss(actor: AggregateActor, loss: OpenLoss): GlynError
+  /** This node no longer leads the partition, so it would not notice when a loss is accepted. */
+  forgetLosses(partition: number): void
   of(aggregate: AggregateKey): QuarantinedAggregate | undefined
   /** Its history reads otherwise from now on: it is loaded when it is met. */
   release(aggregate: AggregateKey): void
@@ -54,7 +61,7 @@ export function createQuarantine(init: { readonly clock: Clock; readonly log: Lo
   function refuse({ key, definitionId }: ActorInit): void {
     const name = actorName(key)
     const found = known.get(name)
-    if (found === undefined) return
+    if (found === undefined || found.misfit === 'events-lost') return
     if (found.definitionId === definitionId) throw quarantinedError(found)
     known.delete(name)
   }
@@ -93,6 +100,27 @@ export function createQuarantine(init: { readonly clock: Clock; readonly log: Lo
         throw remember(actor, error)
       }
     },
+    refuseLoss({ key, name, definitionId, partition }, { sequence, isCertain }) {
+      const found = known.get(name) ?? {
+        aggregate: key,
+        partition,
+        sequence,
+        eventType: lostEventType,
+        version: 1,
+        misfit: 'events-lost',
+        reason: isCertain
+          ? `The restore from a damaged archive could not recover event ${sequence}`
+          : `Events after event ${sequence - 1} may have been lost in the restore from a damaged archive`,
+        since: new Date(clock.wallTime()).toISOString(),
+        definitionId,
+      }
+      if (known.size < rememberedMax) known.set(name, found)
+      return quarantinedError(found)
+    },
+    forgetLosses(partition) {
+      for (const [name, found] of known)
+        if (found.partition === partition && found.misfit === 'events-lost') known.delete(name)
+    },
     of(aggregate) {
       const found = known.get(actorName(aggregate))
       return found === undefined ? undefined : plain(found)
@@ -117,6 +145,8 @@ export function remedyOf({ misfit, aggregate, eventType }: QuarantinedAggregate)
       return `the file of ${type} is older than its history: bring the newer file, or its upcast chain, ${restart}`
     case 'unknown-type':
       return `add the event to the file of ${type} (events, apply), or say there what it is called now, upcast: { ${eventType}: { to: '…' } }, or bring the newer file, ${restart}`
+    case 'events-lost':
+      return 'check its events against your other records, then release it with `glyn-node lost-events accept <type> <id>`'
     case 'upcast-failed':
     case 'apply-failed':
       return `correct the file of ${type}, ${restart}`
@@ -125,9 +155,13 @@ export function remedyOf({ misfit, aggregate, eventType }: QuarantinedAggregate)
 
 function quarantinedError(found: QuarantinedAggregate, cause?: unknown): GlynError {
   const { aggregate, partition, sequence, eventType, version, misfit, reason } = found
+  const why =
+    misfit === 'events-lost'
+      ? `. ${reason}`
+      : `, because event ${sequence} (${eventType} v${version}) does not fit: ${reason}`
   return new GlynError(
     'AGGREGATE_QUARANTINED',
-    `${aggregate.type} ${JSON.stringify(aggregate.id)} is quarantined, because event ${sequence} (${eventType} v${version}) does not fit: ${reason}. ` +
+    `${aggregate.type} ${JSON.stringify(aggregate.id)} is quarantined${why}. ` +
       `Other aggregates go on; its events can be read. What to do: ${remedyOf(found)}`,
     {
       ...(cause === undefined ? {} : { cause }),

@@ -9,7 +9,7 @@ import type { Log } from '../core/log.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { Position } from '../core/position.ts'
 import type { EventPlace, StoredEvent } from '../core/record.ts'
-import { isSystemType, pastIdPrefix } from '../core/system-types.ts'
+import { isLossEvent, isSystemType, pastIdPrefix } from '../core/system-types.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { backoffMs } from '../time/waiting.ts'
 import type { AllEvents } from './all-events.ts'
@@ -158,8 +158,8 @@ export interface ReactionEnvironment {
 }
 
 /** Whether handlers and processes are told of it at all: an event of users, and not one of their past. */
-export const mayReactTo = ({ aggregateType, commandId }: StoredEvent): boolean =>
-  !isSystemType(aggregateType) && !commandId.startsWith(pastIdPrefix)
+export const mayReactTo = ({ aggregateType, commandId, type }: StoredEvent): boolean =>
+  !isSystemType(aggregateType) && !isLossEvent(type) && !commandId.startsWith(pastIdPrefix)
 
 /** 0.3.0 would pass over what handlers and processes have put aside. */
 const levelForParking = 4

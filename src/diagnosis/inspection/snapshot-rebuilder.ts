@@ -7,6 +7,7 @@ import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, toErrorBody } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { lossAfter, type OpenLoss } from '../../core/lost-events.ts'
 import { copyState } from '../../core/own-state.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import { applyStored, placeOfMisfit } from '../../partition/aggregate-code.ts'
@@ -56,6 +57,7 @@ interface Replayed {
   readonly index: number
   /** As in an actor. */
   readonly removedSequence: number
+  readonly loss: OpenLoss | undefined
   readonly differences: SnapshotDifference[]
   /** Ids of those that the data of its events rest encrypted with. */
   readonly keys: Set<string>
@@ -121,6 +123,14 @@ export function createSnapshotRebuilder(init: {
         // It has ended, and needs none.
         if (sequence > 0 && sequence === replayed.removedSequence)
           return { aggregate, result: 'rebuilt', sequence, differences, error: null }
+        if (replayed.loss !== undefined)
+          return {
+            aggregate,
+            result: 'failed',
+            sequence,
+            differences,
+            error: 'it is quarantined because of lost events',
+          }
         const written = await write(partition, aggregate, { binding, replayed })
         if (written === undefined)
           return { aggregate, result: 'failed', sequence, differences, error: 'the state is not JSON' }
@@ -169,6 +179,7 @@ export function createSnapshotRebuilder(init: {
     let sequence = 0
     let index = 0
     let removedSequence = 0
+    let loss: OpenLoss | undefined
     for (;;) {
       const begun = clock.now()
       const range = { partition, fromSequence: sequence + 1, throughIndex, limit: pageEvents }
@@ -179,13 +190,15 @@ export function createSnapshotRebuilder(init: {
           removedSequence = event.sequence
           keys.clear()
         }
+        loss = lossAfter(loss, event, event.sequence)
         state = applyStored(definition, state, event)
         ;({ sequence, index } = event)
         if (stored?.definition === definitionId && stored.sequence === sequence)
           differences.push(...differenceOf(stored, state))
       }
       onSequence(sequence)
-      if (page.length < pageEvents) return { state, sequence, index, removedSequence, differences, keys }
+      if (page.length < pageEvents)
+        return { state, sequence, index, removedSequence, loss, differences, keys }
       await pause(clock, Math.max(1, clock.now() - begun))
     }
   }
@@ -196,7 +209,7 @@ export function createSnapshotRebuilder(init: {
     aggregate: AggregateKey,
     made: { readonly binding: AggregateBinding; readonly replayed: Replayed },
   ): Promise<Snapshot | undefined> {
-    const { state, sequence, index, removedSequence, keys } = made.replayed
+    const { state, sequence, index, removedSequence, loss, keys } = made.replayed
     const definition = made.binding.definitionId
     const snapshot = snapshotOf(
       {
@@ -206,6 +219,7 @@ export function createSnapshotRebuilder(init: {
         committedIndex: index,
         committedState: state,
         removedSequence,
+        loss,
         keys,
         isStale: false,
       },

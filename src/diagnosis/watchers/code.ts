@@ -226,7 +226,7 @@ export function ofQuarantine({ quarantined: { count, first } }: StatusSources): 
       id: `${one.aggregate.type}/${one.aggregate.id}`,
       what: `${count === 1 ? '1 aggregate is' : `${count} aggregates are`} quarantined, and takes no commands`,
       because: `${names.join(', ')}${more}. ${one.reason}`,
-      todo: `${remedyOf(one)}. glyn-node doctor --deep finds others on this node, up to their first encrypted event`,
+      todo: `${remedyOf(one)}. ${one.misfit === 'events-lost' ? 'glyn-node lost-events lists all of them' : 'glyn-node doctor --deep finds others on this node, up to their first encrypted event'}`,
     },
   ]
 }

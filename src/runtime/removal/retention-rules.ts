@@ -8,6 +8,7 @@ import type { EventFilter } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import {
   forgottenEventType,
+  isLossEvent,
   isSystemType,
   ownIdPrefix,
   processPrefix,
@@ -121,7 +122,9 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     const aggregate = keyOf(end)
     const rest = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: lastEventsMax })
     const [opened, last] = [rest[0], rest.at(-1)]
-    const isOver = rest.every(event => event.index === index || event.type === forgottenEventType)
+    const isOver = rest.every(
+      event => event.index === index || event.type === forgottenEventType || isLossEvent(event.type),
+    )
     return opened === undefined || last === undefined || !isOver || !isEnd(definition, end.type, opened)
       ? null
       : { aggregate, partition, index: last.index, sequence: last.sequence }
