@@ -26,7 +26,46 @@ export interface BackupHeader {
     readonly unreadable: string | null
     /** A damaged part was written again then, without the events that had been removed since that moment. */
     readonly writtenAgainAt?: string
+    /** Deleted aggregates that the operator wants back. `nextSequence` is that of the aggregate's first event after the restore point. */
+    readonly undeleted?: readonly { readonly aggregate: AggregateKey; readonly nextSequence: number }[]
   }
+  /** Present if the backup was read from an archive for a requested time. */
+  readonly requested?: RequestedTime
+}
+
+/** How the chosen restore point relates to the time that the operator asked for. */
+export interface RequestedTime {
+  readonly at: string
+  /** How much older the restore point is. */
+  readonly behindMs: number
+  readonly nextRestorePoint: string | null
+  /** The number of events that were stored up to `at` and are not in the restore point. Null if the archive cannot tell. */
+  readonly missingEvents: number | null
+}
+
+/** Entries that could not be read, because their only copy is damaged. */
+export interface Gap {
+  readonly partition: number
+  readonly firstIndex: number
+  readonly lastIndex: number
+  /** The hash that the next entry is chained to, in hex. */
+  readonly hash: string
+  /** Any number of entries may be lost here, including none. */
+  readonly isLengthUnknown?: true
+}
+
+/** The next entries of a partition, or a gap in their place. */
+export type HistoryPart = { readonly partition: number; readonly entries: readonly Entry[] } | Gap
+
+export interface LostRange {
+  readonly partition: number
+  readonly firstIndex: number
+  /** Null if the number of lost entries is unknown. */
+  readonly lastIndex: number | null
+  /** The time of the partition's last command before the range, or null if there is none. */
+  readonly after: string | null
+  /** The time of its first command after the range, or that of the backup. */
+  readonly before: string
 }
 
 export interface BackupEnd {
@@ -38,6 +77,8 @@ export interface BackupEnd {
   }[]
   /** SHA-256, hex, of all bytes before this frame. */
   readonly sha256: string
+  /** The last field, so that the final bytes of a file show it. */
+  readonly hasGaps?: true
 }
 
 export interface BackupSummary extends BackupHeader {
@@ -48,31 +89,33 @@ export interface BackupSummary extends BackupHeader {
   readonly commands: number
   /** The content hash of those, as exports have it. */
   readonly hash: string
+  /** Present only if the backup has gaps. */
+  readonly lostRanges?: readonly LostRange[]
 }
 
 export type BackupPart =
   | { readonly type: 'header'; readonly header: BackupHeader }
   /** Proven, in order: all of partition 1, then of 2, … */
   | { readonly type: 'entries'; readonly partition: number; readonly entries: readonly Entry[] }
+  | { readonly type: 'gap'; readonly gap: Gap }
   | { readonly type: 'end'; readonly summary: BackupSummary }
 
-/** What became of aggregates that were deleted after the moment of an archive, as lines for people. */
-export const removedSince = ({ removedLater }: Pick<BackupHeader, 'removedLater'>): readonly string[] => {
-  if (removedLater === undefined) return []
-  const { aggregates, unreadable, writtenAgainAt } = removedLater
+/** `<type>/<id>`. It is unambiguous, because a type cannot contain a slash. */
+export const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
+
+/** Why the restore may be wrong about aggregates that were removed after its restore point, as lines for people. */
+export function removalWarnings({ removedLater }: Pick<BackupHeader, 'removedLater'>): readonly string[] {
+  const { unreadable = null, writtenAgainAt } = removedLater ?? {}
   return [
-    ...(aggregates.length === 0
-      ? []
-      : [`Not brought back: ${aggregates.length} that were deleted after that moment`]),
     ...(writtenAgainAt === undefined
       ? []
       : [
-          `Aggregates that have ended or closed their books after that moment may lack events: a damaged part of the archive was written again at ${writtenAgainAt}, when these were gone. Restore points after that are whole`,
+          `Aggregates that ended or closed their books after the restore point may lack events. A damaged part of the archive was written again at ${writtenAgainAt}, when those events had been removed. Later restore points are complete.`,
         ]),
     ...(unreadable === null
       ? []
       : [
-          `What was deleted after that moment is not wholly known, and may be back, because the archive is damaged there: ${unreadable}`,
+          `Aggregates that were deleted after the restore point may be back, because the archive is damaged there: ${unreadable}. Repeat those deletions on the restored cluster.`,
         ]),
   ]
 }

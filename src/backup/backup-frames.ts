@@ -4,8 +4,8 @@ import { crc32 } from 'node:zlib'
 
 export const backupMagic = Buffer.from('glyn-node backup 1\n')
 
-/** `error` stands at the end of a stream that failed, and in no file. `packed` stands in archives only: see `archive/increment.ts`. */
-export const frameKinds = { header: 1, entries: 2, end: 3, error: 4, packed: 5 } as const
+/** `error` stands at the end of a stream that failed, and in no file. `packed` stands in archives only: see `archive/increment.ts`. `gap` replaces lost entries. */
+export const frameKinds = { header: 1, entries: 2, end: 3, error: 4, packed: 5, gap: 6 } as const
 export type FrameKind = keyof typeof frameKinds
 
 export interface Frame {

@@ -1,6 +1,6 @@
 // Backups that are made again and again, for example by a timer: each has the date in its name, and old ones go once there is a new one.
 import { createReadStream, existsSync, statSync } from 'node:fs'
-import { readdir, rm, stat } from 'node:fs/promises'
+import { open, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { GlynError } from '../core/errors.ts'
 import { syncDirectory } from '../store/sync-directory.ts'
@@ -56,7 +56,7 @@ export interface Pruned {
 
 /**
  * Removes all but the newest `keep` of the series, the one that was made just now among them. Only files with such a name that are backups of
- * this cluster are touched, and the newest one with a restore point stays in any case. What was left behind half-written goes, too.
+ * this cluster are touched, and the newest one with a restore point stays in any case, as does the newest one without gaps. What was left behind half-written goes, too.
  */
 export async function pruneBackups(
   { file, pattern }: { readonly file: string; readonly pattern: RegExp },
@@ -64,7 +64,9 @@ export async function pruneBackups(
 ): Promise<Pruned> {
   const folder = dirname(file)
   const problems: string[] = []
-  const found: { readonly path: string; readonly header: BackupHeader }[] = [{ path: file, header: newest }]
+  const found: { readonly path: string; readonly header: BackupHeader; readonly hasGaps: boolean }[] = [
+    { path: file, header: newest, hasGaps: await hasGaps(file) },
+  ]
   const halves: string[] = []
   for (const entry of await readdir(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name)
@@ -76,15 +78,16 @@ export async function pruneBackups(
       const header = await readHeader(path)
       if (header.cluster.clusterId !== newest.cluster.clusterId || header.takenAt > newest.takenAt) continue
       if (isHalf) halves.push(path)
-      else found.push({ path, header })
+      else found.push({ path, header, hasGaps: await hasGaps(path) })
     } catch (error) {
       problems.push(`${path} stays: ${error instanceof Error ? error.message : String(error)}`)
     }
   }
   found.sort((one, other) => (one.header.takenAt < other.header.takenAt ? 1 : -1))
   const best = found.find(({ header }) => header.restorePoint?.isMade === true)
+  const complete = found.find(one => !one.hasGaps)
   const removed: string[] = []
-  const old = found.slice(keep).filter(one => one !== best && one.path !== file)
+  const old = found.slice(keep).filter(one => one !== best && one !== complete && one.path !== file)
   for (const path of [...halves, ...old.map(one => one.path)]) {
     try {
       await rm(path)
@@ -95,6 +98,18 @@ export async function pruneBackups(
   }
   if (removed.length > 0) syncDirectory(folder)
   return { removed, problems }
+}
+
+/** Only the end of a backup says so, because the header is written before the gaps are known. */
+async function hasGaps(path: string): Promise<boolean> {
+  const handle = await open(path)
+  try {
+    const tail = Buffer.alloc(64)
+    await handle.read(tail, 0, tail.length, Math.max(0, (await handle.stat()).size - tail.length))
+    return tail.includes('"hasGaps":true}')
+  } finally {
+    await handle.close()
+  }
 }
 
 async function readHeader(path: string): Promise<BackupHeader> {

@@ -10,9 +10,16 @@ import { type Entry, genesisHash } from '../raft/entry.ts'
 import { toExactEnvelope } from '../store/event-envelope.ts'
 import { hashEntry } from '../store/hash-entry.ts'
 import { decodeRecord } from '../store/record-codec.ts'
-import { type BackupEnd, type BackupHeader, type BackupPart, backupVersion } from './backup-contents.ts'
+import {
+  type BackupEnd,
+  type BackupHeader,
+  type BackupPart,
+  backupVersion,
+  type Gap,
+} from './backup-contents.ts'
 import { backupMagic, type Cut, type Frame, readFrames } from './backup-frames.ts'
 import { createContentHash } from './content-hash.ts'
+import { createLostRanges } from './lost-ranges.ts'
 
 interface Place {
   readonly index: number
@@ -36,6 +43,7 @@ export async function* readBackup(
   const sha256 = createHash('sha256').update(backupMagic)
   const places = new Map<number, Place>()
   const content = createContentHash()
+  const lost = createLostRanges()
   const counts = { entries: 0, events: 0, commands: 0 }
   let header: BackupHeader | null = null
   let heads: ReadonlyMap<number, number> = new Map()
@@ -117,12 +125,27 @@ export async function* readBackup(
   function addContent(partition: number, { kind, index, payload }: Entry): void {
     if (kind !== 'command') return
     const record = decodeRecord(payload)
+    lost.addCommand(partition, record.timeMs)
     if (isSystemType(record.aggregate.type)) return
     counts.commands += 1
     for (const row of toStoredEvents(record, { partition, index })) {
       content.add(toExactEnvelope(row))
       counts.events += 1
     }
+  }
+
+  function takeGap(frame: Frame): BackupPart {
+    const gap = parse<Gap>(frame)
+    const { partition, firstIndex, lastIndex } = gap
+    const index = placeOf(partition).index + 1
+    if (firstIndex !== index || !(lastIndex >= firstIndex && lastIndex <= (heads.get(partition) ?? 0)))
+      throw damaged(frame.offset, `a gap from ${firstIndex} to ${lastIndex} does not fit there`, {
+        partition,
+        index,
+      })
+    places.set(partition, { index: lastIndex, hash: Buffer.from(gap.hash, 'hex') })
+    lost.addGap(gap)
+    return { type: 'gap', gap }
   }
 
   function takeHeader(frame: Frame): BackupPart {
@@ -151,7 +174,9 @@ export async function* readBackup(
       throw damaged(frame.offset, 'the hash of the whole file is another')
     isEnded = true
     const bytes = frame.offset + frame.bytes.length
-    return { type: 'end', summary: { ...known, bytes, ...counts, hash: content.text() } }
+    const summary = { ...known, bytes, ...counts, hash: content.text() }
+    const lostRanges = lost.all(known.takenAt)
+    return { type: 'end', summary: lostRanges.length === 0 ? summary : { ...summary, lostRanges } }
   }
 
   function take(frame: Frame): BackupPart {
@@ -161,6 +186,7 @@ export async function* readBackup(
     if (frame.kind === 'error') throw fromErrorBody(parse<ErrorBody>(frame))
     if (header === null && frame.kind === 'header') return takeHeader(frame)
     if (header !== null && frame.kind === 'entries') return takeEntries(frame)
+    if (header !== null && frame.kind === 'gap') return takeGap(frame)
     if (header !== null && frame.kind === 'end') return takeEnd(frame, header)
     throw damaged(frame.offset, 'it is no frame that belongs there', next())
   }

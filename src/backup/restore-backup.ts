@@ -18,10 +18,14 @@ import { entryBytes } from '../raft/entry-bytes.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import { hashEntry } from '../store/hash-entry.ts'
 import type { KeyStore } from '../store/key-store.ts'
+import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore, PartitionWrite } from '../store/store.ts'
 import { syncDirectory } from '../store/sync-directory.ts'
 import type { BackupHeader, BackupSummary } from './backup-contents.ts'
+import { checkUndeleted } from './check-undeleted.ts'
+import { createGapFiller } from './fill-gaps.ts'
 import { chainEntries, removedPayload, restoredPayload } from './own-entries.ts'
+import type { AffectedAggregate, LossPlan } from './plan-loss.ts'
 import { readBackup } from './read-backup.ts'
 import { removeAgain } from './removed-again.ts'
 
@@ -32,6 +36,8 @@ export interface RestoreOptions {
   readonly log: Log
   readonly signal: AbortSignal
   readonly onProgress?: (header: BackupHeader, entries: number) => void
+  /** Reads the same history in advance. Without it, a history with gaps is refused. */
+  readonly planLoss?: (() => Promise<LossPlan>) | undefined
   /** The keys of encrypted data, by the id of the cluster that the backup is of. */
   readonly loadKeys?: (cluster: string, into: KeyStore) => Promise<unknown>
 }
@@ -40,6 +46,11 @@ export interface RestoreSummary extends BackupSummary {
   /** Of the new cluster, which has one node so far. */
   readonly clusterId: string
   readonly peerId: string
+  /** The aggregates that had events at the restore point, but were deleted later and therefore stay deleted. */
+  readonly leftOut: readonly AggregateKey[]
+  /** Present only if entries are lost. */
+  readonly quarantined?: readonly AffectedAggregate[]
+  readonly processInstancesWithLostSteps?: number
 }
 
 /**
@@ -77,8 +88,9 @@ const isOfLock = (file: string): boolean => /^lock(-journal|-wal|-shm)?$/.test(f
 const isOurs = (file: string): boolean =>
   /^((glyn|keys)\.db(-wal|-shm|-journal)?|keys\.bin|identity\.key(\..*\.tmp)?)$/.test(file)
 
+/** A fresh ext4 volume has a lost+found folder, which only root can read. It does not count. */
 async function begin(directory: string, name: string): Promise<void> {
-  const found = (await readdir(directory)).filter(file => !isOfLock(file))
+  const found = (await readdir(directory)).filter(file => !isOfLock(file) && file !== 'lost+found')
   if (found.includes(restoringName)) await clear(directory)
   else if (found.length > 0) {
     const text = `${directory} is not empty: it holds ${found.slice(0, 3).join(', ')}; a restore makes a new data directory`
@@ -147,33 +159,50 @@ export async function fillStore(
   },
 ): Promise<RestoreSummary> {
   const { store, peerId, clusterId, timeMs, signal, onProgress } = options
-  const ends = new Map<number, Entry>()
+  const loss = await options.planLoss?.()
+  const filler = createGapFiller(name, loss)
   const writer = createWriter(store)
+  /** Partitions in which the backup has entries whose events were removed. */
+  const thinned = new Set<number>()
   let header: BackupHeader | null = null
   let count = 0
   for await (const part of readBackup(source, name)) {
     signal.throwIfAborted()
     if (part.type === 'header') header = part.header
-    else if (part.type === 'entries') {
-      const last = part.entries.at(-1)
-      if (last !== undefined) ends.set(part.partition, last)
-      await writer.add(part.partition, part.entries)
+    else if (part.type === 'gap') {
+      for (const entries of filler.fill(part.gap)) await writer.add(part.gap.partition, entries)
+    } else if (part.type === 'entries') {
+      if (part.entries.some(({ kind }) => kind === 'removed')) thinned.add(part.partition)
+      await writer.add(part.partition, filler.take(part.partition, part.entries))
       count += part.entries.length
       if (header !== null) onProgress?.(header, count)
     } else {
+      const { summary } = part
+      filler.checkEnd(summary)
       await writer.flush()
       const voter = replicaId({ peerId, storageId: store.storageId })
-      const cluster = restoredSettings(part.summary)
-      const removed = Map.groupBy(part.summary.removedLater?.aggregates ?? [], aggregate =>
-        partitionOf(aggregate, cluster.partitions),
-      )
-      const partitions = Array.from({ length: cluster.partitions + 1 }, (_, partition) =>
-        firstOwnEntries(partition, {
-          last: ends.get(partition),
-          removed: removed.get(partition) ?? [],
-          ...{ voter, store, timeMs },
-        }),
-      )
+      const cluster = restoredSettings(summary, timeMs)
+      const locate = (aggregate: AggregateKey) => {
+        const partition = partitionOf(aggregate, cluster.partitions, cluster.groupedTypes?.[aggregate.type])
+        return { partition, throughIndex: filler.last(partition)?.index ?? 0 }
+      }
+      for (const wanted of summary.removedLater?.undeleted ?? []) {
+        const place = locate(wanted.aggregate)
+        checkUndeleted(store, wanted, { ...place, mayLackEvents: thinned.has(place.partition) })
+      }
+      const deletions = (summary.removedLater?.aggregates ?? []).flatMap(aggregate => {
+        const place = locate(aggregate)
+        const payload = removedPayload(store, aggregate, { ...place, timeMs })
+        return payload === null ? [] : [{ aggregate, partition: place.partition, payload }]
+      })
+      const deletionsIn = Map.groupBy(deletions, ({ partition }) => partition)
+      const partitions = Array.from({ length: cluster.partitions + 1 }, (_, partition) => {
+        const payloads = [
+          ...(deletionsIn.get(partition) ?? []).map(({ payload }) => payload),
+          ...(loss?.markersIn(partition, timeMs) ?? []).map(record => encodeRecord(record)),
+        ]
+        return firstOwnEntries(partition, { last: filler.last(partition), payloads, voter, store, timeMs })
+      })
       await store.write({
         partitions,
         snapshots: [],
@@ -183,7 +212,13 @@ export async function fillStore(
         store,
         new Map(partitions.map(({ partition, entries }) => [partition, entries.at(-1)?.index ?? 0])),
       )
-      return { ...part.summary, clusterId, peerId }
+      const restored = { ...summary, clusterId, peerId, leftOut: deletions.map(({ aggregate }) => aggregate) }
+      if (loss === undefined || summary.lostRanges === undefined) return restored
+      return {
+        ...restored,
+        quarantined: loss.quarantined,
+        processInstancesWithLostSteps: loss.processInstances,
+      }
     }
   }
   throw new GlynError('FILE_DAMAGED', `${name}: it has no end`)
@@ -191,11 +226,16 @@ export async function fillStore(
 
 /**
  * The order of events goes on where the backup ends at a restore point: nodes write no cuts while that is made, so it has all that its cuts
- * name. Without one, cuts may name entries that are not in the backup, and another list begins when somebody asks for the order.
+ * name. Without one, cuts may name entries that are not in the backup, and another list begins when somebody asks for the order. The
+ * same holds if cuts may be lost.
  */
-function restoredSettings({ cluster, restorePoint }: BackupSummary): ClusterSettings {
-  const { cuts, ...settings } = cluster
-  return cuts === undefined || restorePoint?.isMade !== true ? settings : { ...settings, cuts }
+function restoredSettings(summary: BackupSummary, timeMs: number): ClusterSettings {
+  const { cluster, restorePoint, takenAt, lostRanges } = summary
+  const { cuts, ...rest } = cluster
+  const restoredFrom = { clusterId: cluster.clusterId, takenAt, restoredAt: new Date(timeMs).toISOString() }
+  const settings = { ...rest, restoredFrom }
+  const keepsOrder = cuts !== undefined && restorePoint?.isMade === true && lostRanges === undefined
+  return keepsOrder ? { ...settings, cuts } : settings
 }
 
 /**
@@ -206,14 +246,14 @@ function firstOwnEntries(
   partition: number,
   {
     last,
-    removed,
+    payloads,
     voter,
     store,
     timeMs,
   }: {
     readonly last: Entry | undefined
-    /** Aggregates that were deleted later. */
-    readonly removed: readonly AggregateKey[]
+    /** Records that follow the mark of the restore. */
+    readonly payloads: readonly Uint8Array[]
     readonly voter: string
     readonly store: LocalStore
     readonly timeMs: number
@@ -228,10 +268,7 @@ function firstOwnEntries(
   const entries = chainEntries(last, [
     { term, kind: 'config', payload: encodeConfiguration(configuration) },
     { term, kind: 'command', payload: restoredPayload(store, partition, { lastIndex: last.index, timeMs }) },
-    ...removed.flatMap(aggregate => {
-      const payload = removedPayload(store, aggregate, { partition, throughIndex: last.index, timeMs })
-      return payload === null ? [] : [{ term, kind: 'command' as const, payload }]
-    }),
+    ...payloads.map(payload => ({ term, kind: 'command' as const, payload })),
   ])
   const commit = last.index + entries.length
   return { partition, hardState: { term, vote: null, commit }, truncateFrom: null, entries }

@@ -4,7 +4,7 @@ import { open, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { GlynError } from '../core/errors.ts'
 import { syncDirectory } from '../store/sync-directory.ts'
-import type { BackupHeader, BackupSummary } from './backup-contents.ts'
+import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
 import { partOf } from './backup-series.ts'
 import { readBackup } from './read-backup.ts'
 import { toFileError } from './run-export.ts'
@@ -79,15 +79,19 @@ export async function verifyBackup(file: string, options: BackupProgress = {}): 
 export async function readToEnd(
   source: AsyncIterable<Uint8Array>,
   name: string,
-  options: BackupProgress & { readonly onBytes?: (bytes: Buffer) => Promise<void> },
+  options: BackupProgress & {
+    readonly onBytes?: (bytes: Buffer) => Promise<void>
+    readonly onPart?: (part: BackupPart) => void
+  },
 ): Promise<BackupSummary> {
   let header: BackupHeader | null = null
   let count = 0
   let summary: BackupSummary | null = null
   for await (const part of readBackup(source, name, options)) {
+    options.onPart?.(part)
     if (part.type === 'header') header = part.header
     else if (part.type === 'end') summary = part.summary
-    else count += part.entries.length
+    else if (part.type === 'entries') count += part.entries.length
     if (header !== null) options.onProgress?.(header, count)
   }
   if (summary !== null) return summary

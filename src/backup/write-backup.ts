@@ -1,15 +1,13 @@
 // The bytes of a backup, made while the node runs: every partition up to a restore point, made when the backup begins.
-import { createHash } from 'node:crypto'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { GlynError, toErrorBody } from '../core/errors.ts'
 import { formatToken } from '../core/token.ts'
 import { packageVersion } from '../platform/version.ts'
-import { encodeEntries } from '../pubsub/topic-message.ts'
 import type { LogCopy } from '../runtime/parts/log-copy.ts'
 import type { RestorePoints } from '../runtime/parts/restore-points.ts'
-import type { BackupEnd, BackupHeader } from './backup-contents.ts'
+import type { BackupHeader, Gap, HistoryPart } from './backup-contents.ts'
 import { backupVersion } from './backup-contents.ts'
-import { backupMagic, encodeFrame, type FrameKind } from './backup-frames.ts'
+import { encodeBackup, jsonFrame } from './encode-backup.ts'
 
 /** How far every partition is, with everything that was acknowledged before the call. */
 export async function readHeads(
@@ -22,7 +20,8 @@ export async function readHeads(
 }
 
 /**
- * Yields the magic, the header, frames of entries, and the end. What fails before the first bytes is thrown; later it is
+ * Yields the magic, the header, frames of entries, and the end. Entries whose only copy is in a damaged archive become gaps.
+ * What fails before the first bytes is thrown; later it is
  * the last frame, and thrown then.
  */
 export async function* writeBackup(init: {
@@ -45,13 +44,6 @@ export async function* writeBackup(init: {
   const partitions = Array.from({ length: init.settings().partitions }, (_, place) => place + 1)
   const point = await restorePoints.make(partitions, signal)
   const heads = point.type === 'made' ? point.positions : await readHeads(copy, partitions, signal)
-  const sha256 = createHash('sha256')
-  const pass = (bytes: Buffer): Buffer => {
-    sha256.update(bytes)
-    return bytes
-  }
-  const json = (kind: FrameKind, value: object): Buffer =>
-    encodeFrame(kind, Buffer.from(JSON.stringify(value)))
   const header: BackupHeader = {
     version: backupVersion,
     cluster: init.settings(),
@@ -61,21 +53,18 @@ export async function* writeBackup(init: {
     takenAt: new Date(init.timeMs).toISOString(),
     nodeVersion: packageVersion,
   }
-  yield pass(Buffer.concat([backupMagic, json('header', header)]))
-  try {
-    const ends: BackupEnd['partitions'][number][] = []
+  async function* history(): AsyncGenerator<HistoryPart> {
+    const gaps: Gap[] = []
     for (const [partition, index] of heads) {
-      let hash = ''
-      for await (const entries of copy.entries(partition, index, signal)) {
-        hash = Buffer.from(entries.at(-1)?.hash ?? []).toString('hex')
-        yield pass(encodeFrame('entries', encodeEntries({ partition, entries })))
-      }
-      ends.push({ partition, index, hash })
+      for await (const entries of copy.entries(partition, index, signal, undefined, gap => gaps.push(gap)))
+        yield* [...gaps.splice(0), { partition, entries }]
+      yield* gaps.splice(0)
     }
-    const end: BackupEnd = { partitions: ends, sha256: sha256.digest('hex') }
-    yield json('end', end)
+  }
+  try {
+    yield* encodeBackup(header, history(), heads)
   } catch (error) {
-    yield json('error', toErrorBody(error))
+    yield jsonFrame('error', toErrorBody(error))
     throw error
   }
 }

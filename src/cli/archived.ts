@@ -1,22 +1,48 @@
 // An archive in place of a backup, for commands that read one.
 import { statSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
+import type { ObjectStore } from '../backup/archive/object-store.ts'
 import { openObjectStore } from '../backup/archive/open-object-store.ts'
-import { archiveAsBackup } from '../backup/archive/read-archive.ts'
+import { type ArchivedPoint, type ArchiveMoment, openArchivedPoint } from '../backup/archive/read-archive.ts'
+import { withRetries } from '../backup/archive/retrying-store.ts'
 import { GlynError } from '../core/errors.ts'
+import { systemClock } from '../platform/system-clock.ts'
 import { checkMoment } from '../time/moment.ts'
+import type { ReadProgress } from './read-progress.ts'
 
 export interface ArchivedFlags {
   readonly at?: string
   readonly cluster?: string
 }
 
-/** Null: it is a file. `path`: all of it. Throws INVALID_ARGUMENT. */
+export type OpenPoint = (
+  options: Omit<ArchiveMoment, 'atMs' | 'cluster' | 'onPhase'>,
+) => Promise<ArchivedPoint>
+
+/** Opens an archive or a key location for a command. Its calls have deadlines, and are retried with a warning. */
+export async function openLocation(location: string, progress: ReadProgress): Promise<ObjectStore> {
+  const store = withRetries(await openObjectStore(location), {
+    clock: systemClock,
+    random: Math.random,
+    onRetry: ({ message }) => progress.warn(message),
+  })
+  return {
+    ...store,
+    async read(...args) {
+      const bytes = await store.read(...args)
+      progress.onDownload(bytes?.length ?? 0)
+      return bytes
+    },
+  }
+}
+
+/** Returns null if `place` is a file. `path` is its absolute path. Throws INVALID_ARGUMENT. */
 export async function openArchived(
   place: string,
   path: string,
   { at, cluster }: ArchivedFlags,
-): Promise<((signal: AbortSignal) => AsyncIterable<Uint8Array>) | null> {
+  progress: ReadProgress,
+): Promise<OpenPoint | null> {
   if (!place.includes('://')) {
     if (place !== '-' && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
       throw new GlynError(
@@ -30,7 +56,7 @@ export async function openArchived(
       `${option} is for archives, and ${place} is a file: a backup has one moment, that when it was begun`,
     )
   }
-  const store = await openObjectStore(place)
+  const store = await openLocation(place, progress)
   const atMs =
     at === undefined
       ? null
@@ -40,5 +66,5 @@ export async function openArchived(
       'INVALID_ARGUMENT',
       `at is ${at}; allowed: a time in the past. It is ${new Date().toISOString()} now`,
     )
-  return signal => archiveAsBackup(store, { atMs, cluster, signal })
+  return options => openArchivedPoint(store, { ...options, atMs, cluster, onPhase: progress.onPhase })
 }

@@ -116,7 +116,7 @@ function toKnown(error: unknown): unknown {
 }
 
 /** As a shell takes it. */
-const quoted = (text: string): string =>
+export const quoted = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 
 function exitCodeFor(error: unknown, command: string | undefined): number {

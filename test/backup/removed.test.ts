@@ -2,7 +2,7 @@
 import t from 'tap'
 import { frameOf, type Increment, pack, unpack } from '../../src/backup/archive/increment.ts'
 import { archiveAsBackup } from '../../src/backup/archive/read-archive.ts'
-import { removedSince } from '../../src/backup/backup-contents.ts'
+import { removalWarnings } from '../../src/backup/backup-contents.ts'
 import { restoreBackup } from '../../src/backup/restore-backup.ts'
 import { readToEnd } from '../../src/backup/save-backup.ts'
 import { openStoppedSource } from '../../src/backup/stopped-source.ts'
@@ -112,7 +112,7 @@ t.test('who was deleted after a moment does not come back with it from an archiv
   const directory = t.testdir()
   const bytes = archiveAsBackup(place, { atMs, signal })
   const summary = await restoreBackup(bytes, 'the archive', directory, { log: silentLog, signal })
-  t.match(removedSince(summary), [/^Not brought back: 1 /])
+  t.match(summary.leftOut, { length: 1, 0: { id: gone } })
   const source = openStoppedSource(directory)
   t.teardown(() => source.close())
   const found = await gather(source.events({ from: '', types: null, signal }))
@@ -125,7 +125,7 @@ t.test('who was deleted after a moment does not come back with it from an archiv
   const [name = ''] = [...place.objects.keys()].slice(-1)
   place.objects.set(name, (place.objects.get(name) ?? Buffer.alloc(0)).subarray(0, -20))
   const damaged = await readToEnd(archiveAsBackup(place, { atMs, signal }), 'the archive', {})
-  t.match(removedSince(damaged), [/may be back, because the archive is damaged there/])
+  t.match(removalWarnings(damaged), [/may be back, because the archive is damaged there/])
 })
 
 t.test('an archive goes on from entries that were removed since', async t => {

@@ -28,10 +28,10 @@ async function inflate(bytes: Buffer, options: { readonly maxOutputLength: numbe
   return await promisify(inflateRaw)(bytes, options)
 }
 
-const archiveMagic = Buffer.from('glyn-node archive 1\n')
+export const archiveMagic = Buffer.from('glyn-node archive 1\n')
 /** Of the entries of one increment, before they are deflated: so many are gathered, and the last frame may be as large as any. */
 export const gatheredBytes = 8 * 1024 * 1024
-const unpackedBytesMax = gatheredBytes + 2 * frameBytesMax
+export const unpackedBytesMax = gatheredBytes + 2 * frameBytesMax
 
 /** The last entry of a partition that is in an archive. */
 export interface End {
@@ -73,7 +73,7 @@ export interface Increment extends IncrementHeader {
 }
 
 /** Within an object, what is as in the increment before is left out: with a thousand partitions, most of them are. */
-type HeaderText = Partial<IncrementHeader> &
+export type HeaderText = Partial<IncrementHeader> &
   Pick<IncrementHeader, 'number' | 'madeAt' | 'point'> & {
     readonly ends: readonly (readonly [partition: number, index: number, hash: string])[]
   }
@@ -137,7 +137,7 @@ export async function decodeObject(
   return increments
 }
 
-function headerOf({ ends, ...text }: HeaderText, before: Increment | undefined): Increment | null {
+export function headerOf({ ends, ...text }: HeaderText, before: Increment | undefined): Increment | null {
   const { cluster = before?.cluster, nodeVersion = before?.nodeVersion, after = before?.after } = text
   if (cluster === undefined || nodeVersion === undefined || after === undefined) return null
   const all = new Map(before?.ends)

@@ -1,17 +1,18 @@
 // Reads an archive as a backup of a moment: the bytes of one, up to the last restore point before it. So all that is true of backups is
 // true of archives, and `restore` and `verify` know nothing of them.
-import { createHash } from 'node:crypto'
+import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { formatToken } from '../../core/token.ts'
-import { encodeEntries } from '../../pubsub/topic-message.ts'
-import type { BackupEnd, BackupHeader } from '../backup-contents.ts'
-import { backupVersion } from '../backup-contents.ts'
-import { backupMagic, encodeFrame } from '../backup-frames.ts'
-import { objectsWith, sortObjects } from './archive-names.ts'
-import { type ArchiveReader, backwards, ignoreDamage, lastOf, readArchive } from './archive-series.ts'
+import { type BackupHeader, backupVersion } from '../backup-contents.ts'
+import { encodeBackup } from '../encode-backup.ts'
+import { objectsWith } from './archive-names.ts'
+import { type ArchiveReader, backwards, ignoreDamage, readArchive } from './archive-series.ts'
+import { chooseCluster } from './choose-cluster.ts'
 import { type Ends, type Increment, isYetToCome, type Place, unpack } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
-import { removedAfter } from './removed-later.ts'
+import { readAfterPoint } from './removed-later.ts'
+import { endsOf, salvageHistory } from './salvage-history.ts'
+import { salvagingReader } from './salvaging-reader.ts'
 
 export interface ArchiveMoment {
   /** Null: the newest restore point. */
@@ -19,107 +20,97 @@ export interface ArchiveMoment {
   /** Needed where the archive holds several. With `/2` after it: the second series only, where two copies of a cluster have written. */
   readonly cluster?: string | undefined
   readonly signal: AbortSignal
+  /** Aggregates that were deleted after the restore point, and are to be restored nevertheless. */
+  readonly undelete?: readonly AggregateKey[]
+  /** Yields a gap for the entries that are damaged or missing, instead of throwing. */
+  readonly skipsDamage?: boolean
+  /** Receives the message of every fault that was skipped, possibly repeatedly. */
+  readonly onDamage?: (message: string) => void
+  readonly onPhase?: (phase: string) => void
 }
+
+/** One restore point of an archive. Each call reads the same point again, even if the archive has grown. */
+export type ArchivedPoint = () => AsyncGenerator<Uint8Array, void, undefined>
 
 const iso = (timeMs: number): string => new Date(timeMs).toISOString()
 
 /** Throws ENTITY_NOT_FOUND when there is no restore point before that moment, INVALID_ARGUMENT when it is not clear which cluster is meant, FILE_DAMAGED. */
 export async function* archiveAsBackup(
   store: ObjectStore,
-  { atMs, cluster, signal }: ArchiveMoment,
+  moment: ArchiveMoment,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const [id, only] = cluster?.split('/') ?? []
-  const archive = await readArchive(store, await chooseCluster(store, { cluster: id, signal }), signal)
-  const { place, increment } = await findPoint(archive, atMs, {
-    location: store.location,
+  yield* (await openArchivedPoint(store, moment))()
+}
+
+/** Throws as {@link archiveAsBackup} does. */
+export async function openArchivedPoint(store: ObjectStore, moment: ArchiveMoment): Promise<ArchivedPoint> {
+  const { atMs, signal, undelete = [], skipsDamage = false, onDamage = () => {}, onPhase } = moment
+  const { location } = store
+  const [id, only] = moment.cluster?.split('/') ?? []
+  onPhase?.('listing the archive')
+  const intact = await readArchive(store, await chooseCluster(store, { cluster: id, signal }), signal)
+  const archive = skipsDamage ? salvagingReader(intact, { store, signal, onDamage }) : intact
+  onPhase?.('finding the restore point')
+  const found = await findPoint(archive, atMs, {
+    location,
     only: only === undefined ? null : Number(only),
+    skipsDamage,
   })
-  const { ends, madeAt, point } = increment
-  const removedLater = await removedAfter(archive, { place, increment }, store.location)
+  const { madeAt, point, cluster, nodeVersion } = found.increment
+  const ends = endsOf(found.increment)
+  onPhase?.('looking for later deletions')
   const header: BackupHeader = {
     version: backupVersion,
-    cluster: increment.cluster,
+    cluster,
     token: formatToken(new Map([...ends].map(([partition, { index }]) => [partition, index]))),
     restorePoint:
       point?.lacks === undefined
         ? { isMade: true, closedMs: point?.closedMs ?? 0 }
         : { isMade: false, why: point.lacks },
     takenAt: madeAt,
-    nodeVersion: increment.nodeVersion,
+    nodeVersion,
     isMixed: true,
-    ...(removedLater.aggregates.length > 0 ||
-    removedLater.unreadable !== null ||
-    removedLater.writtenAgainAt !== undefined
-      ? { removedLater }
-      : {}),
+    ...(await readAfterPoint(intact, found, { store, signal, atMs, undelete, onDamage })),
   }
-  const sha256 = createHash('sha256')
-  const pass = (bytes: Buffer): Buffer => {
-    sha256.update(bytes)
-    return bytes
-  }
-  yield pass(Buffer.concat([backupMagic, encodeFrame('header', Buffer.from(JSON.stringify(header)))]))
-  for await (const { partition, entries } of entriesThrough(archive, place, store.location))
-    yield pass(encodeFrame('entries', encodeEntries({ partition, entries })))
-  const end: BackupEnd = {
-    partitions: [...ends].map(([partition, { index, hash }]) => ({
-      ...{ partition, index },
-      hash: Buffer.from(hash).toString('hex'),
-    })),
-    sha256: sha256.digest('hex'),
-  }
-  yield encodeFrame('end', Buffer.from(JSON.stringify(end)))
-}
-
-async function chooseCluster(
-  store: ObjectStore,
-  { cluster, signal }: Pick<ArchiveMoment, 'cluster' | 'signal'>,
-): Promise<string> {
-  const found = sortObjects(await store.list(cluster === undefined ? '' : `${cluster}/`, signal))
-  const [only, ...others] = found.keys()
-  if (only === undefined) {
-    const what = cluster === undefined ? 'no archive of a cluster' : `nothing of cluster ${cluster}`
-    throw new GlynError('ENTITY_NOT_FOUND', `there is ${what} at ${store.location}`)
-  }
-  if (others.length === 0) return only
-  const each = await Promise.all([...found.keys()].map(one => describe(store, one, signal)))
-  throw new GlynError(
-    'INVALID_ARGUMENT',
-    `${store.location} has the history of ${found.size} clusters; name one with --cluster: ${each.join('; ')}`,
-  )
-}
-
-async function describe(store: ObjectStore, cluster: string, signal: AbortSignal): Promise<string> {
-  const archive = await readArchive(store, cluster, signal)
-  for await (const { increment } of backwards(archive, lastOf(archive, archive.series().at(-1) ?? 0)))
-    return `${cluster}, topic ${increment.cluster.topic}, until ${increment.madeAt}`
-  return `${cluster}, damaged`
+  return () =>
+    encodeBackup(
+      header,
+      skipsDamage ? salvageHistory(archive, found, location) : entriesThrough(archive, found.place, location),
+    )
 }
 
 /** The newest series that had begun by then, and in it the last restore point that was made by then. */
 async function findPoint(
   archive: ArchiveReader,
   atMs: number | null,
-  { location, only }: { readonly location: string; readonly only: number | null },
+  {
+    location,
+    only,
+    skipsDamage,
+  }: { readonly location: string; readonly only: number | null; readonly skipsDamage: boolean },
 ): Promise<{ readonly place: Place; readonly increment: Increment }> {
   const isBefore = ({ madeAt }: Increment): boolean => atMs === null || Date.parse(madeAt) <= atMs
   let earliest: string | null = null
   for (const series of archive.series().toReversed()) {
     if (only !== null && series !== only) continue
     const objects = archive.objects(series)
-    const last = await lastBegun(archive, series, atMs)
+    const last = await lastBegun(archive, series, atMs, skipsDamage)
     // An older restore point in place of one that is damaged would be a loss that nobody hears of.
-    for await (const found of backwards(archive, { series, number: last }, { isStrict: true })) {
+    for await (const found of backwards(archive, { series, number: last }, { isStrict: !skipsDamage })) {
       if (found.increment.point === null) continue
       if (isBefore(found.increment)) {
         if (atMs !== null) await checkTimes(archive, found, { atMs, location })
-        if (only === null) await checkAlone(archive, series, { atMs, location })
+        if (only !== null) return found
+        const alone = checkAlone(archive, series, { atMs, location })
+        await (skipsDamage ? alone.catch(ignoreDamage) : alone)
         return found
       }
       earliest = found.increment.madeAt
     }
     const [first] = objects
-    if (first !== undefined) earliest = (await archive.first(series, first)).madeAt
+    if (first === undefined) continue
+    const beginning = archive.first(series, first)
+    earliest = (await (skipsDamage ? beginning.catch(ignoreDamage) : beginning))?.madeAt ?? earliest
   }
   const when = atMs === null ? '' : ` of ${iso(atMs)} or before; the first one is of about ${earliest}`
   throw new GlynError('ENTITY_NOT_FOUND', `${location} has no restore point${when}`)
@@ -129,7 +120,12 @@ async function findPoint(
  * The last increment of the objects of a series that begin by then; 0 for none. Throws FILE_DAMAGED only where it depends on one that is
  * damaged.
  */
-async function lastBegun(archive: ArchiveReader, series: number, atMs: number | null): Promise<number> {
+async function lastBegun(
+  archive: ArchiveReader,
+  series: number,
+  atMs: number | null,
+  skipsDamage = false,
+): Promise<number> {
   const objects = archive.objects(series)
   const faults = new Map<number, unknown>()
   const timeOf = async (place: number): Promise<number | null> => {
@@ -156,7 +152,7 @@ async function lastBegun(archive: ArchiveReader, series: number, atMs: number | 
   // A part that lies beside what it was joined into comes after that.
   const last = objects.slice(0, low).reduce((most, object) => Math.max(most, object.last), 0)
   const fault = faults.get(low)
-  if (fault === undefined || atMs === null) return last
+  if (fault === undefined || atMs === null || skipsDamage) return last
   // Times only rise: what is damaged is later than the one before it.
   const before = last === 0 ? undefined : (await archive.read({ series, number: last })).at(-1)
   if (before !== undefined && Date.parse(before.madeAt) >= atMs) return last

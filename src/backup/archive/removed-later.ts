@@ -1,88 +1,177 @@
-// What was removed after a moment stays removed when that moment is restored: people who were deleted do not come back with an older state.
+// Reads what an archive holds after a restore point. Aggregates that were deleted later must stay deleted, because the deletion may have been a
+// lawful erasure. The same pass finds out which events before the requested time the restore point lacks.
 import type { AggregateKey } from '../../core/command.ts'
-import { hasCode } from '../../core/errors.ts'
-import { isDeletion, removedEventType } from '../../core/system-types.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { CommandRecord } from '../../core/record.ts'
+import { isDeletion, isSystemType, removedEventType } from '../../core/system-types.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
+import { type BackupHeader, nameOf, type RequestedTime } from '../backup-contents.ts'
 import { writtenAgainMs } from './archive-names.ts'
-import { type ArchiveReader, lastOf } from './archive-series.ts'
-import { type Ends, type Increment, type Place, unpack } from './increment.ts'
+import type { ArchiveReader } from './archive-series.ts'
+import { framesOf, type Increment, type Place } from './increment.ts'
+import type { ObjectStore } from './object-store.ts'
+import { highestNumber, originOf, readableIncrements, salvagingReader } from './salvaging-reader.ts'
 
-export interface RemovedLater {
-  readonly aggregates: readonly AggregateKey[]
-  /** Null when all that came later could be read; otherwise why not. */
-  readonly unreadable: string | null
-  /** History before that moment was written again later, from the nodes, and others have ended or closed their books since. ISO 8601. */
-  readonly writtenAgainAt?: string
+interface Point {
+  readonly place: Place
+  readonly increment: Increment
 }
 
-/** Those that somebody has deleted: what has only ended since comes back. In all series from that of the moment on. */
-export async function removedAfter(
+interface LaterOptions {
+  readonly store: Pick<ObjectStore, 'location' | 'read'>
+  readonly signal: AbortSignal
+  readonly atMs: number | null
+  readonly undelete: readonly AggregateKey[]
+  readonly onDamage: (message: string) => void
+}
+
+/** Throws INVALID_ARGUMENT if an aggregate in `undelete` was not deleted after the restore point. */
+export async function readAfterPoint(
   archive: ArchiveReader,
-  { place, increment }: { readonly place: Place; readonly increment: Increment },
-  location: string,
-): Promise<RemovedLater> {
-  const aggregates = new Map<string, AggregateKey>()
-  let unreadable: string | null = null
+  point: Point,
+  options: LaterOptions,
+): Promise<Pick<BackupHeader, 'removedLater' | 'requested'>> {
+  const { atMs, undelete } = options
+  const damage: string[] = []
+  const onDamage = (message: string): void => {
+    damage.push(message)
+    options.onDamage(message)
+  }
+  const deleted = new Map<string, AggregateKey>()
+  const wanted = new Set(undelete.map(nameOf))
+  /** The first sequence after the restore point, for each aggregate in `undelete`. */
+  const nextSequences = new Map<string, number>()
+  const missing = createMissingEvents(point.increment, atMs)
   let hasEnded = false
-  for (const series of archive.series().filter(one => one >= place.series)) {
-    try {
-      const isFirst = series === place.series
-      let ends = isFirst ? increment.ends : await endsBefore(archive, series)
-      for (let number = isFirst ? place.number + 1 : 1; number <= lastOf(archive, series).number; ) {
-        const increments = await archive.read({ series, number })
-        for (const one of increments) {
-          if (one.number < number) continue
-          for await (const { entries } of unpack(one, { name: `${location}, series ${series}`, ends }))
-            for (const { aggregate, isDeleted } of entries.flatMap(removedBy)) {
-              if (isDeleted) aggregates.set(`${aggregate.type}\u0000${aggregate.id}`, aggregate)
-              else hasEnded = true
-            }
-          ends = one.ends
-        }
-        number = (increments.at(-1)?.number ?? number) + 1
-      }
-    } catch (error) {
-      if (!hasCode(error, 'FILE_DAMAGED')) throw error
-      unreadable ??= error.message
+  for await (const { increment, partition, entries } of entriesAfter(archive, point, {
+    ...options,
+    onDamage,
+  })) {
+    missing.add(increment, partition, entries)
+    const pointIndex = point.increment.ends.get(partition)?.index ?? 0
+    for (const entry of entries) {
+      if (entry.kind !== 'command' || (wanted.size === 0 && !mentionsRemoval(entry))) continue
+      const { aggregate, events, firstSequence } = decodeRecord(entry.payload)
+      const name = nameOf(aggregate)
+      if (wanted.has(name) && entry.index > pointIndex && !nextSequences.has(name))
+        nextSequences.set(name, firstSequence)
+      if (events.length === 1 && events.every(isDeletion)) deleted.set(name, aggregate)
+      else hasEnded ||= events.some(({ type }) => type === removedEventType)
     }
   }
-  const before = archive
-    .series()
-    .flatMap(series =>
-      archive
-        .objects(series)
-        .filter(({ first }) => series < place.series || (series === place.series && first <= place.number)),
-    )
-  const againMs = writtenAgainMs(before)
-  const mayLack = hasEnded && againMs > Date.parse(increment.madeAt)
-  return {
-    aggregates: [...aggregates.values()],
+  const [unreadable = null] = damage
+  const undeleted = [...wanted].map(name => {
+    const aggregate = deleted.get(name)
+    const nextSequence = nextSequences.get(name)
+    if (aggregate === undefined || nextSequence === undefined) throw notDeleted(name, point, unreadable)
+    deleted.delete(name)
+    return { aggregate, nextSequence }
+  })
+  const rewrittenMs = rewrittenMsThrough(archive, point.place)
+  const mayLack = hasEnded && rewrittenMs > Date.parse(point.increment.madeAt)
+  const removedLater = {
+    aggregates: [...deleted.values()],
     unreadable,
-    ...(mayLack ? { writtenAgainAt: new Date(againMs).toISOString() } : {}),
+    ...(mayLack ? { writtenAgainAt: new Date(rewrittenMs).toISOString() } : {}),
+    ...(undeleted.length > 0 ? { undeleted } : {}),
+  }
+  const isEmpty = deleted.size + undeleted.length === 0 && unreadable === null && !mayLack
+  const requested = missing.result({ isComplete: unreadable === null })
+  return { ...(isEmpty ? {} : { removedLater }), ...(requested === null ? {} : { requested }) }
+}
+
+const notDeleted = (name: string, { increment }: Point, unreadable: string | null): GlynError =>
+  new GlynError(
+    'INVALID_ARGUMENT',
+    `--undelete ${name}: the archive has no deletion of this aggregate after the restore point of ${increment.madeAt}. ` +
+      'Check the type and the id, and set --at to a time before the deletion. `glyn-node backup verify` with the same --at lists the later deletions' +
+      (unreadable === null ? '' : `. A part of the archive could not be read: ${unreadable}`),
+  )
+
+/** Reads every series from that of the restore point on, and continues behind damaged and missing objects. */
+async function* entriesAfter(
+  intact: ArchiveReader,
+  { place }: Point,
+  { store, signal, onDamage }: LaterOptions,
+): AsyncGenerator<{
+  readonly increment: Increment
+  readonly partition: number
+  readonly entries: readonly Entry[]
+}> {
+  const archive = salvagingReader(intact, { store, signal, onDamage })
+  for (let series = place.series; series <= (archive.series().at(-1) ?? 0); series += 1) {
+    const name = `${store.location}, series ${series}`
+    const through = highestNumber(archive, series)
+    if (through === 0) onDamage(`${name}: all of its objects are missing`)
+    const origin = series === place.series ? null : await originOf(archive, series)
+    if (
+      origin != null &&
+      origin.series >= place.series &&
+      origin.number > highestNumber(archive, origin.series)
+    )
+      onDamage(
+        `${name}: it continues from increment ${origin.number} of series ${origin.series}, which is missing`,
+      )
+    const from = series === place.series ? place.number + 1 : 1
+    for await (const increment of readableIncrements(archive, { series, from, through })) {
+      try {
+        for await (const frame of framesOf(increment, name)) yield { increment, ...frame }
+      } catch (error) {
+        if (!hasCode(error, 'FILE_DAMAGED')) throw error
+        onDamage(error.message)
+      }
+      // A restore point without new entries counts, too.
+      yield { increment, partition: 0, entries: [] }
+    }
   }
 }
 
-async function endsBefore(archive: ArchiveReader, series: number): Promise<Ends> {
-  const [first] = await archive.read({ series, number: 1 })
-  const after = first?.after ?? null
-  if (after === null) return new Map()
-  return (await archive.read(after)).find(({ number }) => number === after.number)?.ends ?? new Map()
+/** Counts the events that were stored up to the requested time, but reached the archive only with the next restore point. */
+function createMissingEvents(point: Increment, atMs: number | null) {
+  // A new series may repeat entries of the series before it.
+  const counted = new Map([...point.ends].map(([partition, { index }]) => [partition, index]))
+  const eventsIn = ({ aggregate, timeMs, events }: CommandRecord): number =>
+    atMs === null || isSystemType(aggregate.type) || timeMs > atMs ? 0 : events.length
+  let next: Increment | null = null
+  let count = 0
+  return {
+    add(increment: Increment, partition: number, entries: readonly Entry[]): void {
+      if (atMs === null || (next !== null && next !== increment)) return
+      if (increment.point !== null && Date.parse(increment.madeAt) > atMs) next = increment
+      for (const { kind, index, payload } of entries) {
+        if (index <= (counted.get(partition) ?? 0)) continue
+        counted.set(partition, index)
+        if (kind === 'command') count += eventsIn(decodeRecord(payload))
+      }
+    },
+    result({ isComplete }: { readonly isComplete: boolean }): RequestedTime | null {
+      if (atMs === null) return null
+      const isKnown = count > 0 || (next !== null && isComplete)
+      return {
+        at: new Date(atMs).toISOString(),
+        behindMs: atMs - Date.parse(point.madeAt),
+        nextRestorePoint: next?.madeAt ?? null,
+        missingEvents: isKnown ? count : null,
+      }
+    },
+  }
 }
+
+/** When an object up to this place was last rewritten by a repair, or 0. */
+const rewrittenMsThrough = (archive: ArchiveReader, place: Place): number =>
+  writtenAgainMs(
+    archive
+      .series()
+      .flatMap(series =>
+        archive
+          .objects(series)
+          .filter(({ first }) => series < place.series || (series === place.series && first <= place.number)),
+      ),
+  )
 
 const typeBytes = Buffer.from(removedEventType)
 
-function removedBy({
-  kind,
-  payload,
-}: Entry): readonly { readonly aggregate: AggregateKey; readonly isDeleted: boolean }[] {
-  // To look at the bytes costs less than to read all records.
-  if (
-    kind !== 'command' ||
-    !Buffer.from(payload.buffer, payload.byteOffset, payload.length).includes(typeBytes)
-  )
-    return []
-  const { aggregate, events } = decodeRecord(payload)
-  if (!events.some(({ type }) => type === removedEventType)) return []
-  return [{ aggregate, isDeleted: events.length === 1 && events.every(isDeletion) }]
-}
+/** Searching the bytes is cheaper than decoding every record. */
+const mentionsRemoval = ({ payload }: Entry): boolean =>
+  Buffer.from(payload.buffer, payload.byteOffset, payload.length).includes(typeBytes)

@@ -1,14 +1,16 @@
 // `backup`: the history of the whole cluster in one file, taken while it runs; `backup verify` looks whether a file is whole.
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import { type BackupHeader, type BackupSummary, missingPoint } from '../../backup/backup-contents.ts'
+import type { BackupHeader, BackupSummary } from '../../backup/backup-contents.ts'
 import { type BackupName, nameBackup, pruneBackups } from '../../backup/backup-series.ts'
 import { readToEnd, saveBackup, verifyBackup } from '../../backup/save-backup.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
 import { type ArchivedFlags, openArchived } from '../archived.ts'
 import { entriesIn } from '../entries-in.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { createProgressBar } from '../progress-bar.ts'
+import { createReadProgress, type ReadProgress } from '../read-progress.ts'
+import { describeTime, headerWarnings, listAggregates, listRanges } from '../restore-report.ts'
 import { untilStopped } from '../stopping.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
@@ -83,6 +85,14 @@ export function createBackupCommand(context: CommandContext): Command {
     // As it was given, where it names the file.
     const shown = name !== null && resolve(io.cwd, path) === file ? path : file
     await tell(io, shown, { flags, summary, what: 'saved', removed })
+    if (summary.lostRanges !== undefined)
+      problems.push(
+        [
+          'The backup is incomplete. The only copy of these log entries is in a damaged part of the archive:',
+          ...listRanges(summary.lostRanges),
+          'Keep your older backups. To restore this one, use --skip-damaged.',
+        ].join('\n'),
+      )
     for (const problem of [...problems, ...pruned.problems]) await writeLine(io.stderr, `warning: ${problem}`)
   })
   return command.addCommand(createVerifyCommand(context))
@@ -97,17 +107,74 @@ function createVerifyCommand({ io }: CommandContext): Command {
     .option('--json', 'one JSON object')
     .action(async (file: string, _flags: object, command: Command) => {
       const flags = command.optsWithGlobals<{ json?: boolean } & ArchivedFlags>()
-      const path = resolve(io.cwd, file)
-      const archive = await openArchived(file, path, flags)
-      const summary = await withBar(io, 'verify', onProgress =>
-        archive === null
-          ? verifyBackup(path, { onProgress })
-          : untilStopped(io, 'it was not read to its end', signal =>
-              readToEnd(archive(signal), file, { onProgress }),
-            ),
-      )
+      const progress = createReadProgress(io, 'verify', { isJson: flags.json })
+      const summary = await verify(io, file, flags, progress).finally(progress.stop)
       await tell(io, file, { flags, summary, what: 'whole' })
     })
+}
+
+/** Throws FILE_DAMAGED unless a restore would recover everything. */
+async function verify(
+  io: Io,
+  file: string,
+  flags: ArchivedFlags,
+  progress: ReadProgress,
+): Promise<BackupSummary> {
+  const path = resolve(io.cwd, file)
+  const { onProgress } = progress
+  const openPoint = await openArchived(file, path, flags, progress)
+  if (openPoint === null) {
+    progress.onPhase('verifying')
+    const summary = await verifyBackup(path, { onProgress })
+    if (summary.lostRanges === undefined) return summary
+    throw damageError(
+      `${file} is intact but incomplete, because the archive was damaged when the backup was made.`,
+      [],
+      summary,
+    )
+  }
+  return await untilStopped(io, 'it was not read to its end', async signal => {
+    const damage = new Set<string>()
+    const read = async (skipsDamage: boolean): Promise<BackupSummary> => {
+      const point = await openPoint({ signal, skipsDamage, onDamage: message => damage.add(message) })
+      progress.onPhase(skipsDamage ? 'looking for more damage' : 'verifying')
+      return await readToEnd(point(), file, { onProgress })
+    }
+    try {
+      return await read(false)
+    } catch (error) {
+      if (!hasCode(error, 'FILE_DAMAGED')) throw error
+      const salvaged = await read(true).catch((failure: unknown) => {
+        if (!hasCode(failure, 'FILE_DAMAGED', 'ENTITY_NOT_FOUND')) throw failure
+        damage.add(failure.message)
+        return null
+      })
+      throw damageError(error.message, [...damage], salvaged, error.details)
+    }
+  })
+}
+
+/** `salvaged` is what `restore --skip-damaged` would recover, or null if it would fail, too. */
+function damageError(
+  heading: string,
+  damage: readonly string[],
+  salvaged: BackupSummary | null,
+  details: unknown = {},
+): GlynError {
+  const lostRanges = salvaged?.lostRanges ?? []
+  const lines = [
+    heading,
+    ...(damage.length === 0 ? [] : ['All damage:', ...damage.map(message => `  ${message}`)]),
+    ...(lostRanges.length === 0 ? [] : ['Lost log entries:', ...listRanges(lostRanges)]),
+    ...(salvaged === null
+      ? []
+      : [
+          `\`glyn-node restore --skip-damaged\` recovers ${salvaged.events} events, as of ${salvaged.takenAt}.`,
+        ]),
+  ]
+  return new GlynError('FILE_DAMAGED', lines.join('\n'), {
+    details: { ...(details as object), damage, lostRanges },
+  })
 }
 
 /** Null: all stay. Throws INVALID_ARGUMENT. */
@@ -156,18 +223,28 @@ async function tell(
   },
 ): Promise<void> {
   const output = file === '-' ? io.stderr : io.stdout
+  const warnings = headerWarnings(summary)
   if (flags.json === true)
-    return await writeJson(output, { file, ...summary, ...(removed === undefined ? {} : { removed }) })
+    return await writeJson(output, {
+      file,
+      ...summary,
+      warnings,
+      ...(removed === undefined ? {} : { removed }),
+    })
   const { cluster, takenAt, bytes, entries, events, commands, hash, token } = summary
+  const deleted = summary.removedLater?.aggregates ?? []
   const lines = [
     `${file === '-' ? 'the backup' : file} is ${what}: ${entries} entries, ${bytes} bytes`,
     `cluster  ${cluster.clusterId}, topic ${cluster.topic}, scope ${cluster.scope}, ${cluster.partitions} partitions, ${cluster.replicas} replicas`,
-    `begun    ${takenAt}`,
+    `begun    ${summary.requested === undefined ? takenAt : describeTime(summary)}`,
     `holds    ${events} events of ${commands} commands`,
     `hash     ${hash}`,
     `token    ${token}`,
     ...(removed === undefined || removed.length === 0 ? [] : [`removed  ${removed.join(', ')}`]),
-    ...missingPoint(summary),
+    ...(deleted.length === 0
+      ? []
+      : [`Deleted after the restore point: ${deleted.length}`, ...listAggregates(deleted)]),
+    ...warnings.map(warning => `WARNING: ${warning}`),
   ]
   await writeLine(output, lines.join('\n'))
 }

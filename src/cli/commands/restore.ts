@@ -3,16 +3,19 @@ import { createReadStream } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import { openObjectStore } from '../../backup/archive/open-object-store.ts'
-import { missingPoint, removedSince } from '../../backup/backup-contents.ts'
+import type { ArchivedPoint } from '../../backup/archive/read-archive.ts'
 import { loadKeyCopy } from '../../backup/keys/read-key-copy.ts'
+import { planLoss } from '../../backup/plan-loss.ts'
 import { type RestoreSummary, restoreBackup } from '../../backup/restore-backup.ts'
 import { toFileError } from '../../backup/run-export.ts'
-import { type ArchivedFlags, openArchived } from '../archived.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { asCalled } from '../as-called.ts'
-import { entriesIn } from '../entries-in.ts'
-import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
-import { createProgressBar } from '../progress-bar.ts'
+import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
+import { createReadProgress, type ReadProgress } from '../read-progress.ts'
+import { quoted } from '../report-failure.ts'
+import { describeDeletions, describeTime, headerWarnings, lossWarnings } from '../restore-report.ts'
 import { createStderrLog } from '../stderr-log.ts'
 import { untilStopped } from '../stopping.ts'
 
@@ -21,18 +24,27 @@ Examples:
   $ glyn-node restore bank.backup --data-dir ./new
   $ glyn-node restore file:///mnt/archive --data-dir ./new                          the newest restore point
   $ glyn-node restore file:///mnt/archive --data-dir ./new --at 2026-12-24T08:00    the last one before that moment (UTC)
+  $ glyn-node restore file:///mnt/archive --data-dir ./new --at 2026-12-24T08:00 --undelete account/acc-1
   $ ssh vault 'cat bank.backup' | glyn-node restore - --data-dir ./new
   $ glyn-node start --topic bank_events --data-dir ./new
 
-The directory is made, or is empty. It becomes that of a new node in a new cluster of one node, with every event at the
-position that it had. Add nodes with \`glyn-node start --bootstrap\` as always, and the replicas spread. Stop the old cluster
-for good before clients use the new one: the two know nothing of each other.
-An interrupted restore leaves a directory that no node starts on; run it again. docs/moving.md tells more.`
+The directory must be empty or not exist. It becomes the data directory of a new cluster with one node, and every event keeps
+its position. Add nodes with \`glyn-node start --bootstrap\`. Stop the old cluster permanently before clients use the new
+one, because the two know nothing of each other.
+No node starts on the directory of an interrupted restore; run the restore again. See docs/restore.md.`
 
 interface RestoreFlags extends ArchivedFlags {
   readonly dataDir: string
   readonly json?: boolean
   readonly keys?: string
+  readonly undelete?: readonly AggregateKey[]
+  readonly skipDamaged?: boolean
+}
+
+interface Report extends RestoreSummary {
+  readonly dataDir: string
+  readonly warnings: readonly string[]
+  readonly startCommand: string
 }
 
 export function createRestoreCommand({ io }: CommandContext): Command {
@@ -43,57 +55,133 @@ export function createRestoreCommand({ io }: CommandContext): Command {
     .option('--at <time>', 'of an archive: as it was then (default: the newest restore point)')
     .option('--cluster <id>', 'of an archive: which cluster, if it has several')
     .option('--keys <place>', 'with the keys of encrypted data that --keys-to has copied there')
+    .option(
+      '--undelete <type/id>',
+      'of an archive: also restores this aggregate, which was deleted after --at; repeat it for more',
+      (text: string, before: readonly AggregateKey[] = []) => [...before, parseAggregate(text)],
+    )
+    .option(
+      '--skip-damaged',
+      'restores what is intact, lists what is lost, and quarantines the affected aggregates',
+    )
     .option('--json', 'one JSON object')
     .addHelpText('after', examples)
     .action(async (file: string, flags: RestoreFlags) => {
-      const bar = createProgressBar(io, 'restore')
-      const path = resolve(io.cwd, file)
-      const directory = resolve(io.cwd, flags.dataDir)
-      const archive = await openArchived(file, path, flags)
-      const place = flags.keys === undefined ? undefined : await openObjectStore(flags.keys)
-      try {
-        // Before anything is made.
-        if (file !== '-' && archive === null) await access(path, constants.R_OK)
-        const summary = await untilStopped(io, 'nothing was restored', signal =>
-          restoreBackup(
-            archive?.(signal) ??
-              (file === '-' ? io.stdin : createReadStream(path, { highWaterMark: 1024 * 1024 })),
-            file === '-' ? 'stdin' : file,
-            directory,
-            {
-              log: createStderrLog(io, { level: 'warn' }),
-              signal,
-              ...(place === undefined
-                ? {}
-                : { loadKeys: (cluster, into) => loadKeyCopy(place, { cluster, into, signal }) }),
-              onProgress: (header, entries) => bar.update(entries, entriesIn(header), `${entries} entries`),
-            },
-          ),
-        )
-        bar.stop()
-        if (flags.json === true) await writeJson(io.stdout, { dataDir: directory, ...summary })
-        else await tell(io, flags.dataDir, summary)
-      } catch (error) {
-        throw archive === null ? toFileError(error, path) : error
-      } finally {
-        bar.stop()
-      }
+      const progress = createReadProgress(io, 'restore', { isJson: flags.json })
+      const report = await restore(io, file, flags, progress).finally(progress.stop)
+      if (flags.json === true) await writeJson(io.stdout, report)
+      else await tell(io, flags.dataDir, report)
     })
 }
 
-async function tell(io: Io, directory: string, summary: RestoreSummary): Promise<void> {
-  const { cluster, clusterId, entries, events, commands, hash, token } = summary
-  const { topic, scope } = cluster
-  const start = `glyn-node start --topic ${topic}${scope === 'default' ? '' : ` --scope ${scope}`} --data-dir ${directory}`
+function parseAggregate(text: string): AggregateKey {
+  const [, type, id] = /^([^/]+)\/(.+)$/s.exec(text) ?? []
+  if (type !== undefined && id !== undefined) return { type, id }
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `--undelete is ${JSON.stringify(text)}; allowed: one aggregate as <type>/<id>, such as account/acc-1. Repeat the option for more`,
+  )
+}
+
+async function restore(io: Io, file: string, flags: RestoreFlags, progress: ReadProgress): Promise<Report> {
+  const { undelete = [], skipDamaged: skipsDamage = false } = flags
+  const path = resolve(io.cwd, file)
+  const dataDir = resolve(io.cwd, flags.dataDir)
+  const name = file === '-' ? 'stdin' : file
+  const openPoint = await openArchived(file, path, flags, progress)
+  if (undelete.length > 0 && (openPoint === null || flags.at === undefined))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      '--undelete needs an archive, and --at with a time before the deletion',
+    )
+  if (skipsDamage && file === '-')
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      '--skip-damaged reads the backup twice. Save it to a file, and name that file',
+    )
+  const keys = flags.keys === undefined ? undefined : await openLocation(flags.keys, progress)
+  const damage = new Set<string>()
+  try {
+    // Before anything is made.
+    if (file !== '-' && openPoint === null) await access(path, constants.R_OK)
+    const summary = await untilStopped(io, 'nothing was restored', signal => {
+      let point: ArchivedPoint | undefined
+      async function* read(phase: string): AsyncGenerator<Uint8Array> {
+        point ??= await openPoint?.({
+          signal,
+          undelete,
+          skipsDamage,
+          onDamage: message => damage.add(message),
+        })
+        progress.onPhase(phase)
+        yield* point?.() ?? (file === '-' ? io.stdin : createReadStream(path, { highWaterMark: 1024 * 1024 }))
+        progress.onPhase('finishing')
+      }
+      const { onProgress } = progress
+      return restoreBackup(read('restoring'), name, dataDir, {
+        log: createStderrLog(io, { level: 'warn' }),
+        signal,
+        onProgress,
+        planLoss: skipsDamage
+          ? () => planLoss(read('looking for damage'), name, { signal, onProgress })
+          : undefined,
+        ...(keys === undefined
+          ? {}
+          : { loadKeys: (cluster, into) => loadKeyCopy(keys, { cluster, into, signal }) }),
+      })
+    })
+    const warnings = [...headerWarnings(summary), ...lossWarnings(summary, skipsDamage ? [...damage] : [])]
+    const startCommand = startCommandOf(summary, flags, openPoint === null ? undefined : file)
+    return { dataDir, ...summary, warnings, startCommand }
+  } catch (error) {
+    const isGap =
+      hasCode(error, 'FILE_DAMAGED') && (error.details as { isGap?: true } | undefined)?.isGap === true
+    if (!skipsDamage && hasCode(error, 'FILE_DAMAGED') && (openPoint !== null || isGap))
+      throw withSkipAdvice(error)
+    throw openPoint === null ? toFileError(error, path) : error
+  }
+}
+
+const withSkipAdvice = (error: GlynError): GlynError =>
+  new GlynError(
+    'FILE_DAMAGED',
+    `${error.message}\nNothing was restored. \`glyn-node backup verify\` lists all damage. To restore everything that is intact, add --skip-damaged.`,
+    { details: error.details },
+  )
+
+/** The new cluster writes under its own id, so it can share the locations of the old one. */
+function startCommandOf(
+  { cluster: { topic, scope } }: RestoreSummary,
+  { dataDir, keys }: RestoreFlags,
+  archive: string | undefined,
+): string {
+  const words = [
+    ...['glyn-node', 'start', '--topic', topic],
+    ...(scope === 'default' ? [] : ['--scope', scope]),
+    ...['--data-dir', dataDir],
+    ...(archive === undefined ? [] : ['--archive', archive]),
+    ...(archive === undefined || keys === undefined ? [] : ['--keys-to', keys]),
+  ]
+  return words.map(quoted).join(' ')
+}
+
+async function tell(io: Io, directory: string, report: Report): Promise<void> {
+  const { cluster, clusterId, entries, events, commands, hash, token, warnings, startCommand, isMixed } =
+    report
+  const paint = createPaint(io, io.stdout)
   const lines = [
     `${directory} is restored: ${entries} entries, ${events} events of ${commands} commands`,
-    `as of    ${summary.takenAt}`,
+    `as of    ${describeTime(report)}`,
     `cluster  ${clusterId} (was ${cluster.clusterId})`,
     `hash     ${hash}`,
     `token    ${token}`,
-    ...missingPoint(summary),
-    ...removedSince(summary),
-    `start it with: ${start}`,
+    ...describeDeletions(report),
+    ...warnings.map(warning => `\n${paint('red', 'WARNING:')} ${warning}`),
+    ...(warnings.length === 0 ? [] : ['']),
+    ...(isMixed === true
+      ? []
+      : ['If the old cluster ran with --archive and --keys-to, add them to this command.']),
+    `start it with: ${startCommand}`,
   ]
   await writeLine(io.stdout, asCalled(io, lines.join('\n')))
 }

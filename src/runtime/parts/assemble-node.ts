@@ -272,6 +272,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
   serveAppends(rpc, served)
   const logCopy = createLogCopy({
     ...served,
+    store,
     self: mesh.peerId,
     rpc,
     clock,

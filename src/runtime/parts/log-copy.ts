@@ -1,7 +1,9 @@
 // Reads the logs of all partitions as they are, entry by entry, whichever nodes hold them: for backups. What is read is
 // committed, and its hash chain is checked; a replica that is damaged is passed over for another.
+import type { Gap } from '../../backup/backup-contents.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
+import { HistoryElsewhere, isLostInArchive } from '../../core/history-elsewhere.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
@@ -12,10 +14,12 @@ import { type Entry, genesisHash, isKnownHash } from '../../raft/entry.ts'
 import type { LeaderWait } from '../../registry/leader-wait.ts'
 import type { Router } from '../../registry/router.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
+import type { LocalStore } from '../../store/store.ts'
 import { nextTurn, pause } from '../../time/waiting.ts'
 
 const headMethod = 'log.head'
 const entriesMethod = 'log.entries'
+const lostMethod = 'log.lost'
 const headTimeoutMs = 10_000
 const fetchTimeoutMs = 5000
 /** Bytes of entries read at a time: a frame, and a short while of this thread. */
@@ -30,6 +34,7 @@ export interface LogCopyInit {
   readonly clock: Clock
   readonly log: Log
   readonly engine: RaftEngine
+  readonly store: Pick<LocalStore, 'fetch'>
   readonly host: AggregateHost
   readonly router: Router
   readonly leaderWait: LeaderWait
@@ -48,13 +53,14 @@ export interface LogCopy {
   /**
    * The committed entries to `throughIndex`, some at a time, each proven by the hash of the one before. `after`: the last one that is known;
    * left out, they begin with the first. Throws UNAVAILABLE when no replica could be read for half a minute, STORE_CORRUPT when all that
-   * can be are damaged.
+   * can be are damaged. With `onGap`, entries that every replica has offloaded to a damaged part of the archive are reported there and skipped.
    */
   entries(
     partition: number,
     throughIndex: number,
     signal: AbortSignal,
     after?: Pick<Entry, 'index' | 'hash'>,
+    onGap?: (gap: Gap) => void,
   ): AsyncGenerator<readonly Entry[]>
   /** Whether the log has this entry, or has lost it, or has another one there. Throws UNAVAILABLE when nobody can say so. */
   has(partition: number, entry: Pick<Entry, 'index' | 'hash'>, signal: AbortSignal): Promise<boolean>
@@ -67,7 +73,59 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
     if (!init.isLocal(partition)) return []
     const to = Math.min(range.throughIndex, engine.status(partition)?.commitIndex ?? 0)
     if (to <= range.afterIndex) return []
-    return engine.group(partition)?.entries(range.afterIndex + 1, to, pageBytes) ?? []
+    try {
+      return engine.group(partition)?.entries(range.afterIndex + 1, to, pageBytes) ?? []
+    } catch (error) {
+      // The entries before an offloaded block are readable, whatever becomes of that block.
+      const throughIndex = error instanceof HistoryElsewhere ? (error.blocks[0]?.firstIndex ?? 0) - 1 : 0
+      if (throughIndex <= range.afterIndex || throughIndex >= to) throw error
+      return entriesHere(partition, { ...range, throughIndex })
+    }
+  }
+
+  /** The entries after this index that this replica has offloaded, and that the archive has lost. Null if there are none. */
+  async function lostHere(partition: number, afterIndex: number): Promise<Gap | null> {
+    try {
+      entriesHere(partition, { afterIndex, throughIndex: afterIndex + 1 })
+      return null
+    } catch (error) {
+      const [block] = error instanceof HistoryElsewhere ? error.blocks : []
+      if (block === undefined) throw error
+      try {
+        await init.store.fetch?.([block])
+        return null
+      } catch (failure) {
+        if (!isLostInArchive(failure)) throw failure
+        const hash = Buffer.from(block.hash).toString('hex')
+        return { partition, firstIndex: afterIndex + 1, lastIndex: block.lastIndex, hash }
+      }
+    }
+  }
+
+  /** What each replica has lost after this index. Null stands for one that has lost nothing there, or does not answer. */
+  async function askWhatIsLost(
+    partition: number,
+    afterIndex: number,
+    signal: AbortSignal,
+  ): Promise<readonly (Gap | null)[]> {
+    const ask = async (peerId: string): Promise<Gap | null> => {
+      if (peerId === self) return await lostHere(partition, afterIndex)
+      if (!init.isConnected(peerId)) return null
+      const body = encodeJson({ partition, afterIndex })
+      return decodeJson<Gap | null>(
+        await rpc.request(peerId, lostMethod, body, { timeoutMs: fetchTimeoutMs, signal }),
+      )
+    }
+    const replicas = new Set([...(init.isLocal(partition) ? [self] : []), ...init.replicasOf(partition)])
+    return await Promise.all(
+      [...replicas].map(peerId =>
+        ask(peerId).catch((error: unknown) => {
+          signal.throwIfAborted()
+          if (!isGlynError(error)) throw error
+          return null
+        }),
+      ),
+    )
   }
 
   rpc.serve(headMethod, async (from, body) => {
@@ -79,6 +137,13 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
     init.checkMember(from)
     const { partition, ...range } = decodeJson<{ readonly partition: number } & Range>(body)
     return encodeEntries({ partition, entries: entriesHere(partition, range) })
+  })
+  rpc.serve(lostMethod, async (from, body) => {
+    init.checkMember(from)
+    const { partition, afterIndex } = decodeJson<{ readonly partition: number; readonly afterIndex: number }>(
+      body,
+    )
+    return encodeJson(await lostHere(partition, afterIndex))
   })
 
   async function readFrom(
@@ -129,11 +194,13 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
         if (clock.now() >= untilMs) throw unreadable(partition, index - 1, last)
       }
     },
-    async *entries(partition, throughIndex, signal, after = { index: 0, hash: genesisHash }) {
+    async *entries(partition, throughIndex, signal, after = { index: 0, hash: genesisHash }, onGap) {
       const damaged = new Map<string, GlynError>()
       let previous = after.hash
       let readAt = clock.now()
       let last: unknown
+      /** A replica that is down may have the entries, so it is waited for once. */
+      let waitsForAll = true
       for (let afterIndex = after.index; afterIndex < throughIndex; ) {
         let page: readonly Entry[] = []
         const others = init.replicasOf(partition).filter(peerId => peerId !== self)
@@ -167,7 +234,22 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
           readAt = clock.now()
           // A backup is not in a hurry: the node's own work comes between two pages.
           await nextTurn(clock)
-        } else if (clock.now() - readAt > giveUpMs) {
+          continue
+        }
+        const isOverdue = clock.now() - readAt > giveUpMs
+        const answers = onGap === undefined ? [] : await askWhatIsLost(partition, afterIndex, signal)
+        const [gap] = answers.filter(answer => answer !== null).sort((a, b) => a.lastIndex - b.lastIndex)
+        if (gap !== undefined && (isOverdue || !waitsForAll || !answers.includes(null))) {
+          waitsForAll &&= !isOverdue
+          afterIndex = Math.min(gap.lastIndex, throughIndex)
+          previous = Buffer.from(gap.hash, 'hex')
+          log.warn(
+            { partition, firstIndex: gap.firstIndex, lastIndex: afterIndex },
+            'backup: skipped entries that are damaged in the archive',
+          )
+          onGap?.({ ...gap, lastIndex: afterIndex })
+          readAt = clock.now()
+        } else if (isOverdue) {
           throw [...damaged.values()][0] ?? unreadable(partition, afterIndex, last)
         } else {
           await pause(clock, retryMs, signal)

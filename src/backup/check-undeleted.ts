@@ -1,0 +1,37 @@
+// An aggregate that `restore --undelete` brings back must come back whole. An archive lacks its events if they were copied after the deletion.
+import type { AggregateKey } from '../core/command.ts'
+import { GlynError, hasCode } from '../core/errors.ts'
+import type { LocalStore } from '../store/store.ts'
+import { nameOf } from './backup-contents.ts'
+
+const pageEvents = 1000
+
+/** Throws INVALID_ARGUMENT. `mayLackEvents` means that the restored partition has entries whose events were removed. */
+export function checkUndeleted(
+  store: Pick<LocalStore, 'readAggregate'>,
+  { aggregate, nextSequence }: { readonly aggregate: AggregateKey; readonly nextSequence: number },
+  place: { readonly partition: number; readonly throughIndex: number; readonly mayLackEvents: boolean },
+): void {
+  const { partition, throughIndex, mayLackEvents } = place
+  const refuse = (why: string, cause?: unknown): GlynError =>
+    new GlynError('INVALID_ARGUMENT', `--undelete ${nameOf(aggregate)}: ${why}`, { cause })
+  const incomplete =
+    'the archive does not have all of its events, because a part of it was written after the deletion. Choose another --at, or restore from an older backup'
+  let sequence = 0
+  try {
+    for (let count = pageEvents; count === pageEvents; ) {
+      const page = store.readAggregate(aggregate, {
+        partition,
+        fromSequence: sequence + 1,
+        throughIndex,
+        limit: pageEvents,
+      })
+      sequence = page.at(-1)?.sequence ?? sequence
+      count = page.length
+    }
+  } catch (error) {
+    throw hasCode(error, 'STORE_CORRUPT') ? refuse(incomplete, error) : error
+  }
+  if (mayLackEvents && sequence + 1 !== nextSequence) throw refuse(incomplete)
+  if (sequence === 0) throw refuse('it had no events yet at the restore point. Choose a later --at')
+}
