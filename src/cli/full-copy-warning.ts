@@ -1,8 +1,8 @@
 // Warns before a command takes away the last node that keeps all events, while other nodes offload theirs to the archive.
 import type { MemberStatus, NodeStatus } from '../api/node-api.ts'
 import type { ControlClient } from '../client/control-client.ts'
-import { levelForFullCopies } from '../cluster/full-copy.ts'
 import { hasCode } from '../core/errors.ts'
+import { levelForFullCopies } from '../core/level.ts'
 import { createPaint, type Io, writeLine } from './io.ts'
 
 type Status = Pick<NodeStatus, 'cluster' | 'members'>

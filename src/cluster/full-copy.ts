@@ -1,12 +1,9 @@
 // Keeps a full copy of every partition on a disk. A node with `--keep-local` offloads old events to the archive, and relies on a voter
 // that keeps all of them. Pure, so every member computes the same placement from the same state.
-import { levelOf } from '../core/level.ts'
+import { levelForFullCopies, levelOf } from '../core/level.ts'
 import { oddAtMost } from '../core/placement.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import { type ClusterNode, type ClusterState, members } from './cluster-state.ts'
-
-/** Members that understand this level record `oldEvents`, and take it into account when they place replicas. */
-export const levelForFullCopies = 5
 
 /**
  * False while a member runs an older release: as the controller's leader, it would move the replicas back. Placement writes nothing that

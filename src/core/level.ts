@@ -6,6 +6,9 @@ import { GlynError } from './errors.ts'
 /** What the first release, 0.1.0, reads. It knows of no levels: whoever says nothing understands this one. */
 export const firstLevel = 1
 
+/** Members that understand this level record whether they offload old events, and place replicas accordingly (`cluster/full-copy.ts`). */
+export const levelForFullCopies = 5
+
 /** Of whatever may have been said or written by the first release. */
 export const levelOf = ({ level }: { readonly level?: number }): number => level ?? firstLevel
 

@@ -305,7 +305,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
   {
     name: 'archive',
     holds: 'The archive has everything but the last seconds',
-    promisedIn: ['moving.md'],
+    promisedIn: ['key-copies.md', 'object-storage.md', 'moving.md'],
     kind: 'backup',
     severity: 'warning',
     patienceMs: 60_000,
@@ -337,7 +337,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
   {
     name: 'old-events',
     holds: 'Events that rest in the archive only are whole there, and can be read',
-    promisedIn: ['moving.md', 'operations.md'],
+    promisedIn: ['archive-repair.md', 'moving.md', 'operations.md'],
     kind: 'backup',
     severity: 'warning',
     toldWithinMs: clusterLookMs,
@@ -460,7 +460,7 @@ export const testedPromises: readonly TestedPromise[] = [
   {
     name: 'backups-are-whole',
     holds: 'What a backup or an export contains comes back as it was, or is refused',
-    promisedIn: ['moving.md'],
+    promisedIn: ['restore.md', 'moving.md'],
     tests: [
       'test/backup/backup-cluster.long.ts',
       'test/backup/backup-file.test.ts',

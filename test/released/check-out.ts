@@ -22,14 +22,14 @@ export interface Checkout {
   close(): void
 }
 
-/** Compares the lock files of two checkouts. The version of the project itself changes with every release and installs nothing. */
-export function hasSamePackages(one: string, other: string): boolean {
-  const packagesOf = (folder: string): object => {
-    const lock = readFileSync(join(folder, 'package-lock.json'), 'utf8')
-    const { packages } = JSON.parse(lock) as { readonly packages: Readonly<Record<string, object>> }
-    return { ...packages, '': { ...packages[''], version: null } }
-  }
-  return isDeepStrictEqual(packagesOf(one), packagesOf(other))
+/** Whether the checkout `here` installs every package of the checkout `other`. The project's own version and additional packages do not matter. */
+export function hasPackagesOf(other: string, here: string): boolean {
+  const packagesOf = (folder: string): Readonly<Record<string, object>> =>
+    JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8')).packages
+  const installed = packagesOf(here)
+  return Object.entries(packagesOf(other)).every(
+    ([path, locked]) => path === '' || isDeepStrictEqual(locked, installed[path]),
+  )
 }
 
 /** Of a release, such as 0.1.0, or of any commit. Throws when git does not know it. Installs its packages if they are others than those of this checkout. */
@@ -43,7 +43,7 @@ export function checkOut(revision: string): Checkout {
   const close = (): void => rmSync(folder, { recursive: true, force: true })
   try {
     execFileSync('tar', ['-x', '-C', folder], { input: git('archive', commit) })
-    if (hasSamePackages(folder, repository))
+    if (hasPackagesOf(folder, repository))
       symlinkSync(join(repository, 'node_modules'), join(folder, 'node_modules'))
     else execFileSync('npm', ['ci'], { cwd: folder, stdio: 'inherit' })
   } catch (error) {

@@ -1,9 +1,8 @@
 // Checks that events which this node has offloaded to the archive still have a full copy on a voter's disk.
 
 import type { ClusterNode } from '../../cluster/cluster-state.ts'
-import { levelForFullCopies } from '../../cluster/full-copy.ts'
 import { formatIds } from '../../core/format.ts'
-import { levelOf } from '../../core/level.ts'
+import { levelForFullCopies, levelOf } from '../../core/level.ts'
 import { peerIdOf, type ReplicaId } from '../../core/replica-id.ts'
 import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'

@@ -4,8 +4,8 @@ import { hasCode } from '../../core/errors.ts'
 import { type DerivedTable, findDamagedTables, rebuildTables } from './derived-tables.ts'
 import type { PackingFault } from './packer.ts'
 import { isCorrupt } from './sqlite-errors.ts'
-import type { SqliteWriter, SqliteWriterOptions } from './sqlite-writer.ts'
 import { type LockWaiting, prepareTransaction, waitNoLonger } from './write-transaction.ts'
+import type { SqliteWriter, SqliteWriterOptions } from './writer-interface.ts'
 
 /** A check reads all derived tables. If it found nothing, the damage is elsewhere, and only a failed call starts the next one sooner. */
 const checkAgainMs = 60_000
