@@ -208,6 +208,11 @@ const commands: readonly { readonly name: string; readonly summary: string; read
     load: async context => (await import('./commands/restore.ts')).createRestoreCommand(context),
   },
   {
+    name: 'lost-events',
+    summary: 'list and release aggregates that a restore from a damaged archive has quarantined',
+    load: async context => (await import('./commands/lost-events.ts')).createLostEventsCommand(context),
+  },
+  {
     name: 'init',
     summary: 'make a config folder to start from',
     load: async context => (await import('./commands/init.ts')).createInitCommand(context),

@@ -9,7 +9,7 @@ import type { LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
 import { archiveAsBackup } from '../../src/backup/archive/read-archive.ts'
 import { repairObject } from '../../src/backup/archive/repair-object.ts'
-import { removedSince } from '../../src/backup/backup-contents.ts'
+import { removalWarnings } from '../../src/backup/backup-contents.ts'
 import { restoreBackup } from '../../src/backup/restore-backup.ts'
 import { openStoppedSource } from '../../src/backup/stopped-source.ts'
 import { silentLog } from '../../src/core/log.ts'
@@ -187,7 +187,9 @@ t.test(
         signal,
       })
     t.testdir()
-    t.match(removedSince(await restore('one')), [/^Not brought back: 1/, /may lack events.*written again at/])
+    const restored = await restore('one')
+    t.equal(restored.leftOut.length, 1)
+    t.match(removalWarnings(restored), [/may lack events.*written again at/])
     const source = openStoppedSource(join(t.testdirName, 'one'))
     const events = await gather(source.events({ from: '', types: null, signal }))
     source.close()

@@ -110,7 +110,7 @@ t.test('a damaged object is read less and less often, however many want it', asy
   const folder = join(node.place, clusterId, '0001')
   const object = join(folder, readdirSync(folder).sort()[0] ?? '')
   const whole = readFileSync(object)
-  writeFileSync(object, whole.subarray(0, -40))
+  writeFileSync(object, whole.subarray(0, 100))
   let nowMs = 0
   let reads = 0
   const timers = new Map<() => void, number>()

@@ -14,6 +14,8 @@ import { createOneAtATime, nextTurn, withHardDeadline } from '../../time/waiting
 import { type ArchiveReader, damagedPlaceOf, forwards, ignoreDamage, readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
 import { framesOf, type Increment, type Place } from './increment.ts'
+import { salvageBlocks } from './salvage-blocks.ts'
+import { salvagingReader } from './salvaging-reader.ts'
 
 /** Whoever waits for old events is told after this long that they cannot be had now. What was begun goes on, for the next who asks. */
 const waitMsMax = 10_000
@@ -55,7 +57,7 @@ export function createBlockFetch(init: {
   /** By number: blocks that were not whole there, or met a damaged page here. Until then, whoever wants one is told so without another look. */
   const damaged = new Map<
     number,
-    { readonly why: string; readonly pauseMs: number; readonly untilMs: number }
+    { readonly why: string; readonly pauseMs: number; readonly untilMs: number; readonly isLost: boolean }
   >()
   const turns = createOneAtATime()
   let waiting = 0
@@ -83,12 +85,8 @@ export function createBlockFetch(init: {
     const left = [...blocks].sort(byPlace)
     const ready: ProvenBlock[] = []
     const write = (): Promise<void> => keep(ready.splice(0))
-    const take = async (
-      within: ArchiveReader,
-      from: Place,
-      blocks: readonly ElsewhereBlock[],
-    ): Promise<void> => {
-      for await (const { block, entries } of blocksFrom(within, { from, blocks, clock })) {
+    const take = async (found: ReturnType<typeof blocksFrom>): Promise<void> => {
+      for await (const { block, entries } of found) {
         const proven = chained(block, withEnd(block, entries, init.blocks), archive.location)
         left.splice(
           left.findIndex(({ number }) => number === block.number),
@@ -103,7 +101,7 @@ export function createBlockFetch(init: {
         const from = { series: first.series, number: first.increment }
         let fault: GlynError | undefined
         try {
-          await take(opened, from, left)
+          await take(blocksFrom(opened, { from, blocks: left, clock }))
         } catch (error) {
           if (!hasCode(error, 'FILE_DAMAGED')) throw error
           fault = error
@@ -128,7 +126,8 @@ export function createBlockFetch(init: {
         for (const all = [...opened.series()]; all.includes(from.series); all.pop()) {
           const within = { ...opened, series: () => all }
           try {
-            await take(within, from, [{ ...block, series: from.series, increment: from.number }])
+            const blocks = [{ ...block, series: from.series, increment: from.number }]
+            await take(blocksFrom(within, { from, blocks, clock }))
             if (!left.includes(block)) return
           } catch (again) {
             if (!hasCode(again, 'FILE_DAMAGED')) throw again
@@ -136,15 +135,22 @@ export function createBlockFetch(init: {
         }
       }
       // Where nothing is mounted, it costs nothing to look again.
-      if (opened.series().length > 0) noteDamage(block.number, error)
-      throw error
+      if (opened.series().length === 0) throw error
+      // A block is verified by its own hash, so the intact parts of a damaged object can serve it. The blocks that begin in the same increment are
+      // settled with it, because each search above downloads the damaged object several times.
+      const from = { series: block.series, number: block.increment }
+      const neighbors = left.filter(one => one.series === from.series && one.increment === from.number)
+      const salvaging = salvagingReader(opened, { store: archive, signal: closed })
+      await take(salvageBlocks(salvaging, from, neighbors)).catch(ignoreDamage)
+      for (const one of neighbors) if (left.includes(one)) noteDamage(one.number, error)
+      if (left.includes(block)) throw error
     }
   }
 
-  function noteDamage(number: number, { message: why }: Error): void {
+  function noteDamage(number: number, { message: why, code }: GlynError): void {
     const before = damaged.get(number)?.pauseMs
     const pauseMs = before === undefined ? firstPauseMs : Math.min(2 * before, damagedMsMax)
-    damaged.set(number, { why, pauseMs, untilMs: clock.now() + pauseMs })
+    damaged.set(number, { why, pauseMs, untilMs: clock.now() + pauseMs, isLost: code === 'FILE_DAMAGED' })
   }
 
   async function keep(blocks: readonly ProvenBlock[]): Promise<void> {
@@ -203,8 +209,8 @@ export function createBlockFetch(init: {
     return `old events rest in the archive ${holder} only, and cannot be read ${where} now: ${why}`
   }
   /** One that `isArchiveFailure` knows. */
-  const unavailable = (why: string, cause?: unknown): GlynError =>
-    new GlynError('UNAVAILABLE', textOf(why), { cause, details: { archive: archive.location } })
+  const unavailable = (why: string, cause?: unknown, details: object = {}): GlynError =>
+    new GlynError('UNAVAILABLE', textOf(why), { cause, details: { archive: archive.location, ...details } })
 
   return {
     problem: () => problem,
@@ -214,6 +220,8 @@ export function createBlockFetch(init: {
       if (damage !== undefined) {
         throw unavailable(
           `${damage.why}; it is looked for again in ${formatDuration(Math.max(1000, damage.untilMs - clock.now()))}`,
+          undefined,
+          { isLost: damage.isLost },
         )
       }
       begin(blocks)
