@@ -107,11 +107,11 @@ t.test('a user starts a node with an archive, and restores it', { timeout: 120_0
     err: `is a folder; allowed: a backup, or an archive: ${archive}`,
   })
   t.match(await run('backup', 'verify', archive), { code: 0, out: /is whole: .* entries/ })
+  const [cluster = ''] = readdirSync(place).filter(name => !name.startsWith('.'))
   const again = await serveNode(t, join(folder, 'new'), { archive })
   t.equal((await again.node.loadAggregate('counter', 'b')).sequence, 1)
   await again.close()
 
-  const [cluster = ''] = readdirSync(place).filter(name => !name.startsWith('.'))
   const last = join(
     place,
     cluster,
@@ -122,5 +122,5 @@ t.test('a user starts a node with an archive, and restores it', { timeout: 120_0
   )
   const bytes = readFileSync(last)
   writeFileSync(last, bytes.fill(0, bytes.length - 30, bytes.length - 10))
-  t.match(await run('backup', 'verify', archive), { code: 1, err: /damaged|checksum/ })
+  t.match(await run('backup', 'verify', archive, '--cluster', cluster), { code: 1, err: /damaged|checksum/ })
 })

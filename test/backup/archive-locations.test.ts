@@ -146,3 +146,40 @@ for (const [part, offset] of [
         }
       }),
     )
+
+t.test('with archiveAlone, the intact increments of a damaged newest object stay restorable', t =>
+  onVirtualTime(t, async world => {
+    const options = {
+      ...withArchive,
+      handlers: [],
+      partitions: 1,
+      compressAfter: 10,
+      keepLocalMs: 1000,
+      archiveAlone: true,
+    }
+    const pace = { blocks: { charactersMin: 600 }, newestEntries: 10 }
+    let node = await world.start('a', options, pace)
+    await world.until(async () => {
+      if (incrementNames(world).some(name => name.endsWith('1-0000000008'))) return true
+      await pay(node, 40)
+      await world.advance(10_000)
+      return false
+    }, 'eight increments are merged')
+    await world.advance(1000)
+    const events = await restoredEvents(world)
+    world.kill('a')
+    const [name = '', ...others] = incrementNames(world)
+    t.same(others, [])
+    const bucket = world.bucket(location)
+    const intact = bucket.objects.get(name) ?? Buffer.alloc(0)
+    // The bit is in the entries of the second increment, which the node has offloaded.
+    bucket.flipBit(name, intact.indexOf('{"number":3') - 40)
+    node = await world.start('a', options, pace)
+    await node.execute('till', 'new', { type: 'Pay', data: {} })
+    await world.advance(90_000)
+    t.match(world.logs.join('\n'), 'Series 2 continues from increment 8 of series 1')
+    t.match(incrementNames(world).join(), '/0002/0000000001-0000000001')
+    bucket.objects.set(name, intact)
+    t.equal(await restoredEvents(world), events + 1)
+  }),
+)

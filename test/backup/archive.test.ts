@@ -5,6 +5,7 @@ import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 import { growingLog, memoryPlace, restored, startArchiver, tokenOf } from './some-archive.ts'
 
 const pause = (ms: number) => new Promise(resolve => setTimeout(resolve, ms))
@@ -242,6 +243,23 @@ t.test('a place that hangs gets one call, and is told as late', async t => {
   await archiver.work()
   t.match(archiver.state(), { problem: null, restorePoint: String })
 })
+
+t.test('a listing may take longer than the deadline of a call while its pages keep arriving', t =>
+  onVirtualTime(t, async ({ clock, advance }) => {
+    const place = memoryPlace()
+    const { list } = place
+    place.list = async (prefix, signal, options) => {
+      for (let page = 0; page < 5; page += 1) {
+        await advance(60_000)
+        options?.onProgress?.()
+      }
+      return await list(prefix, signal, options)
+    }
+    const archiver = startArchiver(place, growingLog(), { clock })
+    await archiver.work()
+    t.match(archiver.state(), { problem: null, restorePoint: String })
+  }),
+)
 
 t.test('who does not lead writes nothing', async t => {
   const place = memoryPlace()

@@ -3,9 +3,10 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import { formatIds } from '../../core/format.ts'
 import type { Positions } from '../../core/position.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
-import { highestNumber } from './archive-names.ts'
-import { type ArchiveReader, backwards } from './archive-series.ts'
+import { highestNumber, objectsWith } from './archive-names.ts'
+import { type ArchiveReader, backwards, ignoreDamage } from './archive-series.ts'
 import type { End, Ends, Increment, Place } from './increment.ts'
+import { salvageObject } from './salvage-object.ts'
 import type { WriterContext } from './writer-context.ts'
 
 /** The wait for an offloaded entry, which may be in a damaged object and never arrive. */
@@ -44,7 +45,11 @@ export async function findTail(
   const series = archive.series().at(-1) ?? 0
   const end = { series, number: highestNumber(archive.objects(series)) }
   const offloaded = (await context.offloaded?.()) ?? new Map<number, End>()
-  const last = forkAt === null ? null : await lastMatching(context, archive, forkAt ?? end, offloaded)
+  const intact = forkAt === null ? null : await lastMatching(context, archive, forkAt ?? end, offloaded)
+  const needsOffloaded = lagOf(intact?.increment.ends ?? new Map(), positionsOf(offloaded)) > 0
+  const salvaged =
+    needsOffloaded && forkAt === undefined ? await lastSalvaged(context, archive, end, offloaded) : null
+  const last = salvaged ?? intact
   const { increment, place = null, match = 'yes' } = last ?? {}
   const ends = increment?.ends ?? new Map<number, End>()
   const madeAtMs = increment === undefined ? 0 : Date.parse(increment.madeAt)
@@ -52,7 +57,7 @@ export async function findTail(
   const lost = await lostEntries(context, ends, offloaded)
 
   const isEnd = place?.series === end.series && place.number === end.number
-  if (increment !== undefined && isEnd && forkAt === undefined && lost.size === 0) {
+  if (increment !== undefined && isEnd && forkAt === undefined && salvaged === null && lost.size === 0) {
     const { after, point } = increment
     return { tail: { ...end, after, ends, madeAtMs, point, isStored: true }, match, restorePoint }
   }
@@ -82,17 +87,40 @@ export async function findTail(
   return { tail, match, restorePoint }
 }
 
+interface Candidate {
+  readonly place: Place
+  readonly increment: Increment
+  readonly match: FoundTail['match']
+}
+
 async function lastMatching(
   context: WriterContext,
   archive: ArchiveReader,
   from: Place,
   offloaded: Ends,
-): Promise<{ place: Place; increment: Increment; match: FoundTail['match'] } | null> {
+): Promise<Candidate | null> {
   for await (const { place, increment } of backwards(archive, from)) {
     const match = await matchesHistory(context, increment.ends, offloaded)
     if (match !== 'no') return { place, increment, match }
   }
   return null
+}
+
+/** The last intact increment within a damaged newest object. A new series that skipped the object would drop entries that only it has. */
+async function lastSalvaged(
+  context: WriterContext,
+  archive: ArchiveReader,
+  end: Place,
+  offloaded: Ends,
+): Promise<Candidate | null> {
+  const [object] = objectsWith(archive.objects(end.series), end.number)
+  if (object === undefined || (await archive.read(end).catch(ignoreDamage)) !== null) return null
+  const bytes = await context.store.read(object.name, context.closed)
+  const increments = bytes === null ? [] : await salvageObject(bytes, object)
+  const increment = increments.findLast(({ packed }) => packed.length > 0)
+  if (increment === undefined) return null
+  const match = await matchesHistory(context, increment.ends, offloaded)
+  return match === 'no' ? null : { place: { series: end.series, number: increment.number }, increment, match }
 }
 
 /** Checks that the cluster's logs contain these entries. Throws UNAVAILABLE if no partition answers. */
