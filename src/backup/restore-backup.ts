@@ -17,13 +17,13 @@ import type { Entry } from '../raft/entry.ts'
 import { entryBytes } from '../raft/entry-bytes.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import { hashEntry } from '../store/hash-entry.ts'
-import type { KeyStore } from '../store/key-store.ts'
 import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore, PartitionWrite } from '../store/store.ts'
 import { syncDirectory } from '../store/sync-directory.ts'
 import type { BackupHeader, BackupSummary } from './backup-contents.ts'
 import { checkUndeleted } from './check-undeleted.ts'
 import { createGapFiller } from './fill-gaps.ts'
+import type { KeyAudit } from './keys/key-audit.ts'
 import { chainEntries, removedPayload, restoredPayload } from './own-entries.ts'
 import type { AffectedAggregate, LossPlan } from './plan-loss.ts'
 import { readBackup } from './read-backup.ts'
@@ -38,8 +38,8 @@ export interface RestoreOptions {
   readonly onProgress?: (header: BackupHeader, entries: number) => void
   /** Reads the same history in advance. Without it, a history with gaps is refused. */
   readonly planLoss?: (() => Promise<LossPlan>) | undefined
-  /** The keys of encrypted data, by the id of the cluster that the backup is of. */
-  readonly loadKeys?: (cluster: string, into: KeyStore) => Promise<unknown>
+  /** Checks the keys of encrypted events, and supplies them. */
+  readonly keys?: KeyAudit
 }
 
 export interface RestoreSummary extends BackupSummary {
@@ -140,7 +140,7 @@ async function fill(
     const { peerId } = identity
     const own = { store, peerId, clusterId: uuidv7(), timeMs: Date.now() }
     const summary = await fillStore(source, name, { ...options, ...own })
-    await options.loadKeys?.(summary.cluster.clusterId, opened.keys)
+    await options.keys?.installInto(opened.keys)
     return summary
   } finally {
     await opened.close()
@@ -168,6 +168,7 @@ export async function fillStore(
   let count = 0
   for await (const part of readBackup(source, name)) {
     signal.throwIfAborted()
+    await options.keys?.take(part, signal)
     if (part.type === 'header') header = part.header
     else if (part.type === 'gap') {
       for (const entries of filler.fill(part.gap)) await writer.add(part.gap.partition, entries)

@@ -11,6 +11,8 @@ import { toFileError } from './run-export.ts'
 
 export interface BackupProgress {
   readonly onProgress?: (header: BackupHeader, entries: number) => void
+  /** Reading continues when it has finished. */
+  readonly onPart?: (part: BackupPart) => Promise<void> | void
 }
 
 /** Throws INVALID_ARGUMENT when the file is there, or another backup writes it meanwhile; what fails leaves no file. */
@@ -81,14 +83,13 @@ export async function readToEnd(
   name: string,
   options: BackupProgress & {
     readonly onBytes?: (bytes: Buffer) => Promise<void>
-    readonly onPart?: (part: BackupPart) => void
   },
 ): Promise<BackupSummary> {
   let header: BackupHeader | null = null
   let count = 0
   let summary: BackupSummary | null = null
   for await (const part of readBackup(source, name, options)) {
-    options.onPart?.(part)
+    await options.onPart?.(part)
     if (part.type === 'header') header = part.header
     else if (part.type === 'end') summary = part.summary
     else if (part.type === 'entries') count += part.entries.length

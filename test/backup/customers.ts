@@ -1,5 +1,6 @@
 // A cluster on virtual time whose customers have encrypted events, with an archive and a key copy.
 import type { GlynNode } from '../../src/api/glyn-node.ts'
+import type { NodeApi } from '../../src/api/node-api.ts'
 import { loadKeyCopy } from '../../src/backup/keys/read-key-copy.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { referenceOf } from '../../src/store/event-cipher.ts'
@@ -20,7 +21,7 @@ export const customer = defineAggregate({
 export const locations = { archive: 's3://archive', keys: 's3://keys' }
 export const withKeyCopy = { aggregates: [customer], archive: locations.archive, keysTo: locations.keys }
 
-export const note = (node: GlynNode, id: string, text = `secret of ${id}`) =>
+export const note = (node: NodeApi, id: string, text = `secret of ${id}`) =>
   node.execute('customer', id, { type: 'Note', data: { text } })
 
 export const archiveOf = async (node: GlynNode) => (await node.status()).archive

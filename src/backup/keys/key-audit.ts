@@ -9,6 +9,7 @@ import type { KeyStore, KnownKeys } from '../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import type { ObjectStore } from '../archive/object-store.ts'
+import type { BackupPart } from '../backup-contents.ts'
 import { type LoadedKeyCopy, listKeyCopies, loadKeyCopy } from './read-key-copy.ts'
 
 const namedAggregatesMax = 10
@@ -51,8 +52,14 @@ export class KeyAudit {
     this.#source = source
   }
 
-  /** Loads the keys of the cluster. Call it before the first entries. */
-  async begin(cluster: string, signal: AbortSignal): Promise<void> {
+  /** Takes the parts of a backup in order. Throws ENTITY_NOT_FOUND at the first encrypted event if the location has no keys of the cluster. */
+  async take(part: BackupPart, signal: AbortSignal): Promise<void> {
+    if (part.type === 'header') await this.#load(part.header.cluster.clusterId, signal)
+    if (part.type === 'entries') await this.#add(part.partition, part.entries, signal)
+    if (part.type === 'end') await this.#retryMissing(signal)
+  }
+
+  async #load(cluster: string, signal: AbortSignal): Promise<void> {
     if (this.#source === undefined) return
     const join: KeyStore['join'] = page => {
       this.#pages.push(page)
@@ -61,8 +68,7 @@ export class KeyAudit {
     this.#copy = await loadKeyCopy(this.#source, { cluster, into: { join }, signal })
   }
 
-  /** Throws ENTITY_NOT_FOUND at the first encrypted event if the location has no keys of the cluster. */
-  async add(partition: number, entries: readonly Entry[], signal: AbortSignal): Promise<void> {
+  async #add(partition: number, entries: readonly Entry[], signal: AbortSignal): Promise<void> {
     for (const { kind, index, payload } of entries) {
       // Searching the bytes is cheaper than decoding every record.
       if (
@@ -82,12 +88,15 @@ export class KeyAudit {
     )
   }
 
-  async finish(signal: AbortSignal): Promise<KeyAuditReport> {
+  async #retryMissing(signal: AbortSignal): Promise<void> {
     if (this.#copy !== null && this.#unreadable.size > 0) {
       // A running cluster copies keys a moment after their events.
-      await this.begin(this.#copy.cluster, signal)
+      await this.#load(this.#copy.cluster, signal)
       for (const [id, { first }] of this.#unreadable) if (this.#canOpen(first)) this.#unreadable.delete(id)
     }
+  }
+
+  report(): KeyAuditReport {
     const copy =
       this.#copy === null || this.#source === undefined
         ? null

@@ -3,11 +3,13 @@ import { resolve } from 'node:path'
 import { Command } from 'commander'
 import type { BackupHeader, BackupSummary } from '../../backup/backup-contents.ts'
 import { type BackupName, nameBackup, pruneBackups } from '../../backup/backup-series.ts'
+import { KeyAudit, type KeyAuditReport } from '../../backup/keys/key-audit.ts'
 import { readToEnd, saveBackup, verifyBackup } from '../../backup/save-backup.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { type ArchivedFlags, openArchived } from '../archived.ts'
+import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { entriesIn } from '../entries-in.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
+import { describeKeys, keyFaults } from '../key-report.ts'
 import { createProgressBar } from '../progress-bar.ts'
 import { createReadProgress, type ReadProgress } from '../read-progress.ts'
 import { describeTime, headerWarnings, listAggregates, listRanges } from '../restore-report.ts'
@@ -104,12 +106,24 @@ function createVerifyCommand({ io }: CommandContext): Command {
     .argument('<file>', 'the backup, or the place of an archive')
     .option('--at <time>', 'of an archive: up to then (default: the newest restore point)')
     .option('--cluster <id>', 'of an archive: which cluster, if it has several')
+    .option('--keys <location>', 'also checks that this key copy (--keys-to) decrypts every encrypted event')
     .option('--json', 'one JSON object')
     .action(async (file: string, _flags: object, command: Command) => {
-      const flags = command.optsWithGlobals<{ json?: boolean } & ArchivedFlags>()
+      const flags = command.optsWithGlobals<{ json?: boolean; keys?: string } & ArchivedFlags>()
       const progress = createReadProgress(io, 'verify', { isJson: flags.json })
-      const summary = await verify(io, file, flags, progress).finally(progress.stop)
-      await tell(io, file, { flags, summary, what: 'whole' })
+      const audit = new KeyAudit(
+        flags.keys === undefined ? undefined : await openLocation(flags.keys, progress),
+      )
+      const summary = await verify(io, file, flags, { progress, audit }).finally(progress.stop)
+      const keys = audit.report()
+      const faults = keyFaults(keys)
+      if (faults.length > 0)
+        throw new GlynError(
+          'FILE_DAMAGED',
+          [`${file} is intact, but its key copy is not.`, ...faults].join('\n'),
+          { details: { keys } },
+        )
+      await tell(io, file, { flags, summary, what: 'whole', keys })
     })
 }
 
@@ -118,14 +132,15 @@ async function verify(
   io: Io,
   file: string,
   flags: ArchivedFlags,
-  progress: ReadProgress,
+  { progress, audit }: { readonly progress: ReadProgress; readonly audit: KeyAudit },
 ): Promise<BackupSummary> {
   const path = resolve(io.cwd, file)
   const { onProgress } = progress
   const openPoint = await openArchived(file, path, flags, progress)
   if (openPoint === null) {
     progress.onPhase('verifying')
-    const summary = await verifyBackup(path, { onProgress })
+    const { signal } = new AbortController()
+    const summary = await verifyBackup(path, { onProgress, onPart: part => audit.take(part, signal) })
     if (summary.lostRanges === undefined) return summary
     throw damageError(
       `${file} is intact but incomplete, because the archive was damaged when the backup was made.`,
@@ -138,7 +153,10 @@ async function verify(
     const read = async (skipsDamage: boolean): Promise<BackupSummary> => {
       const point = await openPoint({ signal, skipsDamage, onDamage: message => damage.add(message) })
       progress.onPhase(skipsDamage ? 'looking for more damage' : 'verifying')
-      return await readToEnd(point(), file, { onProgress })
+      return await readToEnd(point(), file, {
+        onProgress,
+        ...(skipsDamage ? {} : { onPart: part => audit.take(part, signal) }),
+      })
     }
     try {
       return await read(false)
@@ -215,11 +233,13 @@ async function tell(
     summary,
     what,
     removed,
+    keys,
   }: {
     readonly flags: { readonly json?: boolean }
     readonly summary: BackupSummary
     readonly what: string
     readonly removed?: readonly string[]
+    readonly keys?: KeyAuditReport
   },
 ): Promise<void> {
   const output = file === '-' ? io.stderr : io.stdout
@@ -229,6 +249,7 @@ async function tell(
       file,
       ...summary,
       warnings,
+      ...(keys === undefined ? {} : { keys }),
       ...(removed === undefined ? {} : { removed }),
     })
   const { cluster, takenAt, bytes, entries, events, commands, hash, token } = summary
@@ -240,6 +261,7 @@ async function tell(
     `holds    ${events} events of ${commands} commands`,
     `hash     ${hash}`,
     `token    ${token}`,
+    ...(keys === undefined ? [] : describeKeys(keys)),
     ...(removed === undefined || removed.length === 0 ? [] : [`removed  ${removed.join(', ')}`]),
     ...(deleted.length === 0
       ? []

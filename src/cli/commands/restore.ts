@@ -4,7 +4,7 @@ import { access, constants } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Command } from 'commander'
 import type { ArchivedPoint } from '../../backup/archive/read-archive.ts'
-import { loadKeyCopy } from '../../backup/keys/read-key-copy.ts'
+import { KeyAudit, type KeyAuditReport } from '../../backup/keys/key-audit.ts'
 import { planLoss } from '../../backup/plan-loss.ts'
 import { type RestoreSummary, restoreBackup } from '../../backup/restore-backup.ts'
 import { toFileError } from '../../backup/run-export.ts'
@@ -13,6 +13,7 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
+import { describeKeys, describeOldKeys, keyWarnings } from '../key-report.ts'
 import { createReadProgress, type ReadProgress } from '../read-progress.ts'
 import { quoted } from '../report-failure.ts'
 import { describeDeletions, describeTime, headerWarnings, lossWarnings } from '../restore-report.ts'
@@ -43,6 +44,7 @@ interface RestoreFlags extends ArchivedFlags {
 
 interface Report extends RestoreSummary {
   readonly dataDir: string
+  readonly keys: KeyAuditReport
   readonly warnings: readonly string[]
   readonly startCommand: string
 }
@@ -54,7 +56,10 @@ export function createRestoreCommand({ io }: CommandContext): Command {
     .requiredOption('--data-dir <dir>', 'the directory to make')
     .option('--at <time>', 'of an archive: as it was then (default: the newest restore point)')
     .option('--cluster <id>', 'of an archive: which cluster, if it has several')
-    .option('--keys <place>', 'with the keys of encrypted data that --keys-to has copied there')
+    .option(
+      '--keys <place>',
+      'also restores the encryption keys from this location (the --keys-to of the cluster)',
+    )
     .option(
       '--undelete <type/id>',
       'of an archive: also restores this aggregate, which was deleted after --at; repeat it for more',
@@ -99,7 +104,7 @@ async function restore(io: Io, file: string, flags: RestoreFlags, progress: Read
       'INVALID_ARGUMENT',
       '--skip-damaged reads the backup twice. Save it to a file, and name that file',
     )
-  const keys = flags.keys === undefined ? undefined : await openLocation(flags.keys, progress)
+  const audit = new KeyAudit(flags.keys === undefined ? undefined : await openLocation(flags.keys, progress))
   const damage = new Set<string>()
   try {
     // Before anything is made.
@@ -125,14 +130,17 @@ async function restore(io: Io, file: string, flags: RestoreFlags, progress: Read
         planLoss: skipsDamage
           ? () => planLoss(read('looking for damage'), name, { signal, onProgress })
           : undefined,
-        ...(keys === undefined
-          ? {}
-          : { loadKeys: (cluster, into) => loadKeyCopy(keys, { cluster, into, signal }) }),
+        keys: audit,
       })
     })
-    const warnings = [...headerWarnings(summary), ...lossWarnings(summary, skipsDamage ? [...damage] : [])]
+    const keys = audit.report()
+    const warnings = [
+      ...headerWarnings(summary),
+      ...lossWarnings(summary, skipsDamage ? [...damage] : []),
+      ...keyWarnings(keys),
+    ]
     const startCommand = startCommandOf(summary, flags, openPoint === null ? undefined : file)
-    return { dataDir, ...summary, warnings, startCommand }
+    return { dataDir, ...summary, keys, warnings, startCommand }
   } catch (error) {
     const isGap =
       hasCode(error, 'FILE_DAMAGED') && (error.details as { isGap?: true } | undefined)?.isGap === true
@@ -175,7 +183,9 @@ async function tell(io: Io, directory: string, report: Report): Promise<void> {
     `cluster  ${clusterId} (was ${cluster.clusterId})`,
     `hash     ${hash}`,
     `token    ${token}`,
+    ...describeKeys(report.keys),
     ...describeDeletions(report),
+    ...describeOldKeys(report.keys),
     ...warnings.map(warning => `\n${paint('red', 'WARNING:')} ${warning}`),
     ...(warnings.length === 0 ? [] : ['']),
     ...(isMixed === true
