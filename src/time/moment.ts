@@ -44,7 +44,8 @@ const zones: Readonly<Record<string, number>> = {
 /** Milliseconds since 1970 UTC, or what is wrong with it. Without an offset it is UTC, whatever the zone of this machine is. */
 function readMoment(given: string): number | string {
   const text = given.trim()
-  const parts = momentPattern.exec(withNumbers(text))?.groups
+  // The pattern has adjacent optional spaces, so it would backtrack in cubic time on a long run of them.
+  const parts = momentPattern.exec(withNumbers(text).replace(/\s+/g, ' '))?.groups
   if (parts === undefined) return /^\+?\d{5,}-/.test(text) ? tooLate : ''
   // `GMT+0100 (CET)` says it twice; `(CET)` alone would be passed over.
   if (parts['stated'] === '' && parts['remark'] !== undefined) return ', whose zone stands in brackets'
