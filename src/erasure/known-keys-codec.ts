@@ -29,7 +29,8 @@ function parseKey(value: unknown): SubjectKey {
   if (!isReference(subject)) throw invalid('subject')
   const { type, id: aggregateId } = (aggregate ?? {}) as SubjectKey['aggregate']
   checkAggregateKey({ type, id: aggregateId })
-  const bytes = key === null ? null : new Uint8Array(Buffer.from(String(key), 'base64url'))
+  if (key !== null && typeof key !== 'string') throw invalid('key')
+  const bytes = key === null ? null : new Uint8Array(Buffer.from(key, 'base64url'))
   if (bytes !== null && bytes.length !== keyBytes) throw invalid('key')
   return { id, subject, aggregate: { type, id: aggregateId }, key: bytes }
 }

@@ -70,12 +70,22 @@ export interface KeyObjectContent {
 export function decodeKeyObject(bytes: Buffer): KeyObjectContent {
   const lines = bytes.toString('utf8').split('\n').map(decodeLine)
   const pages = lines.flatMap(line => line?.page ?? [])
-  if (lines.every(line => line?.count === lines.length)) return { pages, state: 'intact' }
+  // A line in the wrong position has a valid checksum, but it may have replaced another one.
+  if (lines.every((line, index) => line?.count === lines.length && line.index === index))
+    return { pages, state: 'intact' }
   return { pages, state: lines.every(line => line?.count === null) ? 'unchecked' : 'damaged' }
 }
 
-/** Returns null for a damaged line. `count` is the number of lines that the object must have, or null in release 0.4.0. */
-function decodeLine(line: string): { readonly page: KnownKeys; readonly count: number | null } | null {
+interface KeyLine {
+  readonly page: KnownKeys
+  /** The position of the line in its object, or null in release 0.4.0. */
+  readonly index: number | null
+  /** The number of lines that the object must have, or null in release 0.4.0. */
+  readonly count: number | null
+}
+
+/** Returns null for a damaged line. */
+function decodeLine(line: string): KeyLine | null {
   try {
     const value = JSON.parse(line) as {
       readonly index: number
@@ -83,8 +93,9 @@ function decodeLine(line: string): { readonly page: KnownKeys; readonly count: n
       readonly sha256?: string
     }
     const page = parseKnownKeys(value)
-    if (Object.keys(value).join() === 'keys,forgotten') return { page, count: null }
-    return value.sha256 === checksumOf(page, value.index, value.count) ? { page, count: value.count } : null
+    if (Object.keys(value).join() === 'keys,forgotten') return { page, index: null, count: null }
+    const { index, count, sha256 } = value
+    return sha256 === checksumOf(page, index, count) ? { page, index, count } : null
   } catch (error) {
     if (error instanceof SyntaxError || hasCode(error, 'INVALID_ARGUMENT')) return null
     throw error
