@@ -136,9 +136,15 @@ export interface OpenBlock {
   entries(previousHash: Uint8Array, hashEntry: HashEntry): readonly Entry[]
 }
 
+/** The format cannot compress better: a match of 258 bytes takes at least two bits. */
+const deflateRatioMax = 1032
+
 /** Throws an Error for a text that is not whole. */
 export function openBlock(block: Block): OpenBlock {
   const { firstIndex, lastIndex, textBytes, linesBytes } = block
+  // No checksum covers the size, and the buffer below is allocated before anything is inflated.
+  if (textBytes > block.text.length * deflateRatioMax)
+    throw new Error(`its ${block.text.length} compressed bytes cannot hold a text of ${textBytes} bytes`)
   // In one piece: to put several together takes as long as to inflate them.
   const chunkSize = Math.max(textBytes + 1, 64)
   const bytes = inflateSync(block.text, { maxOutputLength: Math.max(textBytes, 1), chunkSize })
