@@ -8,12 +8,13 @@
 //     bytes record = 3;     // of a duplicate
 //     string error = 4;     // of a failure: the JSON of an ErrorBody
 //   }
-import { PbfReader, PbfWriter } from 'pbf'
+import { type PbfReader, PbfWriter } from 'pbf'
 import type { GivenAppend } from '../api/node-api.ts'
 import { invariant } from '../core/assert.ts'
 import { type ErrorBody, fromErrorBody, GlynError, toErrorBody } from '../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../core/record.ts'
 import type { AppendAnswer } from '../partition/given-appends.ts'
+import { readProtobuf } from '../store/read-protobuf.ts'
 import { decodeRecord, encodeRecord } from '../store/record-codec.ts'
 
 export interface AppendRequest {
@@ -35,8 +36,12 @@ export function encodeAppendRequest(partition: number, records: readonly Uint8Ar
 
 /** Throws INVALID_ARGUMENT for bytes that are no such request. */
 export function decodeAppendRequest(bytes: Uint8Array): AppendRequest {
+  return readProtobuf('an append request', bytes, readRequest)
+}
+
+function readRequest(pbf: PbfReader): AppendRequest {
   const draft = { partition: 0, appends: [] as GivenAppend[] }
-  return new PbfReader(bytes).readFields((tag, result: typeof draft, pbf) => {
+  return pbf.readFields((tag, result: typeof draft) => {
     if (tag === 1) result.partition = pbf.readVarint()
     if (tag !== 2) return
     const { firstSequence, ...rest } = decodeRecord(pbf.readBytes())
@@ -54,9 +59,11 @@ export function encodeAppendAnswers(answers: readonly AppendAnswer[]): Uint8Arra
 
 /** Throws INVALID_ARGUMENT for bytes that are no such answers. */
 export const decodeAppendAnswers = (bytes: Uint8Array, partition: number): readonly AppendAnswer[] =>
-  new PbfReader(bytes).readFields((tag, result: AppendAnswer[], pbf) => {
-    if (tag === 1) result.push(readAnswer(pbf, partition))
-  }, [])
+  readProtobuf('a list of append answers', bytes, pbf =>
+    pbf.readFields((tag, result: AppendAnswer[]) => {
+      if (tag === 1) result.push(readAnswer(pbf, partition))
+    }, []),
+  )
 
 interface WireAnswer {
   readonly kind: number

@@ -9,7 +9,8 @@
 //     bool takes_parts = 6;      // requests only: an answer that is too large for a frame may come in several
 //     uint64 rest = 7;           // answers in parts: bytes of the body that follow in the next frames
 //   }
-import { PbfReader, PbfWriter } from 'pbf'
+import { type PbfReader, PbfWriter } from 'pbf'
+import { readProtobuf } from '../store/read-protobuf.ts'
 
 export interface RpcFrame {
   id: number
@@ -56,8 +57,12 @@ export function encodeFailure(id: number, error: string): Uint8Array {
   return writer.finish()
 }
 
-/** Throws when the bytes are not such a frame. The body is a view into `bytes`. */
+/** Throws INVALID_ARGUMENT when the bytes are not such a frame. The body is a view into `bytes`. */
 export function decodeRpcFrame(bytes: Uint8Array): RpcFrame {
+  return readProtobuf('an RPC frame', bytes, readFrame)
+}
+
+function readFrame(reader: PbfReader): RpcFrame {
   const frame: RpcFrame = {
     id: 0,
     method: undefined,
@@ -67,9 +72,8 @@ export function decodeRpcFrame(bytes: Uint8Array): RpcFrame {
     takesParts: false,
     rest: 0,
   }
-  const reader = new PbfReader(bytes)
   reader.readFields(readField, frame)
-  if (reader.pos !== reader.length) throw new RangeError('an rpc frame ends within a field')
+  if (reader.pos !== reader.length) throw new RangeError('it ends within a field')
   return frame
 }
 

@@ -1,9 +1,10 @@
 // The wire form of consensus: all messages of one turn for one peer, of all partitions, in one frame (raft.proto).
-import { PbfReader, PbfWriter } from 'pbf'
+import { type PbfReader, PbfWriter } from 'pbf'
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { RaftMessage } from '../raft/message.ts'
 import { readEntry, writeEntry } from '../store/entry-codec.ts'
+import { readProtobuf } from '../store/read-protobuf.ts'
 import type { Greeting } from './node-heartbeats.ts'
 
 export interface PartitionMessage {
@@ -31,25 +32,12 @@ export function encodeRaftFrame(frame: RaftFrame): Uint8Array {
   return writer.finish()
 }
 
-/** Throws on bytes that are not a frame. `from` and `to` are the two ends of the connection, as replicas. */
+/** Throws INVALID_ARGUMENT for bytes that are not a frame. `from` and `to` are the two ends of the connection, as replicas. */
 export function decodeRaftFrame(
   bytes: Uint8Array,
   ends: { readonly fromPeer: string; readonly toPeer: string },
 ): RaftFrame {
-  const frame = {
-    clusterId: '',
-    fromStorage: '',
-    toStorage: '',
-    raw: [] as RawMessage[],
-    greeting: undefined as Greeting | undefined,
-  }
-  new PbfReader(bytes).readFields((tag, result: typeof frame, reader) => {
-    if (tag === 1) result.clusterId = reader.readString()
-    else if (tag === 2) result.fromStorage = reader.readString()
-    else if (tag === 3) result.toStorage = reader.readString()
-    else if (tag === 4) result.raw.push(reader.readMessage(readMessage, emptyMessage()))
-    else if (tag === 5) result.greeting = reader.readMessage(readGreeting, { nextTicks: 0, silent: [] })
-  }, frame)
+  const frame = readProtobuf('a Raft frame', bytes, readFrame)
   const from = `${ends.fromPeer}/${frame.fromStorage}`
   const to = `${ends.toPeer}/${frame.toStorage}`
   const { clusterId, fromStorage, toStorage, greeting } = frame
@@ -59,6 +47,23 @@ export function decodeRaftFrame(
     if (message !== undefined) messages.push({ partition: raw.partition, message })
   }
   return { clusterId, fromStorage, toStorage, messages, greeting }
+}
+
+function readFrame(reader: PbfReader) {
+  const frame = {
+    clusterId: '',
+    fromStorage: '',
+    toStorage: '',
+    raw: [] as RawMessage[],
+    greeting: undefined as Greeting | undefined,
+  }
+  return reader.readFields((tag, result: typeof frame) => {
+    if (tag === 1) result.clusterId = reader.readString()
+    else if (tag === 2) result.fromStorage = reader.readString()
+    else if (tag === 3) result.toStorage = reader.readString()
+    else if (tag === 4) result.raw.push(reader.readMessage(readMessage, emptyMessage()))
+    else if (tag === 5) result.greeting = reader.readMessage(readGreeting, { nextTicks: 0, silent: [] })
+  }, frame)
 }
 
 function writeGreeting({ nextTicks, silent }: Greeting, writer: PbfWriter): void {

@@ -1,9 +1,10 @@
 // What travels on the gossipsub topic: committed entries while the budget lasts, how far the partitions are, and messages
 // to queries (proto/pubsub/topic-message.proto). Others may read it, so the form is published and only ever grows.
-import { PbfReader, PbfWriter } from 'pbf'
+import { type PbfReader, PbfWriter } from 'pbf'
 import type { AggregateKey } from '../core/command.ts'
 import type { Entry } from '../raft/entry.ts'
 import { readEntry, writeEntry } from '../store/entry-codec.ts'
+import { readProtobuf } from '../store/read-protobuf.ts'
 
 export interface PartitionHead {
   readonly partition: number
@@ -46,15 +47,19 @@ export function encodeTopicMessage(message: TopicMessage): Uint8Array {
   return writer.finish()
 }
 
-/** Throws on bytes that are not such a message. Unknown fields are passed over. */
+/** Throws INVALID_ARGUMENT for bytes that are not such a message. Unknown fields are passed over. */
 export function decodeTopicMessage(bytes: Uint8Array): TopicMessage {
+  return readProtobuf('a topic message', bytes, readTopicMessage)
+}
+
+function readTopicMessage(reader: PbfReader): TopicMessage {
   const message = {
     clusterId: '',
     heads: [] as PartitionHead[],
     groups: [] as PartitionEntries[],
     messages: [] as WireMessage[],
   }
-  return new PbfReader(bytes).readFields((tag, result: typeof message, reader) => {
+  return reader.readFields((tag, result: typeof message) => {
     if (tag === 1) result.clusterId = reader.readString()
     else if (tag === 2) result.heads.push(reader.readMessage(readHead, { partition: 0, term: 0, index: 0 }))
     else if (tag === 3)
@@ -70,8 +75,11 @@ export function encodeEntries(group: PartitionEntries): Uint8Array {
   return writer.finish()
 }
 
+/** Throws INVALID_ARGUMENT for bytes that are not such a group. */
 export function decodeEntries(bytes: Uint8Array): PartitionEntries {
-  return new PbfReader(bytes).readFields(readGroup, { partition: 0, entries: [] as Entry[] })
+  return readProtobuf('a group of entries', bytes, reader =>
+    reader.readFields(readGroup, { partition: 0, entries: [] as Entry[] }),
+  )
 }
 
 function writeHead(head: PartitionHead, writer: PbfWriter): void {

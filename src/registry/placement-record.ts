@@ -1,8 +1,9 @@
 // What the DHT holds of a partition: who leads it and where, signed by that leader (placement-record.proto).
 // A hint with a term: the truth is the partition's log.
-import { PbfReader, PbfWriter } from 'pbf'
+import { type PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
 import { type Mesh, meshNames, type RecordRules } from '../mesh/mesh.ts'
+import { readProtobuf } from '../store/read-protobuf.ts'
 
 export interface PlacementRecord {
   readonly clusterId: string
@@ -98,12 +99,15 @@ export function placementRecordRules(init: {
 }
 
 function split(value: Uint8Array): { readonly content: Uint8Array; readonly signature: Uint8Array } {
-  return new PbfReader(value).readFields(
-    (tag, result: { content: Uint8Array; signature: Uint8Array }, reader) => {
+  const parts: { content: Uint8Array; signature: Uint8Array } = {
+    content: new Uint8Array(),
+    signature: new Uint8Array(),
+  }
+  return readProtobuf('a signed placement record', value, reader =>
+    reader.readFields((tag, result: typeof parts) => {
       if (tag === 1) result.content = reader.readBytes()
       else if (tag === 2) result.signature = reader.readBytes()
-    },
-    { content: new Uint8Array(), signature: new Uint8Array() },
+    }, parts),
   )
 }
 
@@ -120,6 +124,10 @@ function encodeContent(record: PlacementRecord): Uint8Array {
 }
 
 function decodeContent(content: Uint8Array): PlacementRecord {
+  return readProtobuf('a placement record', content, readContent)
+}
+
+function readContent(reader: PbfReader): PlacementRecord {
   const record = {
     clusterId: '',
     partition: 0,
@@ -129,7 +137,7 @@ function decodeContent(content: Uint8Array): PlacementRecord {
     replicas: [] as string[],
     issuedAtMs: 0,
   }
-  return new PbfReader(content).readFields((tag, result: typeof record, reader) => {
+  return reader.readFields((tag, result: typeof record) => {
     if (tag === 1) result.clusterId = reader.readString()
     else if (tag === 2) result.partition = reader.readVarint()
     else if (tag === 3) result.term = reader.readVarint()

@@ -1,6 +1,6 @@
 // Blocks on their way from one replica to another: how they are written, and what proves them. A member only sends what is in blocks, which is
 // committed. The chain from the last hash here to the one that came along says that nothing was changed.
-import { PbfReader, PbfWriter } from 'pbf'
+import { type PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
 import { decodeConfiguration } from '../raft/configuration.ts'
 import { type Entry, genesisHash } from '../raft/entry.ts'
@@ -8,6 +8,7 @@ import type { CommittedEnd, HardState } from '../raft/raft.ts'
 import { type OpenBlock, openBlock } from './block.ts'
 import { emptyHardState } from './check-write.ts'
 import { hashEntry } from './hash-entry.ts'
+import { readProtobuf } from './read-protobuf.ts'
 import type { LocalStore, PartitionWrite, SentBlock, SentBlocks } from './store.ts'
 
 export function encodeBlocks({ lastIndex, blocks }: SentBlocks): Uint8Array {
@@ -17,10 +18,14 @@ export function encodeBlocks({ lastIndex, blocks }: SentBlocks): Uint8Array {
   return writer.finish()
 }
 
-/** Throws on bytes that are no such message. Unknown fields are passed over. */
+/** Throws INVALID_ARGUMENT for bytes that are no such message. Unknown fields are passed over. */
 export function decodeBlocks(bytes: Uint8Array): SentBlocks {
+  return readProtobuf('a message with blocks', bytes, readBlocks)
+}
+
+function readBlocks(reader: PbfReader): SentBlocks {
   const found = { lastIndex: 0, blocks: [] as SentBlock[] }
-  return new PbfReader(bytes).readFields((tag, result: typeof found, reader) => {
+  return reader.readFields((tag, result: typeof found) => {
     if (tag === 1) result.lastIndex = reader.readVarint()
     else if (tag === 2) result.blocks.push(reader.readMessage(readBlock, emptyBlock()))
   }, found)
@@ -49,11 +54,19 @@ function writeBlock(block: SentBlock, writer: PbfWriter): void {
 function readBlock(tag: number, block: ReturnType<typeof emptyBlock>, reader: PbfReader): void {
   if (tag === 1) block.firstIndex = reader.readVarint()
   else if (tag === 2) block.lastIndex = reader.readVarint()
-  else if (tag === 3) block.terms = JSON.parse(reader.readString())
+  else if (tag === 3) block.terms = parseTerms(reader.readString())
   else if (tag === 4) block.textBytes = reader.readVarint()
   else if (tag === 5) block.linesBytes = reader.readVarint()
   else if (tag === 6) block.text = Uint8Array.from(reader.readBytes())
   else if (tag === 7) block.hash = Uint8Array.from(reader.readBytes())
+}
+
+function parseTerms(text: string): SentBlock['terms'] {
+  const terms: unknown = JSON.parse(text)
+  const isCount = (value: unknown): boolean => Number.isInteger(value) && Number(value) >= 0
+  const isPair = (pair: unknown): boolean => Array.isArray(pair) && pair.length === 2 && pair.every(isCount)
+  if (Array.isArray(terms) && terms.every(isPair)) return terms
+  throw new Error('the terms of a block are not pairs of an index and a term')
 }
 
 /** Throws STORE_CORRUPT unless its entries follow `previousHash` and end with the hash that was sent. */

@@ -33,7 +33,7 @@ t.test('however a stream is cut, the frames come out as they went in', async t =
 
 t.test('a length past the bound is no frame', async t => {
   const parser = createFrameParser(() => t.fail('a frame'))
-  t.throws(() => parser.push(Uint8Array.of(0, 64, 0, 1)), { name: 'FrameFormatError' })
+  t.throws(() => parser.push(Uint8Array.of(0, 64, 0, 1)), { code: 'INVALID_ARGUMENT' })
 })
 
 t.test('a queue waits while its stream is full or gone, and keeps order and bound', async t => {

@@ -1,11 +1,14 @@
 // Frames on a stream: four bytes of length, big-endian, then the frame.
+import { GlynError } from '../../core/errors.ts'
 import { meshLimits } from '../mesh-limits.ts'
 
 export const headerBytes = 4
 
 /** The bytes on a stream are not what a sender of ours writes. */
-export class FrameFormatError extends Error {
-  override readonly name = 'FrameFormatError'
+export class FrameFormatError extends GlynError {
+  constructor(message: string, options?: { readonly cause: unknown }) {
+    super('INVALID_ARGUMENT', message, options)
+  }
 }
 
 export interface FrameParser {
