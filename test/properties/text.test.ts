@@ -1,0 +1,309 @@
+// Tokens, times and schedules. People and clients write these, so any input gives a valid value or a GlynError, and never hangs.
+import assert from 'node:assert/strict'
+import * as fc from 'fast-check'
+import { parseDuration } from '../../src/cli/parse-arguments.ts'
+import { parseDelay } from '../../src/core/delay.ts'
+import { formatOpen, parsePlace } from '../../src/core/event-cursor.ts'
+import type { Positions } from '../../src/core/position.ts'
+import { eventIdOf, parseEventId } from '../../src/core/record.ts'
+import { createMovingToken, formatToken, packToken, parseToken } from '../../src/core/token.ts'
+import { parseSchedule, turnAfter, type Weekday } from '../../src/reaction/schedule.ts'
+import { checkMoment, latestMomentMs, parseMoment } from '../../src/time/moment.ts'
+import { damaged } from './damage.ts'
+import { attempt, property, refused, withDeadline } from './property.ts'
+import { assertSame, name } from './values.ts'
+
+/** Valid strings with a few edits, or with a long run of one character, which exposes backtracking in a regular expression. */
+const mistyped = (valid: fc.Arbitrary<string>): fc.Arbitrary<string> =>
+  fc.oneof(
+    {
+      weight: 4,
+      arbitrary: damaged(valid.map(text => Buffer.from(text))).map(bytes => Buffer.from(bytes).toString()),
+    },
+    {
+      weight: 1,
+      arbitrary: fc.tuple(valid, fc.nat(40), fc.constantFrom(...' 0a_/(,+')).map(([text, at, character]) => {
+        return `${text.slice(0, at)}${character.repeat(20_000)}${text.slice(at)}!`
+      }),
+    },
+  )
+
+const anyValue = fc.anything({ withBigInt: true, withDate: true, withNullPrototype: true, maxDepth: 1 })
+
+const parse = <Value>(work: () => Value) => attempt(() => withDeadline(work), 'INVALID_ARGUMENT')
+
+const partition = fc.oneof(fc.integer({ min: 1, max: 16 }), fc.integer({ min: 1, max: 1024 }))
+const index = fc.oneof(fc.integer({ min: 1, max: 100 }), fc.integer({ min: 1, max: 10 ** 15 - 1 }))
+const positions: fc.Arbitrary<Positions> = fc
+  .array(fc.tuple(partition, index), { maxLength: 24, size: 'max' })
+  .map(pairs => new Map(pairs))
+const order = fc.constantFrom('', '@1x9k2f')
+const token = fc
+  .tuple(positions, fc.constantFrom(formatToken, packToken), order)
+  .map(([value, format, suffix]) => format(value) + suffix)
+
+property('a position token parses to its positions, listed or packed', fc.tuple(positions, order), input => {
+  const [value, suffix] = input
+  assertSame(parseToken(formatToken(value) + suffix), value)
+  assertSame(parseToken(packToken(value) + suffix), value)
+})
+
+property(
+  'the token of a moving reader parses to its positions after every move',
+  fc.tuple(positions, fc.boolean(), fc.array(partition, { maxLength: 20, size: 'max' })),
+  ([start, isPacked, moves]) => {
+    const moving = createMovingToken(start, { isPacked })
+    const expected = new Map(start)
+    for (const moved of moves) {
+      const next = Math.min((expected.get(moved) ?? 0) + 1, 10 ** 15 - 1)
+      expected.set(moved, next)
+      moving.move(moved, next)
+      assertSame(parseToken(moving.text()), expected)
+    }
+  },
+  { runs: 50 },
+)
+
+property('a truncated packed token gives a GlynError', fc.tuple(positions, fc.nat()), async ([value, at]) => {
+  const text = packToken(value)
+  fc.pre(text.startsWith('p:'))
+  assert.equal(await parse(() => parseToken(text.slice(0, 1 + (at % (text.length - 1))))), refused)
+})
+
+property('a mistyped token gives valid positions or a GlynError', mistyped(token), async text => {
+  const found = await parse(() => parseToken(text))
+  if (found === refused) return
+  for (const number of [...found].flat()) assert.ok(Number.isSafeInteger(number) && number >= 0)
+})
+
+const cursor = fc.record({
+  token,
+  open: fc
+    .array(fc.tuple(partition, fc.record({ index, seen: fc.nat(999), parts: fc.nat(9) })), { maxLength: 3 })
+    .map(pairs => new Map(pairs)),
+})
+
+property('a stream cursor parses to its token and its open entries', cursor, value => {
+  assertSame(parsePlace(value.token + formatOpen(value.open)), value)
+})
+
+property(
+  'a mistyped stream cursor gives valid entries or a GlynError',
+  mistyped(cursor.map(({ open }) => `1:1${formatOpen(open)}`)),
+  async text => {
+    const found = await parse(() => parsePlace(text))
+    if (found === refused) return
+    for (const entry of found.open.values()) assert.ok(Object.values(entry).every(Number.isSafeInteger))
+  },
+)
+
+const event = fc.record({
+  aggregateType: name.map(type => type.replaceAll('/', '_')),
+  aggregateId: name,
+  sequence: index,
+  part: fc.integer({ min: 1, max: 3 }),
+})
+
+property('an event id parses to its aggregate, sequence and part', event, value => {
+  const { aggregateType: type, aggregateId: id, sequence, part } = value
+  assertSame(parseEventId(eventIdOf(value)), { aggregate: { type, id }, sequence, ...(part > 1 && { part }) })
+})
+
+property('a mistyped event id gives a valid place or null', mistyped(event.map(eventIdOf)), text => {
+  const found = withDeadline(() => parseEventId(text))
+  if (found === null) return
+  assert.ok(text.startsWith(`${found.aggregate.type}/${found.aggregate.id}/`))
+  assert.ok(Number.isSafeInteger(found.sequence))
+})
+
+const [minuteMs, dayMs] = [60_000, 86_400_000]
+const twoDigits = (value: number): string => String(value).padStart(2, '0')
+const clockTime = (minutes: number): string =>
+  `${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`
+
+/** One instant, in each notation that we accept. */
+const moment = fc
+  .record({
+    timeMs: fc.noBias(fc.integer({ min: 0, max: latestMomentMs - dayMs })),
+    aheadMinutes: fc.integer({ min: -12 * 60, max: 14 * 60 }),
+  })
+  .chain(({ timeMs, aheadMinutes }) => {
+    const local = new Date(timeMs + aheadMinutes * minuteMs).toISOString().slice(0, -1)
+    const offset = (aheadMinutes < 0 ? '-' : '+') + clockTime(Math.abs(aheadMinutes))
+    const utc = new Date(timeMs)
+    const [date, hour] = [utc.toISOString().slice(0, 10), utc.getUTCHours()]
+    const halfDay = `${hour % 12 || 12}:${twoDigits(utc.getUTCMinutes())} ${hour < 12 ? 'AM' : 'PM'}`
+    return fc.constantFrom(
+      { timeMs, text: utc.toISOString() },
+      { timeMs, text: local + offset },
+      { timeMs, text: `${local.replace('T', '  ')} GMT${offset.replace(':', '')} (local  time)` },
+      { timeMs: timeMs - (timeMs % 1000), text: utc.toUTCString() },
+      { timeMs: timeMs - (timeMs % minuteMs), text: `${date} ${halfDay}` },
+      { timeMs: timeMs - (timeMs % dayMs), text: date },
+    )
+  })
+
+property('a time parses to its instant in every notation', moment, ({ text, timeMs }) => {
+  assert.equal(parseMoment(text), timeMs)
+})
+
+property(
+  'a date is accepted only if the calendar has it',
+  fc.tuple(fc.integer({ min: 1970, max: 2400 }), fc.nat(13), fc.constantFrom(0, 1, 28, 29, 30, 31, 32)),
+  ([year, month, day]) => {
+    const isLeapYear = year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0)
+    const days = [0, 31, isLeapYear ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month] ?? 0
+    const expected = day >= 1 && day <= days ? Date.UTC(year, month - 1, day) : Number.NaN
+    assert.equal(parseMoment(`${year}-${twoDigits(month)}-${twoDigits(day)}`), expected)
+  },
+)
+
+property(
+  'a mistyped time gives a valid instant or a GlynError',
+  fc.oneof({ weight: 5, arbitrary: mistyped(moment.map(({ text }) => text)) }, anyValue),
+  async value => {
+    const found = await parse(() => checkMoment('time', value, 'a time'))
+    if (found !== refused) assert.ok(Number.isSafeInteger(found) && found <= latestMomentMs)
+  },
+  { runs: 200, examples: [`2026-03-01 12:00${' '.repeat(20_000)}!`] },
+)
+
+const unitsMs = { ms: 1, s: 1000, m: minuteMs, h: 60 * minuteMs, d: dayMs }
+const delay = fc
+  .tuple(fc.oneof(fc.nat(700), fc.nat()), fc.constantFrom('ms', 's', 'm', 'h', 'd'))
+  .map(([amount, unit]) => ({ text: `${amount}${unit}`, unit, ms: amount * unitsMs[unit] }))
+
+property('a delay or a timeout parses to its milliseconds if it is in range', delay, async input => {
+  const { text, unit, ms } = input
+  assert.equal(await parse(() => parseDelay(text)), ms <= 3650 * dayMs ? ms : refused)
+  const isTimeout = ms >= 1 && ms <= 10 * minuteMs && unit !== 'h' && unit !== 'd'
+  assert.equal(await parse(() => parseDuration('--timeout', text)), isTimeout ? ms : refused)
+})
+
+property(
+  'a mistyped delay or timeout gives whole milliseconds or a GlynError',
+  fc.oneof(mistyped(delay.map(({ text }) => text)), anyValue),
+  async value => {
+    const results = [await parse(() => parseDelay(value))]
+    if (typeof value === 'string') results.push(await parse(() => parseDuration('--timeout', value)))
+    for (const ms of results) assert.ok(ms === refused || (Number.isSafeInteger(ms) && ms >= 0))
+  },
+)
+
+property(
+  'an interval schedule fires at the first multiple of its interval after a given time',
+  fc.tuple(fc.integer({ min: 1, max: 1_000_000 }), fc.nat(2 ** 41), fc.nat(2 ** 41)),
+  ([seconds, lastMs, afterMs]) => {
+    const everyMs = seconds * 1000
+    const turnMs = turnAfter(parseSchedule(`${seconds}s`, {}), afterMs, lastMs)
+    assert.equal((turnMs - lastMs) % everyMs, 0)
+    assert.ok(turnMs > Math.max(afterMs, lastMs) && turnMs - everyMs <= Math.max(afterMs, lastMs))
+  },
+)
+
+const weekdays: Weekday[] = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday']
+/** Among them are offsets of 45 minutes, a shift of 30 minutes, shifts at midnight, and both sides of the date line. */
+const zones = [
+  'UTC',
+  'Europe/Berlin',
+  'America/New_York',
+  'America/Santiago',
+  'Asia/Kathmandu',
+  'Australia/Lord_Howe',
+  'Pacific/Kiritimati',
+  'Pacific/Pago_Pago',
+]
+const localFormats = new Map(
+  zones.map(timeZone => [
+    timeZone,
+    new Intl.DateTimeFormat('sv-SE', { timeZone, dateStyle: 'short', timeStyle: 'medium' }),
+  ]),
+)
+
+/** What the clocks in the zone show, read as UTC. */
+const localMs = (zone: string, timeMs: number): number =>
+  Date.parse(`${localFormats.get(zone)?.format(timeMs).replace(' ', 'T')}Z`)
+
+/** Daylight saving time starts and ends in the small hours of a Sunday in these months, so most cases are near one. */
+const nearSunday = fc
+  .tuple(fc.integer({ min: 2020, max: 2040 }), fc.constantFrom(2, 3, 8, 9, 10), fc.nat(4), fc.nat(2 * dayMs))
+  .map(([year, month, week, ms]) => {
+    const first = new Date(Date.UTC(year, month))
+    return first.getTime() + (((7 - first.getUTCDay()) % 7) + 7 * week - 1.5) * dayMs + ms
+  })
+
+const dailySchedule = fc.record({
+  minutes: fc.oneof(
+    fc.nat(7).map(half => 30 * half),
+    fc.nat(24 * 60 - 1),
+  ),
+  timeZone: fc.constantFrom(...zones),
+  on: fc.option(
+    fc.array(fc.oneof(fc.constantFrom(...weekdays), fc.integer({ min: 1, max: 28 })), {
+      minLength: 1,
+      maxLength: 3,
+    }),
+    { freq: 2 },
+  ),
+})
+
+property(
+  'a daily schedule fires once on each of its days, at its local time',
+  fc.tuple(dailySchedule, nearSunday),
+  ([{ minutes, timeZone, on }, afterMs]) => {
+    const parsed = parseSchedule(clockTime(minutes), { timeZone, ...(on !== null && { on }) })
+    const stored = JSON.parse(JSON.stringify(parsed)) as typeof parsed
+    const isChosen = (date: Date): boolean =>
+      on?.some(day => day === date.getUTCDate() || day === weekdays[date.getUTCDay()]) ?? true
+    /** Returns the local time for which a turn was planned. A time that the clocks skip fires later by the length of the gap. */
+    const plannedMs = (turnMs: number): number => {
+      const shownMs = localMs(timeZone, turnMs)
+      return shownMs % dayMs === minutes * minuteMs ? shownMs : localMs(timeZone, turnMs - dayMs) + dayMs
+    }
+    const firstMs = turnAfter(stored, afterMs, 0)
+    assert.ok(firstMs > afterMs)
+    assert.equal(turnAfter(stored, firstMs - 1, 0), firstMs)
+    assert.equal(plannedMs(firstMs) % dayMs, minutes * minuteMs)
+    assert.ok(isChosen(new Date(plannedMs(firstMs))))
+    let expectedMs = plannedMs(firstMs) + dayMs
+    while (!isChosen(new Date(expectedMs))) expectedMs += dayMs
+    assert.equal(plannedMs(turnAfter(stored, firstMs, firstMs)), expectedMs)
+  },
+  {
+    runs: 200,
+    // The clocks skip 02:30 on the first date, and show it twice on the second.
+    examples: [Date.UTC(2026, 2, 28, 12), Date.UTC(2026, 9, 24, 12)].map(
+      (afterMs): [{ minutes: number; timeZone: string; on: null }, number] => [
+        { minutes: 150, timeZone: 'Europe/Berlin', on: null },
+        afterMs,
+      ],
+    ),
+  },
+)
+
+const validWhen = fc.oneof(
+  fc.nat(24 * 60 - 1).map(clockTime),
+  delay.map(({ text }) => text),
+)
+
+property(
+  'any arguments give a GlynError, or a schedule that has a next turn after it is stored',
+  fc.tuple(
+    fc.oneof({ weight: 3, arbitrary: validWhen }, mistyped(validWhen), anyValue),
+    fc.record(
+      {
+        timeZone: fc.oneof(fc.constantFrom(...zones), mistyped(fc.constant('Europe/Berlin')), anyValue),
+        on: fc.oneof(fc.array(fc.oneof(fc.constantFrom(...weekdays), fc.nat(32))), anyValue),
+      },
+      { requiredKeys: [] },
+    ),
+  ),
+  async ([when, options]) => {
+    const found = await parse(() => parseSchedule(when, options as Parameters<typeof parseSchedule>[1]))
+    if (found === refused) return
+    const nowMs = Date.UTC(2026, 0, 31)
+    const turnMs = turnAfter(JSON.parse(JSON.stringify(found)) as typeof found, nowMs, nowMs)
+    assert.ok(Number.isSafeInteger(turnMs) && turnMs > nowMs)
+  },
+  { runs: 200 },
+)
