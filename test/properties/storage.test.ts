@@ -26,6 +26,7 @@ import { withinRun } from '../../src/store/removed-entry.ts'
 import { openSentBlock } from '../../src/store/sent-blocks.ts'
 import type { SentBlock } from '../../src/store/store.ts'
 import { createChain } from '../store/entries.ts'
+import { gather } from '../support/gather.ts'
 import { applyDamage, chunkSizes, damage, inChunks, misplace, misplacement } from './damage.ts'
 import { attempt, property, refused } from './property.ts'
 import { aggregate, assertSame, bytesOf, count, log, name } from './values.ts'
@@ -105,7 +106,7 @@ property(
   fc.tuple(fc.array(fc.record({ kind: frameKind, body: fc.uint8Array() })), chunkSizes),
   async ([frames, sizes]) => {
     const bytes = Buffer.concat([backupMagic, ...frames.map(({ kind, body }) => encodeFrame(kind, body))])
-    const found = await Array.fromAsync(readFrames(inChunks(bytes, sizes)))
+    const found = await gather(readFrames(inChunks(bytes, sizes)))
     assertSame(
       found.map(({ kind, body, isGood }) => ({ kind, body, isGood })),
       frames.map(frame => ({ ...frame, isGood: true })),
@@ -144,7 +145,7 @@ function backupOf(partitions: Logs): Promise<Uint8Array[]> {
     timeMs: 0,
     signal: new AbortController().signal,
   })
-  return Array.fromAsync(frames)
+  return gather(frames)
 }
 
 async function logsInBackup(chunks: readonly Uint8Array[]): Promise<Logs> {
@@ -253,7 +254,7 @@ property(
   fc.tuple(archive, fileDamage),
   async ([input, harm]) => {
     const magic = encodeObject([])
-    const frames = await Array.fromAsync(readFrames([encodeObject(await incrementsOf(input))], { magic }))
+    const frames = await gather(readFrames([encodeObject(await incrementsOf(input))], { magic }))
     for (const file of damagedFiles([magic, ...frames.map(({ bytes }) => bytes)], harm))
       assert.equal(await attempt(() => readObject(file, input), 'FILE_DAMAGED'), refused)
   },

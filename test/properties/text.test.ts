@@ -28,7 +28,10 @@ const mistyped = (valid: fc.Arbitrary<string>): fc.Arbitrary<string> =>
     },
   )
 
-const anyValue = fc.anything({ withBigInt: true, withDate: true, withNullPrototype: true, maxDepth: 1 })
+/** Shrinking is off, because it would take a long example that hangs apart one character at a time. */
+const anyValue = fc.noShrink(
+  fc.anything({ withBigInt: true, withDate: true, withNullPrototype: true, maxDepth: 1 }),
+)
 
 const parse = <Value>(work: () => Value) => attempt(() => withDeadline(work), 'INVALID_ARGUMENT')
 
@@ -184,7 +187,7 @@ property(
   'a mistyped delay or timeout gives whole milliseconds or a GlynError',
   fc.oneof(mistyped(delay.map(({ text }) => text)), anyValue),
   async value => {
-    const results = [await parse(() => parseDelay(value))]
+    const results: (number | typeof refused)[] = [await parse(() => parseDelay(value))]
     if (typeof value === 'string') results.push(await parse(() => parseDuration('--timeout', value)))
     for (const ms of results) assert.ok(ms === refused || (Number.isSafeInteger(ms) && ms >= 0))
   },
