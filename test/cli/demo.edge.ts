@@ -2,11 +2,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { judge } from '../../src/cli/demo/compare.ts'
 import type { DemoNews } from '../../src/cli/demo/demo-news.ts'
 import { createDemoReport } from '../../src/cli/demo/demo-report.ts'
 import { parentVariable, processIo } from '../../src/cli/io.ts'
+import { eventually } from '../e2e/real-node.ts'
 import { executable } from '../support/executable.ts'
 import { createFolder, createMemoryIo } from '../support/memory-io.ts'
 import { plainly } from '../support/plainly.ts'
@@ -81,6 +83,18 @@ t.test('Ctrl-C ends it at once, and leaves no process and no folder', async t =>
   t.equal(err(), '')
   t.notOk(isAlive(pid))
   t.strictSame(readdirSync(cwd), [])
+})
+
+t.test('--keep leaves the folder of the nodes, and names it', async t => {
+  const { cwd, demo, news, pids, ended } = await start(t, ['--keep'])
+  await eventually(async () => pids().size > 0, 'a node is starting')
+  demo.kill('SIGINT')
+  await ended
+  t.strictSame(
+    news().filter(({ event }) => event === 'kept'),
+    readdirSync(cwd).map(name => ({ event: 'kept', folder: join(cwd, name) })),
+  )
+  t.equal(readdirSync(cwd).length, 1)
 })
 
 t.test('a node whose demo was killed is told to stop', async t => {

@@ -25,7 +25,7 @@ t.test('a node, PostgreSQL, a node', { timeout: 180_000 }, async t => {
     )
   const exported = await json('export', 'a.ndjson', '--data-dir', 'a')
   const store = ['--store', server.connectionString]
-  const imported = await json('import', 'a.ndjson', ...store, '--partitions', '7')
+  const imported = await json('import', 'a.ndjson', ...store, '--partitions', '7', '--scope', 'bank')
   t.match(imported, { appended: 200, there: 0, hash: exported['hash'] })
   t.match(
     await json('import', 'a.ndjson', ...store),
@@ -44,7 +44,7 @@ t.test('a node, PostgreSQL, a node', { timeout: 180_000 }, async t => {
   const wrong = async (...args: string[]) => await runCli(folder, args)
   t.match(await wrong('export', 'x', ...store, '--partitions', '8'), {
     code: 1,
-    err: /belongs to scope default with 7 partitions/,
+    err: /belongs to scope bank with 7 partitions/,
   })
   t.match(await wrong('export', 'x', ...store, '--data-dir', 'a'), { code: 2, err: /--store stands alone/ })
   t.match(await wrong('export', 'x', '--store', 'mysql://x'), { code: 2, err: /allowed: postgres:/ })
