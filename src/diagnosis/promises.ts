@@ -305,7 +305,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
   {
     name: 'archive',
     holds: 'The archive has everything but the last seconds',
-    promisedIn: ['key-copies.md', 'object-storage.md', 'moving.md'],
+    promisedIn: ['key-copies.md', 'object-storage.md', 'archive.md'],
     kind: 'backup',
     severity: 'warning',
     patienceMs: 60_000,
@@ -326,7 +326,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
   {
     name: 'same-archive',
     holds: 'Each member can go on with the archive',
-    promisedIn: ['moving.md'],
+    promisedIn: ['archive.md'],
     kind: 'backup',
     severity: 'warning',
     // Each member looks so often.
@@ -337,7 +337,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
   {
     name: 'old-events',
     holds: 'Events that rest in the archive only are whole there, and can be read',
-    promisedIn: ['archive-repair.md', 'moving.md', 'operations.md'],
+    promisedIn: ['archive-repair.md', 'operations.md'],
     kind: 'backup',
     severity: 'warning',
     toldWithinMs: clusterLookMs,
