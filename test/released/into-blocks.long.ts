@@ -8,6 +8,8 @@ import { thisRelease } from '../../src/core/level.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { startNode } from '../../src/runtime/start-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
+import { levelSetting } from '../../src/store/check-write.ts'
+import { blocksLevel } from '../../src/store/sqlite/block-tables.ts'
 import { eventually, repository } from '../e2e/real-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { gather } from '../support/gather.ts'
@@ -73,8 +75,9 @@ for (const release of releases)
         if ((await Promise.all(all)).some(({ type }) => type !== 'accepted')) t.fail('a command was refused')
       }
       t.ok(count('select count(*) from events') > 15)
-      // A restored cluster is new: nobody can go back.
-      if (kind !== 'backup') {
+      // A restored cluster is new, so no member can be downgraded. Releases from 0.4.0 on read blocks anyway.
+      const level = count(`select max(value) from settings where name = '${levelSetting}'`)
+      if (kind !== 'backup' && level < blocksLevel) {
         const { node, close } = await start(thisRelease.wayBackMs)
         await deposit(node)
         await close()
