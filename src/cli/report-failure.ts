@@ -1,5 +1,6 @@
 // How a command that failed says so: what happened, what to do next, and the exit code.
 import { CommanderError } from 'commander'
+import { isPermanentFailure } from '../backup/archive/object-store.ts'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
@@ -91,7 +92,8 @@ export async function reportFailure(
 const runsNode = (command: string | undefined): boolean => command === 'start' || command === 'dev'
 
 function nextStepOf(error: unknown, command: string | undefined): string | undefined {
-  if (!isGlynError(error)) return undefined
+  // A permanent failure of an archive's location has its own advice, and trying again does not help.
+  if (!isGlynError(error) || isPermanentFailure(error)) return undefined
   const { commandId } = (error.details ?? {}) as { commandId?: unknown }
   const again = typeof commandId === 'string' ? `--id ${quoted(commandId)} --retry` : 'its --id and --retry'
   return (command === 'send-command' ? nextSteps : nextStepsOfOthers)[error.code]?.replace('<again>', again)

@@ -212,4 +212,5 @@ t.test('restore outlasts the faults of a connection', async t => {
   for (const result of results) t.match(result, { code: 0, out: /5 events/, err: /Retrying/i }, result.name)
   const denied = await restore('denied', 'LIST', 100, ({ fail }) => fail(403, 'InvalidAccessKeyId'))
   t.match(denied, { code: 4, faults: 1, err: /Check the credentials/ }, 'bad credentials fail at once')
+  t.notMatch(denied.err, /try again/)
 })
