@@ -8,7 +8,7 @@ import { nameBackup, pruneBackups } from '../../src/backup/backup-series.ts'
 import { planLoss } from '../../src/backup/plan-loss.ts'
 import { fillStore } from '../../src/backup/restore-backup.ts'
 import { verifyBackup } from '../../src/backup/save-backup.ts'
-import { after, defineHandler, defineProcess, send } from '../../src/index.ts'
+import { after, defineAggregate, defineHandler, defineProcess, send } from '../../src/index.ts'
 import { gather } from '../support/gather.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
@@ -162,6 +162,40 @@ for (const which of ['first', 'middle'] as const)
       await t.rejects(add(again, 'last'), quarantined)
     })
   })
+
+t.test('an aggregate whose closing of the books is lost does not start again from nothing', async t => {
+  const ledger = defineAggregate({
+    type: 'ledger',
+    emptyState: { count: 0 },
+    carry: { events: ['Carried'], keepFor: '1m' },
+    handle: (state, { type }: { type: 'Add' | 'Carry' }) => ({
+      type: type === 'Add' ? 'Added' : 'Carried',
+      data: state,
+    }),
+    apply: (_state, { data }: { type: string; data: { count: number } }) => ({ count: data.count + 1 }),
+  })
+  const folder = await createFolder(t)
+  let url = ''
+  await onVirtualTime(t, async world => {
+    const node = await world.start('a', { aggregates: [ledger], archive, partitions: 1 })
+    await node.execute('ledger', 'l', { type: 'Add' })
+    await archived(world)
+    await node.execute('ledger', 'l', { type: 'Carry' })
+    const { object } = await archived(world)
+    await world.until(
+      async () => (await node.loadEvents('ledger', 'l'))[0]?.sequence === 2,
+      'the first event is removed',
+      { withinMs: 600_000 },
+    )
+    await archived(world)
+    t.ok(world.bucket(archive).objects.delete(object))
+    url = world.bucket(archive).saveTo(join(folder, 'archive'))
+  })
+  const { out } = await runCli(folder, ['restore', url, '--data-dir', 'new', '--skip-damaged'])
+  t.match(out, 'because they lost events: 1\n  ledger/l\n')
+  const node = await startRestored(t, folder, 'new', { aggregates: [ledger] })
+  await t.rejects(node.execute('ledger', 'l', { type: 'Add' }), quarantined)
+})
 
 t.test('with --archive-alone, one bad bit does not stop a backup', async t => {
   const folder = await createFolder(t)
