@@ -21,10 +21,15 @@ const caughtUp = (node: NodeApi): Promise<void> =>
   eventually(async () => (await node.status()).reactions.every(({ lag }) => lag === 0), 'all is handled')
 
 /** What `status` says of the aggregate, once it knows why its events stay, or the first of them is gone. */
-async function whyItStays(node: NodeApi, type: string, id: string): Promise<string> {
+async function whyItStays(
+  node: NodeApi,
+  type: string,
+  id: string,
+  list: 'problems' | 'notes' = 'problems',
+): Promise<string> {
   let text: string | undefined
   await eventually(async () => {
-    text = (await node.status()).problems.find(one => one.includes(`events of ${type} ${id} stay`))
+    text = (await node.status())[list]?.find(one => one.includes(`events of ${type} ${id} stay`))
     if (text !== undefined) return !text.includes('not known yet')
     return (await typesOf(node, type, id)).startsWith('glyn.Removed')
   }, 'it is held up, or gone')
@@ -156,7 +161,7 @@ t.test('a query whose file is gone keeps what has ended, for as long as its read
   await tell(node, 'order', 'o1', 'Delivered')
   await tell(node, 'order', 'o2', 'Placed')
   rmSync(join(place.folder, 'config', 'queries', 'revenue.ts'))
-  t.match(await whyItStays(node, 'order', 'o1'), /a query whose file is gone.*revenue\.db/)
+  t.match(await whyItStays(node, 'order', 'o1', 'notes'), /a query whose file is gone.*revenue\.db/)
   t.match(await node.deleteAggregate('order', 'o2'), {
     isDeleted: true,
   })

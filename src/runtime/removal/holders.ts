@@ -356,8 +356,8 @@ export async function placesOfQueries(
       const { form = 'definition', filter = {}, needsEnded = true, next } = reads.get(name) ?? {}
       const isKnown = reads.has(name)
       const why = reason === undefined ? '' : `: ${reason}`
-      const isHealthy = state === 'running' || state === 'catching-up'
-      const lag = isHealthy ? 'lag' : undefined
+      const isHealthy = ['running', 'catching-up', 'loading'].includes(building?.state ?? state)
+      const wait = building === null ? 'lag' : 'planned'
       const place: QueryPlace = {
         name,
         form,
@@ -366,7 +366,7 @@ export async function placesOfQueries(
         needsEnded: isKnown && needsEnded && next === undefined,
         index: isKnown && building === null ? (positions[partition] ?? 0) : 0,
         standing: building === null ? `it is ${state}${why}` : 'its next version is being built',
-        wait: building === null ? lag : 'planned',
+        wait: isHealthy ? wait : undefined,
         parked: [],
       }
       return parked + held === 0 ? place : withParked(place)
