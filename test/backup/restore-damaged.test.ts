@@ -167,8 +167,8 @@ t.test('an aggregate whose closing of the books is lost does not start again fro
   const ledger = defineAggregate({
     type: 'ledger',
     emptyState: { count: 0 },
-    carry: { events: ['Carried'], keepFor: '1m' },
-    handle: (state, { type }: { type: 'Add' | 'Carry' }) => ({
+    carry: { events: ['Carried'], keepFor: '20s' },
+    handle: (state, { type }) => ({
       type: type === 'Add' ? 'Added' : 'Carried',
       data: state,
     }),
@@ -177,10 +177,12 @@ t.test('an aggregate whose closing of the books is lost does not start again fro
   const folder = await createFolder(t)
   let url = ''
   await onVirtualTime(t, async world => {
+    // Objects are then not merged.
+    world.bucket(archive).forbidsDeletion = true
     const node = await world.start('a', { aggregates: [ledger], archive, partitions: 1 })
-    await node.execute('ledger', 'l', { type: 'Add' })
+    await node.execute('ledger', 'l', { type: 'Add', data: {} })
     await archived(world)
-    await node.execute('ledger', 'l', { type: 'Carry' })
+    await node.execute('ledger', 'l', { type: 'Carry', data: {} })
     const { object } = await archived(world)
     await world.until(
       async () => (await node.loadEvents('ledger', 'l'))[0]?.sequence === 2,
@@ -194,7 +196,7 @@ t.test('an aggregate whose closing of the books is lost does not start again fro
   const { out } = await runCli(folder, ['restore', url, '--data-dir', 'new', '--skip-damaged'])
   t.match(out, 'because they lost events: 1\n  ledger/l\n')
   const node = await startRestored(t, folder, 'new', { aggregates: [ledger] })
-  await t.rejects(node.execute('ledger', 'l', { type: 'Add' }), quarantined)
+  await t.rejects(node.execute('ledger', 'l', { type: 'Add', data: {} }), quarantined)
 })
 
 t.test('with --archive-alone, one bad bit does not stop a backup', async t => {
