@@ -52,7 +52,7 @@ interface Codec<Value> {
   decode(bytes: Uint8Array): Value
   /** Checks what the type of a decoded value promises beyond numbers, strings and bytes. */
   check?(value: Value): void
-  /** Damaged encodings that once failed, in hex. */
+  /** Damaged encodings that every seed must try, in hex. */
   readonly examples?: readonly string[]
 }
 
@@ -94,6 +94,8 @@ testCodec('a record', {
     assert.ok(firstSequence >= 1 && events.length > 0)
     assert.ok(![aggregate.type, aggregate.id, commandId, ...events.map(({ type }) => type)].includes(''))
   },
+  // This record is cut off just before its first event.
+  examples: ['0a01611201611a016120012800'],
 })
 
 property(

@@ -26,10 +26,7 @@ export function property<Input>(
     const numRuns = runs * runsFactor + examples.length
     const parameters = { seed, numRuns, examples: examples.map((example): [Input] => [example]) }
     try {
-      await fc.assert(
-        fc.asyncProperty(inputs, async input => await check(input)),
-        parameters,
-      )
+      await fc.assert(fc.asyncProperty(inputs, withBoundedShrinking(check)), parameters)
       t.pass(`${numRuns} cases`)
     } catch (error) {
       const { message, cause } = error as Error
@@ -39,6 +36,20 @@ export function property<Input>(
       })
     }
   })
+}
+
+/** Shrinking a large input can take minutes. Five seconds after the first failure every candidate passes, which ends the search. */
+function withBoundedShrinking<Input>(check: (input: Input) => void | Promise<void>) {
+  let endsAtMs = Number.POSITIVE_INFINITY
+  return async (input: Input): Promise<void> => {
+    if (performance.now() > endsAtMs) return
+    try {
+      await check(input)
+    } catch (error) {
+      if (!fc.PreconditionFailure.isFailure(error)) endsAtMs = Math.min(endsAtMs, performance.now() + 5000)
+      throw error
+    }
+  }
 }
 
 /** No input in these tests is larger than a megabyte, and the largest frame that a length field may announce is 40 MB. */
@@ -67,16 +78,8 @@ export async function attempt<Value>(
 const call = new Script('work()')
 const context = createContext({ work: undefined })
 
-let deadlineMs = 10_000
-
 /** Interrupts synchronous work that hangs, such as a backtracking regular expression. A timer could not do that. */
 export function withDeadline<Value>(work: () => Value): Value {
   context['work'] = work
-  try {
-    return call.runInContext(context, { timeout: deadlineMs }) as Value
-  } catch (error) {
-    // The file has failed by now. Shrinking repeats the hang many times, and must not wait that long for each.
-    if ((error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') deadlineMs = 100
-    throw error
-  }
+  return call.runInContext(context, { timeout: 10_000 }) as Value
 }
