@@ -249,6 +249,13 @@ property(
   { runs: 50 },
 )
 
+const emptyStep = { take: 0, point: null, cluster, nodeVersion: '0.4.0', after: null } as const
+const twoIncrements: Archive = {
+  partitions: [[createChain().noop()], []],
+  first: 1,
+  steps: [emptyStep, emptyStep],
+}
+
 property(
   'an archive object that is truncated or altered, or has a misplaced frame, gives a GlynError',
   fc.tuple(archive, fileDamage),
@@ -258,6 +265,8 @@ property(
     for (const file of damagedFiles([magic, ...frames.map(({ bytes }) => bytes)], harm))
       assert.equal(await attempt(() => readObject(file, input), 'FILE_DAMAGED'), refused)
   },
+  // The entries of the second increment also follow the header of the first, which lists no partition.
+  { examples: [[twoIncrements, [[], { type: 'repeat', at: 2, from: 3 }]]] },
 )
 
 const base64Of = (length: number) => bytesOf(length).map(bytes => Buffer.from(bytes).toString('base64url'))

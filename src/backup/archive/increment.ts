@@ -185,6 +185,13 @@ export async function* unpack(
 ): AsyncGenerator<{ readonly partition: number; readonly entries: readonly Entry[] }, void, undefined> {
   const found = new Map(ends)
   for await (const { partition, entries } of framesOf(increment, name)) {
+    // Only the hash in the header proves these entries.
+    if (entries.length > 0 && !increment.ends.has(partition))
+      throw damagedIn(
+        increment,
+        name,
+        `it has entries of partition ${partition}, which its header does not list`,
+      )
     let { index, hash } = found.get(partition) ?? { index: 0, hash: genesisHash }
     const whole = entries.map(entry => {
       if (entry.index !== index + 1)
