@@ -1107,13 +1107,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/runtime/removal/sweeper.ts',
-        find: 'atMs: clock.now() }',
+        find: 'atMs: runningTime(clock) }',
         replace: 'atMs: clock.wallTime() }',
       },
       {
         file: 'src/runtime/removal/sweeper.ts',
-        find: 'led.began.ageMs + clock.now()',
-        replace: 'led.began.ageMs + clock.wallTime()',
+        find: 'began.ageMs + runningTime(clock)',
+        replace: 'began.ageMs + clock.wallTime()',
       },
     ],
   },
