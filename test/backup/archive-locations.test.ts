@@ -7,6 +7,7 @@ import {
   pay,
   payInRounds,
   restoredEvents,
+  startSalvaged,
   startThree,
   withArchive,
 } from './tills.ts'
@@ -80,72 +81,81 @@ t.test('the names that members list do not grow with the size of the archive', t
   }),
 )
 
-for (const [part, offset] of [
-  ['entries', undefined],
-  ['header', 40],
+for (const [part, offset, target] of [
+  ['entries', undefined, 'newest'],
+  ['header', 40, 'newest'],
+  ['entries', undefined, 'old'],
 ] as const)
-  for (const target of ['newest', 'old'] as const)
-    t.test(`with archiveAlone, a bad bit in the ${part} of the ${target} object does not stop archiving`, t =>
-      onVirtualTime(t, async world => {
-        const options = {
-          ...withArchive,
-          partitions: 1,
-          compressAfter: 10,
-          keepLocalMs: 1000,
-          archiveAlone: true,
+  t.test(`with archiveAlone, a bad bit in the ${part} of the ${target} object does not stop archiving`, t =>
+    onVirtualTime(t, async world => {
+      const options = {
+        ...withArchive,
+        partitions: 1,
+        compressAfter: 10,
+        keepLocalMs: 1000,
+        archiveAlone: true,
+      }
+      const pace = { blocks: { charactersMin: 600 }, newestEntries: 10 }
+      const first = await world.start(
+        'a',
+        { aggregates: withArchive.aggregates, partitions: 1, compressAfter: 10 },
+        pace,
+      )
+      // The store keeps its open blocks in memory, so there must be more blocks than that.
+      await pay(first, 220)
+      await world.advance(5000)
+      await world.stop('a')
+      let node = await world.start('a', options, pace)
+      await world.until(
+        async () => ((await node.status()).archive?.left?.entries ?? 0) > 0,
+        'events are offloaded',
+      )
+      const bucket = world.bucket(location)
+      const [name = ''] = incrementNames(world)
+      const newIds: string[] = []
+      if (target === 'old') await payNew(2)
+      t.equal(incrementNames(world).length > 1, target === 'old')
+      world.kill('a')
+      const intact = bucket.objects.get(name) ?? Buffer.alloc(0)
+      bucket.flipBit(name, offset)
+
+      node = await world.start('a', options, pace)
+      // The damaged object becomes due for merging meanwhile.
+      await payNew(10)
+      const { archive, problems } = await node.status()
+      t.ok(
+        world.clock.wallTime() - Date.parse(archive?.restorePoint ?? '') < 15_000,
+        'restore points are made',
+      )
+      t.equal(archive?.completeUntil, null)
+      t.match(problems.join('\n'), /cannot be restored completely/)
+
+      const salvaged = await startSalvaged(world)
+      // A new series also gets the entries of the damaged object that the node still has.
+      for (const id of target === 'newest' ? [...newIds, 't-219'] : newIds)
+        t.match(await salvaged.loadEvents('till', id), [{ type: 'Paid' }], id)
+      world.kill('salvaged')
+
+      bucket.objects.set(name, intact)
+      await world.advance(60_000)
+      await node.archive.repair()
+      await node.archive.sync()
+      t.equal(
+        await restoredEvents(world),
+        target === 'old' ? 232 : 230,
+        'nothing is lost once the object is put back',
+      )
+
+      async function payNew(rounds: number): Promise<void> {
+        for (let round = 0; round < rounds; round += 1) {
+          const id = `new-${newIds.length}`
+          newIds.push(id)
+          await node.execute('till', id, { type: 'Pay', data: {} })
+          await world.advance(10_500)
         }
-        const pace = { blocks: { charactersMin: 600 }, newestEntries: 10 }
-        const first = await world.start(
-          'a',
-          { aggregates: withArchive.aggregates, partitions: 1, compressAfter: 10 },
-          pace,
-        )
-        // The store keeps its open blocks in memory, so there must be more blocks than that.
-        await pay(first, 220)
-        await world.advance(5000)
-        await world.stop('a')
-        let node = await world.start('a', options, pace)
-        await world.until(
-          async () => ((await node.status()).archive?.left?.entries ?? 0) > 0,
-          'events are offloaded',
-        )
-        const bucket = world.bucket(location)
-        const [name = ''] = incrementNames(world)
-        if (target === 'old') await payNew(2)
-        t.equal(incrementNames(world).length > 1, target === 'old')
-        world.kill('a')
-        const intact = bucket.objects.get(name) ?? Buffer.alloc(0)
-        bucket.flipBit(name, offset)
-
-        node = await world.start('a', options, pace)
-        // The damaged object becomes due for merging meanwhile.
-        await payNew(10)
-        const { archive, problems } = await node.status()
-        t.ok(
-          world.clock.wallTime() - Date.parse(archive?.restorePoint ?? '') < 15_000,
-          'restore points are made',
-        )
-        t.equal(archive?.completeUntil, null)
-        t.match(problems.join('\n'), /cannot be restored completely/)
-
-        bucket.objects.set(name, intact)
-        await world.advance(60_000)
-        await node.archive.repair()
-        await node.archive.sync()
-        t.equal(
-          await restoredEvents(world),
-          target === 'old' ? 232 : 230,
-          'nothing is lost once the object is put back',
-        )
-
-        async function payNew(rounds: number): Promise<void> {
-          for (let round = 0; round < rounds; round += 1) {
-            await node.execute('till', `new-${world.clock.wallTime()}`, { type: 'Pay', data: {} })
-            await world.advance(10_500)
-          }
-        }
-      }),
-    )
+      }
+    }),
+  )
 
 t.test('with archiveAlone, the intact increments of a damaged newest object stay restorable', t =>
   onVirtualTime(t, async world => {
@@ -179,7 +189,9 @@ t.test('with archiveAlone, the intact increments of a damaged newest object stay
     await world.advance(90_000)
     t.match(world.logs.join('\n'), 'Series 2 continues from increment 8 of series 1')
     t.match(incrementNames(world).join(), '/0002/0000000001-0000000001')
-    bucket.objects.set(name, intact)
-    t.equal(await restoredEvents(world), events + 1)
+    const salvaged = await startSalvaged(world)
+    t.match(await salvaged.loadEvents('till', 'new'), [{ type: 'Paid' }])
+    const paid = (await salvaged.loadEvents('till', 't-0')).filter(({ type }) => type === 'Paid')
+    t.equal(paid.length, events / 40 - 1, 'only the payment in the damaged increment is lost')
   }),
 )

@@ -1,5 +1,8 @@
 // A cluster on virtual time that takes payments and archives them, for the tests of the archive writer.
 import type { GlynNode } from '../../src/api/glyn-node.ts'
+import { archiveAsBackup } from '../../src/backup/archive/read-archive.ts'
+import { planLoss } from '../../src/backup/plan-loss.ts'
+import { fillStore } from '../../src/backup/restore-backup.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { defineHandler } from '../../src/index.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
@@ -59,3 +62,19 @@ export const incrementNames = (world: World): string[] =>
 /** Restores the archive onto a new disk, and returns the number of events. */
 export const restoredEvents = async (world: World): Promise<number> =>
   (await world.restore(`restored-${world.clock.now()}`, { archive: location })).events
+
+/** Restores the archive as `restore --skip-damaged` does, and starts a node on the result. */
+export async function startSalvaged(world: World): Promise<GlynNode> {
+  const { signal } = new AbortController()
+  const store = world.bucket(location).open('salvaged', world.clock)
+  const read = () => archiveAsBackup(store, { atMs: null, signal, skipsDamage: true })
+  await fillStore(read(), location, {
+    store: world.diskOf('salvaged').store,
+    peerId: 'salvaged',
+    clusterId: '01900000-0000-7000-8000-000000000000',
+    timeMs: world.clock.wallTime(),
+    signal,
+    planLoss: () => planLoss(read(), location, { signal }),
+  })
+  return await world.start('salvaged', { aggregates: [till] })
+}
