@@ -259,8 +259,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/backup/restore-backup.ts',
-        find: 'cuts === undefined || restorePoint?.isMade !== true',
-        replace: 'cuts === undefined',
+        find: 'cuts !== undefined && restorePoint?.isMade === true',
+        replace: 'cuts !== undefined',
       },
     ],
   },
