@@ -1,14 +1,89 @@
-// The real clock and the real dice: the only place of the cluster code where they are taken in hand.
+// The clock of the machine, and its protection against the fake timers of test runners.
+import { performance } from 'node:perf_hooks'
+import timersModule from 'node:timers'
 import type { Clock } from '../core/clock.ts'
+import { GlynError } from '../core/errors.ts'
+import { nativeTimeout } from '../time/native-timers.ts'
 import { startTimer } from '../time/waiting.ts'
+
+type TimerFunctions = Pick<
+  typeof globalThis,
+  'setTimeout' | 'clearTimeout' | 'setImmediate' | 'clearImmediate'
+>
+
+/** Replaced timers that have not fired after this much real time are considered stopped. */
+const probeMs = 1000
+
+let timers: TimerFunctions = globalThis
 
 /** A timer keeps the process alive until it has fired or is cancelled. */
 export const systemClock: Clock = {
   now: () => performance.now(),
   wallTime: () => Date.now(),
-  after: startTimer,
+  after: (delayMs, action) => startTimer(delayMs, action, timers),
   soon(action) {
+    const { setImmediate, clearImmediate } = timers
     const immediate = setImmediate(action)
     return () => clearImmediate(immediate)
   },
+}
+
+/**
+ * Makes `systemClock` keep the real timers, so that a running node is not affected if a test fakes them later. Throws INVALID_CONFIGURATION
+ * if they are already faked and stopped: libp2p uses the global timers, so a node could not start.
+ */
+export async function pinRealTimers(): Promise<void> {
+  if (!areNative(globalThis) && !(await areRunning(globalThis)))
+    throw new GlynError(
+      'INVALID_CONFIGURATION',
+      'createNode needs real timers, but they are faked, for example by vi.useFakeTimers(), jest.useFakeTimers() or mock.timers.enable(). ' +
+        'Use createTestCluster from glyn-node/testing, which has its own clock, or start the node before you fake the timers.',
+    )
+  if (!areNative(timersModule)) return
+  const { setTimeout, clearTimeout, setImmediate, clearImmediate } = timersModule
+  timers = { setTimeout, clearTimeout, setImmediate, clearImmediate }
+}
+
+/**
+ * Runs `close`. A fake `clearTimeout` ignores real timers, so those of libp2p would keep the process alive after the node has closed.
+ * If the timers are faked, the fakes therefore pass real timers on while `close` runs.
+ */
+export async function clearingRealTimers(close: () => Promise<void>): Promise<void> {
+  if (timers === globalThis || areNative(globalThis)) return await close()
+  const restorers = (['clearTimeout', 'clearInterval'] as const).map(name => {
+    const fake = globalThis[name]
+    const clear: typeof fake = handle =>
+      isNativeTimeout(handle) ? timers.clearTimeout(handle) : fake(handle)
+    Reflect.set(globalThis, name, clear)
+    return () => globalThis[name] === clear && Reflect.set(globalThis, name, fake)
+  })
+  try {
+    await close()
+  } finally {
+    for (const restore of restorers) restore()
+  }
+}
+
+const isNativeTimeout = (handle: unknown): boolean => '_idleTimeout' in Object(handle)
+
+/** Recognises the handles of Node.js. A wrapper that passes its calls on, such as a spy, counts as native. */
+function areNative({ setTimeout, clearTimeout, setImmediate, clearImmediate }: TimerFunctions): boolean {
+  const timeout = setTimeout(() => {}, probeMs)
+  clearTimeout(timeout)
+  const immediate = setImmediate(() => {})
+  clearImmediate(immediate)
+  return isNativeTimeout(timeout) && '_onImmediate' in Object(immediate)
+}
+
+/** Some fake timers advance with real time, and a node works with those. */
+function areRunning({ setTimeout, setImmediate }: TimerFunctions): Promise<boolean> {
+  return new Promise(resolve => {
+    const cancel = nativeTimeout(probeMs, () => resolve(false))
+    setTimeout(() => {
+      setImmediate(() => {
+        cancel()
+        resolve(true)
+      })
+    }, 0)
+  })
 }

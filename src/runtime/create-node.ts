@@ -5,6 +5,7 @@ import { controlSocketName } from '../api/control-socket.ts'
 import type { GlynNode } from '../api/glyn-node.ts'
 import { GlynError } from '../core/errors.ts'
 import { silentLog } from '../core/log.ts'
+import { clearingRealTimers, pinRealTimers } from '../platform/system-clock.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import type { ServedNode } from '../server/serve-node.ts'
 import { checkNodeOptions } from './check-node-options.ts'
@@ -12,11 +13,17 @@ import type { NodeOptions } from './node-options.ts'
 
 /**
  * Starts a node. Resolves when it belongs to a cluster and takes commands. Throws GlynError: INVALID_ARGUMENT,
- * INSECURE_LISTEN, ALREADY_RUNNING, IDENTITY_MISMATCH, CLUSTER_MISMATCH, MEMBER_REMOVED, and those of the store.
+ * INSECURE_LISTEN, ALREADY_RUNNING, IDENTITY_MISMATCH, CLUSTER_MISMATCH, MEMBER_REMOVED, INVALID_CONFIGURATION under fake timers, and those of the store.
  */
 export async function createNode(options: NodeOptions): Promise<GlynNode> {
   assertNodeVersion()
   checkNodeOptions(options)
+  await pinRealTimers()
+  const node = await startAndServe(options)
+  return { ...node, close: () => clearingRealTimers(node.close) }
+}
+
+async function startAndServe(options: NodeOptions): Promise<GlynNode> {
   const { startNode } = await import('./start-node.ts')
   const { control = false, http } = options
   if (control === false && http === undefined) return await startNode(options)

@@ -10,7 +10,11 @@ export type Timers = Pick<Clock, 'after'>
 const timerMsMax = 2 ** 31 - 1
 
 /** `setTimeout` for delays of any length, also for moments that have passed: `after` of the clock of the machine. */
-export function startTimer(delayMs: number, action: () => void): Cancel {
+export function startTimer(
+  delayMs: number,
+  action: () => void,
+  { setTimeout, clearTimeout }: Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'> = globalThis,
+): Cancel {
   let timer: NodeJS.Timeout
   const wait = (leftMs: number): void => {
     timer =

@@ -1,6 +1,7 @@
 // Time that passes only when nothing is left to do: events in the order of their times, and of their making.
 import type { Cancel } from '../../core/clock.ts'
 import { createPriorityQueue } from '../../core/priority-queue.ts'
+import { nativeImmediate } from '../../time/native-timers.ts'
 
 export interface VirtualTime {
   /** Milliseconds since the simulation began. */
@@ -77,13 +78,13 @@ export function createVirtualTime(): VirtualTime {
             return
           }
           if (next === 'more') {
-            setImmediate(step)
+            nativeImmediate(step)
             return
           }
           isDone = true
           resolve(next === 'over')
         }
-        for (let ahead = 0; ahead < stepsAhead; ahead += 1) setImmediate(step)
+        for (let ahead = 0; ahead < stepsAhead; ahead += 1) nativeImmediate(step)
       }),
     count: () => done,
   }
