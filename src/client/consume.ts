@@ -2,6 +2,7 @@
 // and tells the cluster what became of them.
 import { checkPositive } from '../api/check-arguments.ts'
 import type { ConsumeOptions, ConsumersApi, PulledEvents } from '../api/consumers-api.ts'
+import type { Clock, Random } from '../core/clock.ts'
 import { fullMessage, GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { restoreName } from '../core/system-types.ts'
@@ -30,6 +31,10 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   name: string,
   handle: HandlerFunction<Event>,
   options: ConsumeOptions = {},
+  { clock, random }: { readonly clock: Clock; readonly random: Random } = {
+    clock: systemClock,
+    random: Math.random,
+  },
 ): Promise<void> {
   if (typeof handle !== 'function')
     throw new GlynError('INVALID_ARGUMENT', `consume: what handles events of ${name} is no function`)
@@ -47,25 +52,25 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
 
   async function work(): Promise<void> {
     let failures = 0
-    let sinceMs = systemClock.now()
+    let sinceMs = clock.now()
     while (!over.aborted) {
       let pulled: PulledEvents
       try {
         pulled = await consumers.pull(name, { leaseMs, signal: over, ...(max === undefined ? {} : { max }) })
         failures = 0
-        sinceMs = systemClock.now()
+        sinceMs = clock.now()
       } catch (error) {
         if (over.aborted) return
         const isPassing = isGlynError(error) && error.retryable
-        if (!isPassing || systemClock.now() - sinceMs > unreachedMsMax) throw error
+        if (!isPassing || clock.now() - sinceMs > unreachedMsMax) throw error
         failures += 1
         onError(error, null)
-        await pause(systemClock, backoffMs(failures, backoff, Math.random), over)
+        await pause(clock, backoffMs(failures, backoff, random), over)
         continue
       }
       if (pulled.lease === null) continue
       await handleAll(pulled, pulled.lease)
-      sinceMs = systemClock.now()
+      sinceMs = clock.now()
     }
   }
 
@@ -83,7 +88,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
       })
       return telling
     }
-    const stop = repeat(systemClock, renewMs, () => {
+    const stop = repeat(clock, renewMs, () => {
       const through = done > told ? events[done - 1]?.id : undefined
       told = done
       return tell(() =>
@@ -104,7 +109,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
         const idempotencyKey = idempotencyKeyOf(name, event.id, event.metadata[restoreName])
         const call = { event, idempotencyKey, attempt: place === 0 ? attempt : 1 }
         try {
-          await runHandler(handler, call, { signal: lost.signal, clock: systemClock })
+          await runHandler(handler, call, { signal: lost.signal, clock })
         } catch (error) {
           if (lost.signal.aborted) return
           onError(error, event)

@@ -1,10 +1,16 @@
-// What `glyn-node/testing` exports: given/when/then, and the simulator, for your aggregates, queries, handlers and processes;
-// the kit for stores.
+// What `glyn-node/testing` exports: given/when/then, the test cluster and the simulator for applications, and the conformance
+// suite for shared stores.
 export type { CopyLimits } from '../cluster/copying.ts'
 export type { AnyAggregate } from '../core/aggregate.ts'
 export type { AnyQuery } from '../query/define-query.ts'
 export type { AnyHandler } from '../reaction/define-handler.ts'
 export type { AnyProcess } from '../reaction/define-process.ts'
+export {
+  createTestCluster,
+  type TestCluster,
+  type TestClusterOptions,
+  type TestNodeName,
+} from './cluster/test-cluster.ts'
 export {
   type Expected,
   type FormerEvent,

@@ -1,0 +1,53 @@
+// Checks the options of a test cluster and fills in their defaults.
+import { checkPositive } from '../../api/check-arguments.ts'
+import type { OptionNames } from '../../api/check-option-names.ts'
+import { GlynError } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
+import type { TestClusterOptions, TestNodeName } from './test-cluster.ts'
+
+export interface ClusterSettings {
+  readonly names: readonly TestNodeName[]
+  readonly seed: number
+  readonly startTimeMs: number | undefined
+  readonly partitions: number
+  readonly ioTimeoutMs: number
+}
+
+const optionNames: OptionNames<TestClusterOptions> = {
+  nodes: true,
+  configDirectory: true,
+  aggregates: true,
+  queries: true,
+  handlers: true,
+  processes: true,
+  seed: true,
+  startTime: true,
+  partitions: true,
+  ioTimeoutMs: true,
+}
+
+/** Throws INVALID_ARGUMENT and NON_POSITIVE_ARGUMENT. */
+export function checkOptions(options: TestClusterOptions): ClusterSettings {
+  const unknown = Object.keys(options).find(name => !Object.hasOwn(optionNames, name))
+  if (unknown !== undefined) throw invalid('an option', unknown, Object.keys(optionNames).join(', '))
+  const { nodes = 1, seed = 1, startTime, partitions = 4, ioTimeoutMs = 3000 } = options
+  if (nodes !== 1 && nodes !== 3) throw invalid('nodes', nodes, '1 or 3')
+  if (!Number.isSafeInteger(seed)) throw invalid('seed', seed, 'a whole number')
+  const startTimeMs = startTime === undefined ? undefined : new Date(startTime).getTime()
+  if (startTimeMs !== undefined && !(startTimeMs >= 0))
+    throw invalid(
+      'startTime',
+      String(startTime),
+      'a Date or an ISO 8601 time from 1970 on, such as "2026-01-01T00:00:00Z"',
+    )
+  return {
+    names: nodes === 1 ? ['a'] : ['a', 'b', 'c'],
+    seed,
+    startTimeMs,
+    partitions: checkPositive('partitions', partitions),
+    ioTimeoutMs: checkPositive('ioTimeoutMs', ioTimeoutMs),
+  }
+}
+
+export const invalid = (name: string, value: unknown, allowed: string): GlynError =>
+  new GlynError('INVALID_ARGUMENT', `test cluster: ${name} is ${showValue(value)}; allowed: ${allowed}`)

@@ -1,0 +1,139 @@
+// Finds out when a cluster has nothing to do, and skips the time until it has.
+import type { Sleeper } from '../../core/clock.ts'
+import type { NodeInternals } from '../../runtime/node-ports.ts'
+import { pause } from '../../time/waiting.ts'
+import type { VirtualWorld } from './virtual-world.ts'
+
+/** The time between two checks for work. It is longer than a round trip on the virtual network. */
+const pollIntervalMs = 15
+/** The longest time between two checks while the cluster stays busy. */
+const pollIntervalMsMax = 250
+/** A cluster that stays busy is simulated for this long. That covers an election, and all retries before an event is parked. */
+export const patienceMs = 120_000
+/** The patience after the full one has run out, as it does with a handler that always fails. */
+const shortPatienceMs = 2000
+/** `advance` spends at most this long on work in progress, before and after the time that it was asked for. */
+const finishMsMax = 1000
+
+export interface IdleTime {
+  /** Simulates until the cluster is idle, for at most `limitMs`, or until `isOver`. Resolves with whether it is idle. */
+  settle(limitMs: number, isOver?: () => boolean): Promise<boolean>
+  /** Lets the time pass, and skips the idle parts of it. */
+  advance(ms: number): Promise<void>
+  /** Why the cluster is not idle, for error messages. */
+  reasons(): readonly string[]
+}
+
+export interface IdleTimeInit {
+  readonly world: VirtualWorld
+  /** True while a call of the test is pending. */
+  readonly hasPendingCalls: () => boolean
+  /** True while time must be simulated in full, however long that takes. */
+  readonly forbidsSkips: () => boolean
+}
+
+export function createIdleTime({ world, hasPendingCalls, forbidsSkips }: IdleTimeInit): IdleTime {
+  const { clock } = world
+  const sleepers = (): readonly Sleeper[] =>
+    [...world.machines.values()].flatMap(({ sleepers }) => [...sleepers])
+
+  /** Why the cluster is not idle. The first reason is cheap to find. */
+  function* reasons(): Generator<string> {
+    for (const [name, { internals, sleepers }] of world.machines) {
+      if (internals === undefined) yield `node ${name} is starting`
+      else for (const work of workOf(internals)) yield `on node ${name}, ${work}`
+      if ([...sleepers].some(sleeper => sleeper.isBusy()))
+        yield `on node ${name}, a timer, a removal or a consumer has work`
+    }
+    if (positions().size > 1) yield 'some nodes have not received all events'
+  }
+
+  /** How far the logs are on each node. Nodes that agree share one entry. */
+  const positions = (): ReadonlySet<string> =>
+    new Set(
+      [...world.machines.values()].flatMap(({ internals }) =>
+        internals === undefined ? [] : positionOf(internals),
+      ),
+    )
+
+  /** Null while the cluster is busy. */
+  const idlePosition = (): string | null => (reasons().next().done === true ? [...positions()].join() : null)
+
+  async function settle(
+    limitMs: number,
+    isOver: () => boolean = () => false,
+    isWaitedFor = (): boolean => false,
+  ): Promise<boolean> {
+    const startMs = clock.now()
+    let before = idlePosition()
+    for (let spentMs = 0; spentMs < limitMs && !isOver(); spentMs = clock.now() - startMs) {
+      for (const sleeper of sleepers()) sleeper.wake()
+      const intervalMs = Math.min(pollIntervalMsMax, Math.max(pollIntervalMs, spentMs / 10))
+      await pause(clock, Math.min(intervalMs, limitMs - spentMs))
+      const position = isWaitedFor() ? null : idlePosition()
+      if (position !== null && position === before) return true
+      before = position
+    }
+    return false
+  }
+
+  async function advance(ms: number): Promise<void> {
+    // A timer that the last command is about to set must start before the time does.
+    await settle(finishMsMax)
+    const endMs = world.elapsedMs() + ms
+    const leftMs = (): number => endMs - world.elapsedMs()
+    let limitMs = patienceMs
+    while (leftMs() > 0) {
+      const isIdle = await settle(Math.min(limitMs, leftMs()), undefined, hasPendingCalls)
+      limitMs = isIdle ? patienceMs : shortPatienceMs
+      while (leftMs() > 0 && forbidsSkips()) await pause(clock, Math.min(pollIntervalMsMax, leftMs()))
+      // A message that crossed a skip would make the sender's clock look wrong.
+      for (let waitedMs = 0; world.hasMessagesInFlight() && waitedMs < finishMsMax; waitedMs += 1)
+        await pause(clock, 1)
+      // Waiting may have given the cluster new work.
+      if (leftMs() <= 0 || forbidsSkips() || (isIdle && idlePosition() === null)) continue
+      world.skip(Math.ceil(Math.min(leftMs(), ...sleepers().map(sleeper => sleeper.dueInMs()))))
+      for (const sleeper of sleepers()) sleeper.wake()
+    }
+    await settle(finishMsMax)
+  }
+
+  return { settle, advance, reasons: () => [...reasons()] }
+}
+
+/** How far the node knows the logs to be. */
+export function positionOf({ parts }: NodeInternals): string {
+  const heads = parts.feed.heads()
+  return parts
+    .dataPartitions()
+    .map(partition => heads.get(partition))
+    .join()
+}
+
+function* workOf({ parts, queries }: NodeInternals): Generator<string> {
+  if (parts.host.pendingCount() + parts.router.underWay() > 0) yield 'commands are pending'
+  const hasLeader = (partition: number): boolean => {
+    const own = parts.engine.status(partition)
+    if (own?.role === 'leader') return own.canServe
+    const { leader } = parts.table.leaderOf(partition)
+    return leader !== null && parts.memberContacts.isThere(leader)
+  }
+  if (!parts.dataPartitions().every(hasLeader)) yield 'a partition has no leader'
+  for (const reaction of parts.reactions.status())
+    if (hasWork(reaction)) yield describe(reaction.kind, reaction)
+  for (const query of queries.status())
+    if (hasWork(query) || query.building !== null) yield describe('query', query)
+}
+
+interface ReaderStatus {
+  readonly name: string
+  readonly state: string
+  readonly lag: number
+  readonly lastError: { readonly message: string } | null
+}
+
+const hasWork = ({ state, lag }: ReaderStatus): boolean =>
+  state === 'loading' || (lag > 0 && !['paused', 'stopped', 'failed'].includes(state))
+
+const describe = (kind: string, { name, lastError }: ReaderStatus): string =>
+  `${kind} ${name} has not caught up${lastError === null ? '' : ` (${lastError.message})`}`

@@ -1,0 +1,95 @@
+// Turns a config directory and definitions in code into one list of definitions, which a node runs on the main thread.
+// The files are read before virtual time starts, so the nodes need no threads and no file watchers.
+import { statSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { type AnyAggregate, checkAggregate } from '../../core/aggregate.ts'
+import { GlynError } from '../../core/errors.ts'
+import { loadPluginFolder } from '../../plugin/load-folder.ts'
+import { stemOf } from '../../plugin/plugin-files.ts'
+import {
+  type AnyQuery,
+  type AnyQueryFunction,
+  type NormalQuery,
+  normalizeQuery,
+} from '../../query/define-query.ts'
+import { type AnyHandler, normalizeHandler } from '../../reaction/define-handler.ts'
+import { type AnyProcess, checkProcess } from '../../reaction/define-process.ts'
+import type { TestClusterOptions } from './test-cluster.ts'
+
+export interface Application {
+  readonly aggregates: readonly AnyAggregate[]
+  readonly queries: readonly NormalQuery[]
+  readonly handlers: readonly AnyHandler[]
+  readonly processes: readonly AnyProcess[]
+}
+
+/** Throws INVALID_ARGUMENT for a missing directory or a malformed definition in code, and PLUGIN_FAILED for a file that does not load. */
+export async function loadApplication(options: TestClusterOptions): Promise<Application> {
+  const directory =
+    options.configDirectory === undefined ? undefined : checkDirectory(options.configDirectory)
+
+  async function gather<Definition>(
+    folder: keyof Application,
+    kind: string,
+    check: (value: unknown, name?: string) => Definition,
+    nameOf: (definition: Definition) => string,
+  ): Promise<readonly Definition[]> {
+    const inCode = (options[folder] ?? []).map(value => check(value))
+    if (directory === undefined) return inCode
+    const { loaded, failed } = await loadPluginFolder({
+      directory: join(directory, folder),
+      kind,
+      check: (value, file) => check(value, stemOf(file)),
+      nameOf,
+    })
+    if (failed.length > 0)
+      throw new GlynError('PLUGIN_FAILED', failed.map(({ message }) => message).join('\n'))
+    const replaced = new Set(inCode.map(nameOf))
+    return [
+      ...loaded.map(({ definition }) => definition).filter(one => !replaced.has(nameOf(one))),
+      ...inCode,
+    ]
+  }
+
+  return {
+    aggregates: await gather('aggregates', 'aggregate', toAggregate, ({ type }) => type),
+    queries: await gather('queries', 'query', normalizeQuery, ({ name }) => name),
+    handlers: await gather('handlers', 'handler', toHandler, ({ name }) => name),
+    processes: await gather('processes', 'process', toProcess, ({ name }) => name),
+  }
+}
+
+/** Returns the query as `createNode` takes it. If it is a function, `run` makes each of its calls. */
+export function toHostedQuery(
+  { name, definition, call }: NormalQuery,
+  run: (work: () => unknown) => Promise<unknown>,
+): AnyQuery | AnyQueryFunction {
+  if (definition !== null) return definition
+  const wrapped: AnyQueryFunction = async (...parameters) => void (await run(() => call?.(...parameters)))
+  return Object.defineProperty(wrapped, 'name', { value: name })
+}
+
+function checkDirectory(given: string | URL): string {
+  const path = given instanceof URL ? fileURLToPath(given) : resolve(given)
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) return path
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `configDirectory ${path} is not a directory. Give the folder that holds aggregates/, queries/, handlers/ and processes/.`,
+  )
+}
+
+function toAggregate(value: unknown): AnyAggregate {
+  checkAggregate(value)
+  return value
+}
+
+function toHandler(value: unknown, stem?: string): AnyHandler {
+  const { name, handle } = normalizeHandler(value, stem)
+  return typeof value === 'function' ? { name, handle } : { ...(value as AnyHandler), handle }
+}
+
+function toProcess(value: unknown): AnyProcess {
+  checkProcess(value)
+  return value
+}

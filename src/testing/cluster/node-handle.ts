@@ -1,0 +1,76 @@
+// The node that a test holds. It has the API of a real node, runs virtual time during each call, and stays valid across restarts.
+import type { GlynNode } from '../../api/glyn-node.ts'
+
+export interface NodeHandleInit {
+  /** Returns the running node. Throws if it is down. */
+  readonly current: () => GlynNode
+  /** Waits for the result of a call. */
+  readonly call: <Result>(result: Promise<Result>) => Promise<Result>
+  /** Waits for the next item of a stream, which may never come. */
+  readonly next: <Result>(item: Promise<Result>) => Promise<Result>
+}
+
+type Members = Readonly<Record<PropertyKey, unknown>>
+
+/** The methods of a node that do not return a promise. They throw, rather than reject, while the node is down. */
+const synchronousMethods: ReadonlySet<PropertyKey> = new Set([
+  'subscribe',
+  'backup',
+  'addresses',
+  'readiness',
+  'definitions',
+  'accessTokens',
+  'timings',
+])
+
+export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynNode {
+  /** Copies the shape of an object. Each method looks up its object anew, because a restart replaces it. */
+  function wrap(find: () => Members, wait: NodeHandleInit['call']): Members {
+    const shape = find()
+    const handle: Record<PropertyKey, unknown> = {}
+    for (const key of Reflect.ownKeys(shape)) {
+      const member = shape[key]
+      if (typeof member === 'function') handle[key] = wrapMethod(find, key, wait)
+      else handle[key] = isGroup(member) ? wrap(() => find()[key] as Members, wait) : member
+    }
+    return handle
+  }
+
+  function wrapMethod(find: () => Members, key: PropertyKey, wait: NodeHandleInit['call']) {
+    return (...parameters: readonly unknown[]): unknown => {
+      let owner: Members
+      try {
+        owner = find()
+      } catch (error) {
+        if (synchronousMethods.has(key)) throw error
+        return Promise.reject(error)
+      }
+      const result: unknown = Reflect.apply(owner[key] as () => unknown, owner, parameters)
+      if (result instanceof Promise) return wait(result)
+      return isStream(result) ? wrapStream(result) : result
+    }
+  }
+
+  function wrapStream(stream: AsyncIterable<unknown>): AsyncIterable<unknown> {
+    return {
+      ...wrap(() => stream as unknown as Members, call),
+      [Symbol.asyncIterator]() {
+        const iterator = stream[Symbol.asyncIterator]()
+        return {
+          next: () => next(iterator.next()),
+          return: async value =>
+            (await next(Promise.resolve(iterator.return?.(value)))) ?? { done: true, value },
+        }
+      },
+    }
+  }
+
+  return wrap(() => current() as unknown as Members, call) as unknown as GlynNode
+}
+
+/** True for a group of methods, such as `node.queries`. */
+const isGroup = (value: unknown): value is Members =>
+  typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+
+const isStream = (value: unknown): value is AsyncIterable<unknown> =>
+  typeof value === 'object' && value !== null && Symbol.asyncIterator in value

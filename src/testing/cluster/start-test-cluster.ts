@@ -1,0 +1,288 @@
+// Puts a test cluster together: the application, the nodes in a virtual world, and the calls that control them.
+import type { GlynNode } from '../../api/glyn-node.ts'
+import { parseDelay } from '../../core/delay.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { NodeOptions } from '../../runtime/node-options.ts'
+import { pause, withHardDeadline } from '../../time/waiting.ts'
+import { checkOptions, invalid } from './check-options.ts'
+import { createConsumerActivity } from './consumer-activity.ts'
+import { createIdleTime, patienceMs, positionOf } from './idle-time.ts'
+import { loadApplication, toHostedQuery } from './load-application.ts'
+import { createNodeHandle } from './node-handle.ts'
+import type { TestCluster, TestClusterOptions, TestNodeName } from './test-cluster.ts'
+import { createUserCalls } from './user-calls.ts'
+import { createVirtualWorld, type Machine } from './virtual-world.ts'
+
+/** No time is skipped for this long after a fault or a repair, so that failure detectors and health checks notice it. */
+const afterFaultMs = 60_000
+
+/** One run of a node, from its start until it goes down. */
+interface Run {
+  /** The functions that reject its pending calls. */
+  readonly pending: Set<(error: Error) => void>
+  /** The number of handler calls in progress. */
+  handling: number
+}
+
+export async function startTestCluster(options: TestClusterOptions): Promise<TestCluster> {
+  const { names, seed, startTimeMs, partitions, ioTimeoutMs } = checkOptions(options)
+  const application = await loadApplication(options)
+  const world = createVirtualWorld({ seed, startTimeMs })
+  const { clock, driver } = world
+  const userCalls = createUserCalls(driver, ioTimeoutMs)
+  const runs = new Map<TestNodeName, Run>()
+  let pendingCalls = 0
+  let lastFaultMs = Number.NEGATIVE_INFINITY
+  let isAdvancing = false
+  let closing: Promise<void> | undefined
+  const idleTime = createIdleTime({
+    world,
+    hasPendingCalls: () => pendingCalls > 0,
+    // A handler's timeout does not count skipped time.
+    forbidsSkips: () =>
+      clock.now() < lastFaultMs + afterFaultMs || [...runs.values()].some(run => run.handling > 0),
+  })
+
+  function nodeOptionsOf(name: TestNodeName, run: Run): Partial<NodeOptions> {
+    return {
+      partitions,
+      aggregates: application.aggregates,
+      processes: application.processes,
+      queries: application.queries.map(query =>
+        toHostedQuery(query, work => userCalls.run(`query ${query.name}`, work)),
+      ),
+      handlers: application.handlers.map(handler => ({
+        ...handler,
+        handle: (event, context) =>
+          runHandler(run, `handler ${handler.name}`, context.signal, () => handler.handle(event, context)),
+      })),
+      onLeft: () => kill(name),
+      onFatal(error) {
+        if (hasCode(error, 'MEMBER_REMOVED')) kill(name)
+        else
+          driver.fail(new Error(`node ${name} failed, with seed ${seed}: ${error.message}`, { cause: error }))
+      },
+    }
+  }
+
+  async function runHandler(
+    run: Run,
+    label: string,
+    signal: AbortSignal,
+    work: () => unknown,
+  ): Promise<void> {
+    run.handling += 1
+    const onFinish = (): void => {
+      run.handling -= 1
+    }
+    await userCalls.run(label, work, { signal, onFinish })
+  }
+
+  /** The consumer's function is treated like a handler, and the loop like a subscription. */
+  function consumeOn(name: TestNodeName): GlynNode['consume'] {
+    return async (consumer, handle, consumeOptions) => {
+      const { node, internals, sleepers, run } = runningNode(name)
+      // The node reports that this is not a function.
+      if (typeof handle !== 'function') return await node.consume(consumer, handle, consumeOptions)
+      const activity = createConsumerActivity(clock, () => positionOf(internals))
+      const tracked: typeof handle = (event, context) =>
+        activity.track(context.attempt, () =>
+          runHandler(run, `consumer ${consumer}`, context.signal, () => handle(event, context)),
+        )
+      const loop = whileUp(name, node.consume(consumer, tracked, consumeOptions))
+      sleepers.add(activity)
+      // Ending the loop takes virtual time, too. Its error reaches the caller through `nextItem`.
+      const finish = (): void => void Promise.allSettled([driver.drive(loop)])
+      consumeOptions?.signal?.addEventListener('abort', finish)
+      try {
+        await nextItem(loop)
+      } finally {
+        sleepers.delete(activity)
+        consumeOptions?.signal?.removeEventListener('abort', finish)
+      }
+    }
+  }
+
+  function runningNode(name: TestNodeName): Required<Machine> & { readonly run: Run } {
+    checkOpen()
+    const machine = world.machines.get(name)
+    const run = runs.get(name)
+    if (run !== undefined && machine?.node !== undefined && machine.internals !== undefined)
+      return { ...machine, node: machine.node, internals: machine.internals, run }
+    throw new GlynError('UNAVAILABLE', `node ${name} is down. Start it with cluster.restart('${name}').`)
+  }
+
+  async function start(name: TestNodeName): Promise<void> {
+    const run: Run = { pending: new Set(), handling: 0 }
+    runs.set(name, run)
+    try {
+      await whileUp(name, world.start(name, nodeOptionsOf(name, run)))
+    } catch (error) {
+      if (runs.get(name) === run) kill(name)
+      throw error
+    }
+  }
+
+  function kill(name: TestNodeName): void {
+    const error = new GlynError('OUTCOME_UNKNOWN', `node ${name} went down during this call`)
+    for (const reject of runs.get(name)?.pending ?? []) reject(error)
+    runs.delete(name)
+    world.kill(name)
+  }
+
+  async function stop(name: TestNodeName): Promise<void> {
+    const run = runs.get(name)
+    await whileUp(name, world.machines.get(name)?.node?.close() ?? Promise.resolve())
+    // Subscriptions end in their own way, a moment after the node has closed.
+    await pause(clock, 1)
+    if (runs.get(name) === run) kill(name)
+  }
+
+  /** A killed node never answers, so its calls are rejected here. */
+  function whileUp<Result>(name: TestNodeName, result: Promise<Result>): Promise<Result> {
+    const pending = runs.get(name)?.pending
+    const { promise, resolve, reject } = Promise.withResolvers<Result>()
+    pending?.add(reject)
+    void result.then(resolve, reject).then(() => pending?.delete(reject))
+    return promise
+  }
+
+  /** Time is not skipped while such a call is pending, so that its timeout can expire. */
+  async function call<Result>(result: Promise<Result>): Promise<Result> {
+    pendingCalls += 1
+    try {
+      return await userCalls.wait(result)
+    } finally {
+      pendingCalls -= 1
+    }
+  }
+
+  /** Runs the clock only until the cluster is idle. Otherwise a subscription in the background would run it forever. */
+  async function nextItem<Result>(item: Promise<Result>): Promise<Result> {
+    if (userCalls.isInside()) return await userCalls.wait(item)
+    let hasArrived = false
+    const arrival = item.finally(() => {
+      hasArrived = true
+    })
+    await driver.drive(Promise.race([arrival, idleTime.settle(patienceMs, () => hasArrived)]))
+    return await arrival
+  }
+
+  function handleOf(name: TestNodeName): GlynNode {
+    const handle = createNodeHandle({
+      current: () => runningNode(name).node,
+      call: result => call(whileUp(name, result)),
+      next: item => nextItem(whileUp(name, item)),
+    })
+    return { ...handle, consume: consumeOn(name), close: async () => await (closing ?? cluster.stop(name)) }
+  }
+
+  function checkOpen(): void {
+    if (closing !== undefined) throw new GlynError('SHUTTING_DOWN', 'this test cluster is closed')
+  }
+
+  /** Checks the nodes that a fault or a repair names, and notes its time. */
+  function beginFault(...given: readonly (TestNodeName | undefined)[]): void {
+    checkOpen()
+    for (const name of given)
+      if (!names.some(known => known === name)) throw invalid('the node', name, names.join(', '))
+    lastFaultMs = clock.now()
+  }
+
+  function linksOf(node: TestNodeName, other?: TestNodeName): readonly (readonly [string, string])[] {
+    beginFault(node, other ?? node)
+    if (node === other) throw invalid('the other end of the link', other, 'another node')
+    return (other === undefined ? names.filter(name => name !== node) : [other]).map(name => [node, name])
+  }
+
+  async function settle(): Promise<void> {
+    if (await idleTime.settle(patienceMs)) return
+    const reasons = idleTime.reasons().join('; ')
+    throw new GlynError(
+      'TIMEOUT',
+      `the test cluster is still busy after ${patienceMs / 1000} s of virtual time: ${reasons}`,
+    )
+  }
+
+  /** Starts the nodes, and waits until each has a replica of every partition, so that a test can lose any of them. */
+  async function form(): Promise<void> {
+    for (const name of names) await start(name)
+    const isComplete = (): boolean => world.nodes().every(node => node.readiness().isReady)
+    for (const deadline = clock.now() + patienceMs; !isComplete(); await pause(clock, 100))
+      if (clock.now() > deadline)
+        throw new GlynError('TIMEOUT', `the test cluster did not form, with seed ${seed}`)
+    await settle()
+  }
+
+  async function close(): Promise<void> {
+    try {
+      // A failure has already rejected the call during which it happened.
+      if (!driver.hasFailed()) await userCalls.wait(Promise.all(names.map(stop)))
+    } finally {
+      for (const name of names) kill(name)
+      await world.close()
+    }
+  }
+
+  await driver.drive(form())
+  const cluster: TestCluster = {
+    nodes: names.map(handleOf) as unknown as TestCluster['nodes'],
+    logs: world.logs,
+    now: () => new Date(clock.wallTime()),
+    steps: world.time.count,
+    async advance(duration) {
+      checkOpen()
+      const ms = parseDelay(duration)
+      if (isAdvancing || userCalls.isInside())
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          'only the test may call advance(), and only one call at a time. In a mock, use cluster.sleep().',
+        )
+      isAdvancing = true
+      try {
+        await driver.drive(idleTime.advance(ms))
+      } finally {
+        isAdvancing = false
+      }
+    },
+    async settle() {
+      checkOpen()
+      await userCalls.wait(settle())
+    },
+    sleep: async duration => await userCalls.wait(pause(clock, parseDelay(duration))),
+    async waitFor(promise) {
+      const result = Promise.resolve(promise)
+      // The handler's own timeout is the deadline there.
+      if (userCalls.isInside()) return await userCalls.wait(result)
+      const text = `waitFor: the promise is still pending after ${patienceMs / 1000} s of virtual time. To reach a later timer, use cluster.advance().`
+      return await call(
+        withHardDeadline(clock, patienceMs, () => result, { late: () => new GlynError('TIMEOUT', text) }),
+      )
+    },
+    async stop(name) {
+      beginFault(name)
+      await call(stop(name))
+    },
+    kill(name) {
+      beginFault(name)
+      kill(name)
+    },
+    async restart(name) {
+      beginFault(name)
+      await call(stop(name).then(() => start(name)))
+    },
+    cut(node, other) {
+      for (const link of linksOf(node, other)) world.network.cut(...link)
+    },
+    heal(node, other) {
+      const links = node === undefined ? names.flatMap(name => linksOf(name)) : linksOf(node, other)
+      for (const link of links) world.network.heal(...link)
+    },
+    close() {
+      closing ??= close()
+      return closing
+    },
+    [Symbol.asyncDispose]: () => cluster.close(),
+  }
+  return cluster
+}

@@ -1,0 +1,80 @@
+// The public face of the test cluster. The code of the node is loaded only when a test creates a cluster.
+import type { GlynNode } from '../../api/glyn-node.ts'
+import { assertNodeVersion } from '../../platform/version.ts'
+import type { NodeOptions } from '../../runtime/node-options.ts'
+
+/** The name of a node in a test cluster. A cluster of one node has only `a`. */
+export type TestNodeName = 'a' | 'b' | 'c'
+
+/** The options of {@link createTestCluster}. A definition given in code replaces the one of the same name in `configDirectory`. */
+export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
+  extends Pick<NodeOptions, 'aggregates' | 'queries' | 'handlers' | 'processes'> {
+  /** The number of nodes. Default 1. */
+  readonly nodes?: Size
+  /** The folder with `aggregates/`, `queries/`, `handlers/` and `processes/`. Its code runs on the main thread. */
+  readonly configDirectory?: string | URL
+  /** Determines network delays, elections and generated ids. The same seed gives the same run. Default 1. */
+  readonly seed?: number
+  /** The cluster's time at the start, as a `Date` or in ISO 8601. Default `2026-01-01T00:00:00Z`. */
+  readonly startTime?: Date | string
+  /** The number of data partitions. Default 4. */
+  readonly partitions?: number
+  /** The real time that one call of a handler, or of a query function, may spend on I/O before the test fails. Default 3000. */
+  readonly ioTimeoutMs?: number
+}
+
+/**
+ * Real nodes on virtual time, with a network and disks in memory. The clock runs only while the test awaits a call of the cluster or of one
+ * of its nodes. A duration is a string such as `500ms`, `90s`, `15m`, `2h` or `28d`.
+ */
+export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable {
+  /** The nodes `a`, `b` and `c`. Each stays valid across restarts, and its calls fail with UNAVAILABLE while it is down. */
+  readonly nodes: Size extends 3 ? readonly [GlynNode, GlynNode, GlynNode] : readonly [GlynNode]
+  /** The log lines of all nodes: `<milliseconds since the start> <node> <level> <message> <fields>`. */
+  readonly logs: readonly string[]
+  /** The cluster's time, which events carry and timers wait for. `Date.now()` is not affected. */
+  now(): Date
+  /** The number of timers and messages simulated so far. It measures what a test costs, on any machine. */
+  steps(): number
+  /**
+   * Moves the clock forward and skips the idle time. Timers and schedules fire in order, each at its time, and the whole duration counts for
+   * `keepFor`. Work in progress may add up to a second before and after.
+   */
+  advance(duration: string): Promise<void>
+  /**
+   * Runs until every partition has a leader, and all queries, handlers and processes have caught up. Throws TIMEOUT if that takes more than two
+   * minutes of virtual time, as it does while a link is cut or a handler keeps failing.
+   */
+  settle(): Promise<void>
+  /** Waits for virtual time, and skips none of it. A mock uses it to be slow. */
+  sleep(duration: string): Promise<void>
+  /**
+   * Lets the clock run until the promise settles. A mock uses it to block until the test releases it. A test uses it to wait for a mock, and
+   * gets TIMEOUT after two minutes of virtual time.
+   */
+  waitFor<Result>(promise: PromiseLike<Result>): Promise<Result>
+  /** Stops a node as SIGTERM does: it finishes its work and hands over what it leads. */
+  stop(node: TestNodeName): Promise<void>
+  /** Stops a node as SIGKILL does. Its pending calls fail with OUTCOME_UNKNOWN. */
+  kill(node: TestNodeName): void
+  /** Starts a node again with its stored events. If it is running, it is stopped first. */
+  restart(node: TestNodeName): Promise<void>
+  /** Cuts the link between two nodes. Without `other`, cuts all links of the node. */
+  cut(node: TestNodeName, other?: TestNodeName): void
+  /** Repairs the link between two nodes. Without `other`, repairs all links of the node, and without arguments all links. */
+  heal(node?: TestNodeName, other?: TestNodeName): void
+  /** Stops all nodes and ends their subscriptions. A cluster that is not closed does not keep the process alive. */
+  close(): Promise<void>
+}
+
+/**
+ * Starts one or three nodes that run your application on virtual time. They open no sockets and write no files. Resolves when the cluster is
+ * complete and idle. Throws INVALID_ARGUMENT, or PLUGIN_FAILED for a file of the config directory that does not load.
+ */
+export async function createTestCluster<Size extends 1 | 3 = 1>(
+  options: TestClusterOptions<Size> = {},
+): Promise<TestCluster<Size>> {
+  assertNodeVersion()
+  const { startTestCluster } = await import('./start-test-cluster.ts')
+  return (await startTestCluster(options)) as TestCluster<Size>
+}

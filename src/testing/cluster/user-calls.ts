@@ -1,0 +1,85 @@
+// Calls of the application's asynchronous code: handlers, and queries that are functions.
+// Such a call may wait for real I/O, so it stops virtual time, except while it waits for the cluster itself.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Cancel } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import { nativeTimeout } from '../../time/native-timers.ts'
+import type { TimeDriver } from './time-driver.ts'
+
+export interface UserCalls {
+  /** Runs application code. `label` names it in errors. The call also counts as finished when `signal` aborts. */
+  run<Result>(label: string, work: () => Result | Promise<Result>, options?: CallOptions): Promise<Result>
+  /** True if the caller is application code that `run` started and that has not finished. */
+  isInside(): boolean
+  /** Waits for something that needs virtual time. In a test this runs the clock, and in application code it lets the clock run. */
+  wait<Result>(promise: Promise<Result>): Promise<Result>
+}
+
+interface CallOptions {
+  readonly signal?: AbortSignal
+  readonly onFinish?: () => void
+}
+
+interface Call {
+  readonly label: string
+  isFinished: boolean
+  /** The number of pending calls of `wait`. */
+  waits: number
+  release: Cancel | undefined
+}
+
+export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCalls {
+  const current = new AsyncLocalStorage<Call>()
+
+  function update(call: Call): void {
+    if (call.isFinished || call.waits > 0) {
+      call.release?.()
+      call.release = undefined
+      return
+    }
+    call.release ??= driver.hold(() =>
+      nativeTimeout(ioTimeoutMs, () => driver.fail(stalledError(call.label, ioTimeoutMs))),
+    )
+  }
+
+  return {
+    async run(label, work, { signal, onFinish } = {}) {
+      const call: Call = { label, isFinished: false, waits: 0, release: undefined }
+      const finish = (): void => {
+        if (call.isFinished) return
+        call.isFinished = true
+        update(call)
+        onFinish?.()
+      }
+      signal?.addEventListener('abort', finish)
+      update(call)
+      try {
+        return await current.run(call, work)
+      } finally {
+        signal?.removeEventListener('abort', finish)
+        finish()
+      }
+    },
+    isInside: () => current.getStore()?.isFinished === false,
+    async wait(promise) {
+      const call = current.getStore()
+      if (call === undefined || call.isFinished) return await driver.drive(promise)
+      call.waits += 1
+      update(call)
+      try {
+        return await promise
+      } finally {
+        call.waits -= 1
+        update(call)
+      }
+    },
+  }
+}
+
+const stalledError = (label: string, ioTimeoutMs: number): GlynError =>
+  new GlynError(
+    'TIMEOUT',
+    `${label} has not returned after ${ioTimeoutMs} ms of real time, and the test cluster's clock is stopped until it does. ` +
+      'For slow I/O, raise ioTimeoutMs. A mock that should be slow or blocked must wait with cluster.sleep() or cluster.waitFor(), ' +
+      'not with setTimeout or a plain promise.',
+  )

@@ -1,0 +1,219 @@
+// The environment of complete nodes on virtual time: a clock, a network and disks in memory, and randomness from one seed.
+// `createTestCluster` and this project's own tests both start their nodes here, through `startNode`.
+import { v4 as uuidv4, v7 as uuidv7 } from 'uuid'
+import type { GlynNode } from '../../api/glyn-node.ts'
+import type { ObjectStore } from '../../backup/archive/object-store.ts'
+import type { Clock, Random, Sleeper, TimeSkips } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { createMemoryNetwork, type MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
+import type { DataDirectory } from '../../platform/data-directory.ts'
+import type { NodeOptions } from '../../runtime/node-options.ts'
+import type { NodeInternals, NodePorts } from '../../runtime/node-ports.ts'
+import type { HistoryPace } from '../../runtime/old-history.ts'
+import { startNode } from '../../runtime/start-node.ts'
+import type { KeyStore } from '../../store/key-store.ts'
+import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
+import { createMemoryStore } from '../../store/memory/memory-store.ts'
+import type { PackingOptions } from '../../store/sqlite/packer.ts'
+import type { LocalStore } from '../../store/store.ts'
+import { seededRandom } from '../simulator/seeded-random.ts'
+import { createSimulatedProcess, type SimulatedProcess } from '../simulator/simulated-process.ts'
+import { createVirtualTime, type VirtualTime } from '../simulator/virtual-time.ts'
+import { createTimeDriver, type TimeDriver } from './time-driver.ts'
+
+export interface VirtualWorldInit {
+  readonly seed: number
+  /** The wall time at the start. Defaults to the beginning of 2026. */
+  readonly startTimeMs?: number | undefined
+  /** Creates the store of a node that compresses events, which the memory store cannot do. */
+  readonly createPackedStore?: (storageId: string, packing: PackingOptions) => LocalStore
+  readonly openObjectStore?: (location: string, node: string, clock: Clock) => ObjectStore
+}
+
+export interface Disk {
+  readonly store: LocalStore
+  readonly keys: KeyStore
+}
+
+/** One run of a node, from its start until it is stopped or killed. */
+export interface Machine {
+  readonly process: SimulatedProcess
+  readonly sleepers: Set<Sleeper>
+  /** Undefined while the node is starting. */
+  node?: GlynNode
+  /** Undefined while the node is starting. */
+  internals?: NodeInternals
+}
+
+export interface VirtualWorld {
+  readonly time: VirtualTime
+  readonly driver: TimeDriver
+  /** The clock of the test and the network. It belongs to no node. */
+  readonly clock: Clock
+  readonly random: Random
+  readonly network: MemoryNetwork
+  /** The log lines of all nodes: `<ms> <node> <level> <message> <fields>`. */
+  readonly logs: string[]
+  readonly machines: ReadonlyMap<string, Machine>
+  createClusterId(): string
+  diskOf(name: string, packing?: PackingOptions): Disk
+  /** The nodes that have started and are still running. */
+  nodes(): GlynNode[]
+  /** The name is also the peer id. A new node joins the running ones, and a node that ran before finds its disk again. */
+  start(name: string, options?: Partial<NodeOptions>, pace?: HistoryPace): Promise<GlynNode>
+  /** Stops the node as SIGTERM does. */
+  stop(name: string): Promise<void>
+  /** Stops the node as SIGKILL does. Its disk stays. */
+  kill(name: string): void
+  hasMessagesInFlight(): boolean
+  /** Skips idle time on all clocks. See {@link TimeSkips}. */
+  skip(ms: number): void
+  /** The virtual time since the start, including skipped time. */
+  elapsedMs(): number
+  /** Kills all nodes and closes their disks. */
+  close(): Promise<void>
+}
+
+/** When there are more log lines, the older half is dropped. */
+const logLinesMax = 200_000
+
+export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
+  const { seed, startTimeMs = Date.UTC(2026, 0, 1) } = init
+  const time = createVirtualTime()
+  const driver = createTimeDriver(time)
+  const random = seededRandom(seed)
+  // Ids have their own sequence, so that one more generated id does not change the timing of a run.
+  const idRandom = seededRandom(seed + 1)
+  const disks = new Map<string, Disk>()
+  const machines = new Map<string, Machine>()
+  const logs: string[] = []
+  let skippedMs = 0
+  let lastArrivalMs = Number.NEGATIVE_INFINITY
+
+  const spawn = (): SimulatedProcess =>
+    createSimulatedProcess({ time, rate: 1, wallTimeMs: () => startTimeMs, onUncaught: driver.fail })
+  const { clock } = spawn()
+  const elapsedMs = (): number => time.now() + skippedMs
+  const createId = (source: Random): string =>
+    uuidv7({ msecs: clock.wallTime(), random: bytesOf(source, 16) })
+  const createClusterId = (): string => createId(random)
+  const nodes = (): GlynNode[] => [...machines.values()].flatMap(({ node }) => node ?? [])
+  const network = createMemoryNetwork({
+    clock,
+    random,
+    fate() {
+      const delayMs = 1 + 4 * random()
+      lastArrivalMs = Math.max(lastArrivalMs, time.now() + delayMs)
+      return delayMs
+    },
+  })
+
+  function diskOf(name: string, packing?: PackingOptions): Disk {
+    const known = disks.get(name)
+    if (known !== undefined) return known
+    const storageId = uuidv4({ random: bytesOf(random, 16) })
+    const packed = packing === undefined ? undefined : init.createPackedStore?.(storageId, packing)
+    const disk = { store: packed ?? createMemoryStore({ storageId }), keys: createMemoryKeyStore() }
+    disks.set(name, disk)
+    return disk
+  }
+
+  function portsOf(name: string, machine: Machine): NodePorts {
+    const skips: TimeSkips = {
+      totalMs: () => skippedMs,
+      register(sleeper) {
+        machine.sleepers.add(sleeper)
+        return () => void machine.sleepers.delete(sleeper)
+      },
+    }
+    return {
+      clock: { ...machine.process.clock, skips },
+      random,
+      createClusterId,
+      createCommandId: () => createId(idRandom),
+      claimSecret: `seed ${seed}`,
+      createSubjectKey: (subject, aggregate) => ({
+        id: Buffer.from(bytesOf(random, 16)).toString('base64url'),
+        subject,
+        aggregate,
+        key: bytesOf(random, 32),
+      }),
+      async openDirectory({ packing }) {
+        // Only the libp2p mesh needs the private key.
+        const identity = { peerId: name } as DataDirectory['identity']
+        const nothing = async (): Promise<void> => {}
+        const files = { path: null, databasePath: null, keep: nothing, close: nothing }
+        return { ...diskOf(name, packing), ...files, identity }
+      },
+      parseContactAddress: address => address,
+      async startMesh({ options }) {
+        const mesh = network.createMesh({ peerId: name, scope: options.scope })
+        await mesh.start()
+        return mesh
+      },
+      async openObjectStore(location) {
+        if (init.openObjectStore !== undefined)
+          return init.openObjectStore(location, name, machine.process.clock)
+        throw new GlynError('INVALID_ARGUMENT', `cannot open ${location}: a test cluster has no object store`)
+      },
+      onStarted(internals) {
+        machine.internals = internals
+      },
+    }
+  }
+
+  function logOf(name: string): Log {
+    const at = (level: string) => (fields: object, message: string) => {
+      if (logs.length >= logLinesMax) logs.splice(0, logLinesMax / 2)
+      logs.push(`${Math.round(elapsedMs())} ${name} ${level} ${message} ${JSON.stringify(fields)}`)
+    }
+    return { debug() {}, info: at('info'), warn: at('warn'), error: at('error') }
+  }
+
+  function kill(name: string): void {
+    machines.get(name)?.process.kill()
+    machines.delete(name)
+    network.crash(name)
+  }
+
+  return {
+    time,
+    driver,
+    clock,
+    random,
+    network,
+    logs,
+    machines,
+    createClusterId,
+    diskOf,
+    nodes,
+    async start(name, options = {}, pace = {}) {
+      const bootstrap = disks.has(name) ? [] : (nodes()[0]?.addresses() ?? [])
+      const machine: Machine = { process: spawn(), sleepers: new Set() }
+      machines.set(name, machine)
+      const defaults = { topic: 'test', partitions: 2, log: logOf(name), onFatal: driver.fail }
+      const all = { ...defaults, name, dataDirectory: name, bootstrap, ...options }
+      machine.node = await startNode(all, pace, portsOf(name, machine))
+      return machine.node
+    },
+    async stop(name) {
+      await machines.get(name)?.node?.close()
+      kill(name)
+    },
+    kill,
+    hasMessagesInFlight: () => time.now() <= lastArrivalMs,
+    skip(ms) {
+      skippedMs += ms
+      time.turnCalendar(ms)
+    },
+    elapsedMs,
+    async close() {
+      for (const name of [...machines.keys()]) kill(name)
+      for (const { store } of disks.values()) await store.close()
+    },
+  }
+}
+
+const bytesOf = (random: Random, count: number): Uint8Array =>
+  Uint8Array.from({ length: count }, () => Math.floor(256 * random()))
