@@ -5,12 +5,8 @@ export type { AnyAggregate } from '../core/aggregate.ts'
 export type { AnyQuery } from '../query/define-query.ts'
 export type { AnyHandler } from '../reaction/define-handler.ts'
 export type { AnyProcess } from '../reaction/define-process.ts'
-export {
-  createTestCluster,
-  type TestCluster,
-  type TestClusterOptions,
-  type TestNodeName,
-} from './cluster/test-cluster.ts'
+export { createTestCluster } from './cluster/create-test-cluster.ts'
+export type { TestCluster, TestClusterOptions, TestNodeName } from './cluster/test-cluster.ts'
 export {
   type Expected,
   type FormerEvent,

@@ -86,7 +86,7 @@ for (const moment of ['before', 'after']) {
       mock.timers.enable()
       results.node = (await restock(node)).type
       results.timeout = await node.consumers.create('none', { filter: { aggregateTypes: ['stock'] } })
-        .then(() => node.consumers.pull('none', { waitMs: 20 })).then(({ events }) => events.length)
+        .then(() => node.consumers.pull('none', { timeoutMs: 200 })).then(({ events }) => events.length)
       await node.close()
       console.log(JSON.stringify(results))`
       t.match(await runProgram(program), {

@@ -136,7 +136,7 @@ t.test('a lease that a consumer abandons expires in skipped time', async t => {
   await write(a, 'n')
   await a.consumers.pull('worker', { leaseMs: 30_000 })
   await cluster.advance('1h')
-  t.match(await a.consumers.pull('worker', { waitMs: 1000 }), { attempt: 2, events: [{ type: 'Write' }] })
+  t.match(await a.consumers.pull('worker', { timeoutMs: 1000 }), { attempt: 2, events: [{ type: 'Write' }] })
 })
 
 t.test(

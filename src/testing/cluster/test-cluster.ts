@@ -1,6 +1,5 @@
-// The public face of the test cluster. The code of the node is loaded only when a test creates a cluster.
+// The public types of the test cluster.
 import type { GlynNode } from '../../api/glyn-node.ts'
-import { assertNodeVersion } from '../../platform/version.ts'
 import type { NodeOptions } from '../../runtime/node-options.ts'
 
 /** The name of a node in a test cluster. A cluster of one node has only `a`. */
@@ -65,16 +64,4 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
   heal(node?: TestNodeName, other?: TestNodeName): void
   /** Stops all nodes and ends their subscriptions. A cluster that is not closed does not keep the process alive. */
   close(): Promise<void>
-}
-
-/**
- * Starts one or three nodes that run your application on virtual time. They open no sockets and write no files. Resolves when the cluster is
- * complete and idle. Throws INVALID_ARGUMENT, or PLUGIN_FAILED for a file of the config directory that does not load.
- */
-export async function createTestCluster<Size extends 1 | 3 = 1>(
-  options: TestClusterOptions<Size> = {},
-): Promise<TestCluster<Size>> {
-  assertNodeVersion()
-  const { startTestCluster } = await import('./start-test-cluster.ts')
-  return (await startTestCluster(options)) as TestCluster<Size>
 }
