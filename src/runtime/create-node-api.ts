@@ -18,7 +18,7 @@ import { suggesting } from '../api/suggest.ts'
 import { consumeEvents } from '../client/consume.ts'
 import { sendCommand } from '../client/remote-aggregates.ts'
 import { type ClusterSettings, checkMember, replaceAfterMsDefault } from '../cluster/cluster-state.ts'
-import type { Clock } from '../core/clock.ts'
+import type { Clock, Random } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import { decodeJson } from '../core/json.ts'
@@ -103,6 +103,7 @@ export function createNodeApi(init: {
   readonly archive: () => ArchiveState | null
   readonly archiveApi: ArchiveApi
   readonly createCommandId: () => string
+  readonly random: Random
   readonly addKeyCopy: AddKeyCopy
   readonly ending: Pick<NodeEnding, 'isServing' | 'close' | 'whenClosed'>
   readonly readiness: NodeApi['readiness']
@@ -324,10 +325,16 @@ export function createNodeApi(init: {
       await parts.catchUp({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })
     },
     consume: (name, handle, { signal, ...options } = {}) =>
-      consumeEvents(consumers, name, handle, {
-        ...options,
-        signal: signal === undefined ? init.closed : AbortSignal.any([init.closed, signal]),
-      }),
+      consumeEvents(
+        consumers,
+        name,
+        handle,
+        {
+          ...options,
+          signal: signal === undefined ? init.closed : AbortSignal.any([init.closed, signal]),
+        },
+        init,
+      ),
     publish: message =>
       publishMessage(
         { self: mesh.peerId, publisher: parts.publisher, inbox: parts.inbox, clock, createCommandId },

@@ -312,6 +312,7 @@ export async function startNode(
       archive: backups.state,
       archiveApi: backups.api,
       createCommandId: ports.createCommandId,
+      random: ports.random,
       addKeyCopy: backups.addKeyCopy,
     })
     if (wrapper !== undefined) {
