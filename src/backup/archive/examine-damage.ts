@@ -71,7 +71,9 @@ export async function examineDamage(
       'a read error is no proof of damage; check the permissions and the storage, or move the object away to have it rebuilt',
     )
   if ((await layout.archive.read(place).catch(ignoreDamage)) !== null)
-    return notRepaired([found], 'its checksums are correct, but it holds a different history')
+    return (await faultAt(layout, place, init)) === null
+      ? intact
+      : notRepaired([found], 'its checksums are correct, but it holds a different history')
 
   const extents = await withDamagedNeighbours(layout, found)
   const pending = notRepaired(extents, 'the repair is in progress')
