@@ -268,6 +268,9 @@ property(
     assert.equal(turnAfter(stored, firstMs - 1, 0), firstMs)
     assert.equal(plannedMs(firstMs) % dayMs, minutes * minuteMs)
     assert.ok(isChosen(new Date(plannedMs(firstMs))))
+    // If the clocks show the time twice, the first one counts.
+    for (const shiftMs of [30 * minuteMs, 60 * minuteMs])
+      assert.notEqual(localMs(timeZone, firstMs - shiftMs), localMs(timeZone, firstMs))
     let expectedMs = plannedMs(firstMs) + dayMs
     while (!isChosen(new Date(expectedMs))) expectedMs += dayMs
     assert.equal(plannedMs(turnAfter(stored, firstMs, firstMs)), expectedMs)
@@ -308,5 +311,12 @@ property(
     const turnMs = turnAfter(JSON.parse(JSON.stringify(found)) as typeof found, nowMs, nowMs)
     assert.ok(Number.isSafeInteger(turnMs) && turnMs > nowMs)
   },
-  { runs: 200 },
+  // No month has a day 0, and February 2026 has no day 29.
+  {
+    runs: 200,
+    examples: [
+      ['08:00', { on: [0] }],
+      ['08:00', { on: [29] }],
+    ],
+  },
 )
