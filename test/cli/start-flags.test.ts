@@ -33,15 +33,24 @@ async function start(name: string, flags: readonly string[]) {
   return { ...ready, log: io.err }
 }
 
+type Started = Awaited<ReturnType<typeof start>>
+
 await writeFile(join(cwd, 'http.token'), token, { mode: 0o600 })
 for (const file of ['old.key', 'new.key']) await runCli(cwd, ['keygen', file])
-const plain = await start('plain', ['--secret-file', 'new.key', '--http-keep-alive', '1s'])
-const secure = await start('secure', [
-  ...['--bootstrap', plain.addresses[0] ?? '', '--secret-file', 'old.key', '--next-secret-file', 'new.key'],
-  ...['--http-cert', certificate('server.crt'), '--http-key', certificate('server.key')],
-  ...['--http-client-ca', certificate('ca.crt'), '--http-token-file', 'http.token'],
-  ...['--http-origin', proxy, '--http-keep-alive', '11m', '--access-log'],
-])
+let plain: Started
+let secure: Started
+
+// A running `start` handles uncaught exceptions, so a failure at the top level of this file would go unreported.
+t.test('two nodes start', async t => {
+  plain = await start('plain', ['--secret-file', 'new.key', '--http-keep-alive', '1s'])
+  secure = await start('secure', [
+    ...['--bootstrap', plain.addresses[0] ?? '', '--secret-file', 'old.key', '--next-secret-file', 'new.key'],
+    ...['--http-cert', certificate('server.crt'), '--http-key', certificate('server.key')],
+    ...['--http-client-ca', certificate('ca.crt'), '--http-token-file', 'http.token'],
+    ...['--http-origin', proxy, '--http-keep-alive', '11m', '--access-log'],
+  ])
+  t.not(secure.http, plain.http)
+})
 
 /** Makes one request on a new connection. `as` names a client certificate. */
 async function call(
@@ -94,7 +103,7 @@ t.test('--http-client-ca accepts the certificates of that CA in place of an acce
 })
 
 t.test('--http-origin lets pages of that origin, and of no other, change something', async t => {
-  const createToken = (node: typeof plain, origin: string) =>
+  const createToken = (node: Started, origin: string) =>
     call(`${node.http}/v1/tokens`, {
       method: 'POST',
       headers: { origin, 'content-type': 'application/json', ...(node === secure && { authorization }) },
