@@ -11,7 +11,7 @@ const entriesPerPage = 1000
 const noBytes = new Uint8Array(0)
 
 export interface GapFiller {
-  /** Returns the entries, chained anew if a gap precedes them. */
+  /** Returns the entries, with new hashes if a gap precedes them. */
   take(partition: number, entries: readonly Entry[]): readonly Entry[]
   /** Yields the entries that replace the gap. Throws FILE_DAMAGED if there is no plan. */
   fill(gap: Gap): Generator<readonly Entry[]>
