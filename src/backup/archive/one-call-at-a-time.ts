@@ -1,5 +1,5 @@
 // Bounds the calls to an object store: each has a deadline, and only one is in progress.
-import type { Clock } from '../../core/clock.ts'
+import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import type { ObjectStore } from './object-store.ts'
@@ -36,22 +36,21 @@ export function oneCallAtATime(
       ending.abort(reason)
     }
     const onAbort = (): void => giveUp(outer.reason)
-    const checkDeadline = (): void => {
-      const leftMs = (since ?? clock.now()) + msMax - clock.now()
-      if (leftMs >= 1) cancel = clock.after(leftMs, checkDeadline)
-      else giveUp(late())
+    let cancel: Cancel = () => {}
+    const restartDeadline = (): void => {
+      if (ending.signal.aborted) return
+      since = clock.now()
+      cancel()
+      cancel = clock.after(msMax, () => giveUp(late()))
     }
     const run = async (): Promise<Result> => {
       try {
-        return await action(ending.signal, () => {
-          since = clock.now()
-        })
+        return await action(ending.signal, restartDeadline)
       } finally {
         since = null
       }
     }
-    since = clock.now()
-    let cancel = clock.after(msMax, checkDeadline)
+    restartDeadline()
     outer.addEventListener('abort', onAbort)
     try {
       return await Promise.race([failure.promise, run()])
