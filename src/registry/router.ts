@@ -1,7 +1,9 @@
 // Brings a request to the leader of a partition: follows redirects, waits out elections, tries again until a deadline.
 // Requests carry a command id or only read, so that trying again is always safe.
+
 import type { Cancel, Clock, Random } from '../core/clock.ts'
 import { GlynError, hasCode, isGlynError, mayHaveArrived } from '../core/errors.ts'
+import { nativeMicrotask } from '../time/native-timers.ts'
 import { type Attempt, backoffMs } from '../time/waiting.ts'
 import type { LeaderTable } from './leader-table.ts'
 
@@ -226,7 +228,7 @@ class Request<T> implements Waiting {
 
   #soon(action: () => void): void {
     this.#step = 'between'
-    queueMicrotask(() => {
+    nativeMicrotask(() => {
       if (this.#step !== 'over') action()
     })
   }

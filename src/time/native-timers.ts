@@ -3,6 +3,11 @@ import { scheduler } from 'node:timers/promises'
 import { MessageChannel } from 'node:worker_threads'
 import type { Cancel } from '../core/clock.ts'
 
+/** Like `queueMicrotask`, which Jest's fake timers replace. */
+export function nativeMicrotask(action: () => unknown): void {
+  void Promise.resolve().then(action)
+}
+
 /** Like `setImmediate`. Fake timers replace that function in `node:timers` too, but none replaces `scheduler.yield`. */
 export function nativeImmediate(action: () => void): void {
   void scheduler.yield().then(action)

@@ -71,10 +71,15 @@ for (const moment of ['before', 'after']) {
       const restock = node => node.execute('stock', 'widget', { type: 'Restock', data: { quantity: 1 } })
       const handlers = [{ name: 'waits', handle: () => new Promise(resolve => setTimeout(resolve, 1)) }]
       const results = {}
+      // Jest fakes this function, too.
+      const { queueMicrotask } = globalThis
+      globalThis.queueMicrotask = () => {}
 
       const cluster = await createTestCluster({ nodes: 3, configDirectory })
       await cluster.advance('28d')
       results.cluster = (await restock(cluster.nodes[0])).type
+      results.orders = (await cluster.nodes[1].query('orders', 'count', {})).length
+      globalThis.queueMicrotask = queueMicrotask
       const stuck = await createTestCluster({ configDirectory, handlers, ioTimeoutMs: 20 })
       results.stuck = await restock(stuck.nodes[0]).then(() => stuck.settle()).catch(error => error.code)
 
@@ -91,6 +96,7 @@ for (const moment of ['before', 'after']) {
       console.log(JSON.stringify(results))`
       t.match(await runProgram(program), {
         cluster: 'accepted',
+        orders: 0,
         stuck: 'TIMEOUT',
         refusal: /^INVALID_CONFIGURATION: createNode needs real timers.*createTestCluster/,
         node: 'accepted',

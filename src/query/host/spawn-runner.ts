@@ -1,9 +1,11 @@
 // The two places where a query can run: a thread of its own, or the thread that is here.
+
 import type { Clock } from '../../core/clock.ts'
 import type { PluginFile } from '../../plugin/plugin-files.ts'
 import type { ThreadLimits } from '../../plugin/plugin-thread.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import { startThread, type ThreadEvents, type ThreadHandle } from '../../plugin/start-thread.ts'
+import { nativeMicrotask } from '../../time/native-timers.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { startQueryRunner } from '../thread/query-runner.ts'
@@ -40,11 +42,11 @@ export function spawnInline(query: NormalQuery, clock: Clock, connect?: ConnectR
     const end = (): void => {
       if (isOver) return
       isOver = true
-      queueMicrotask(() => events.onExit(null))
+      nativeMicrotask(() => events.onExit(null))
     }
     startQueryRunner({
       port: {
-        post: message => queueMicrotask(() => isOver || events.onMessage(message)),
+        post: message => nativeMicrotask(() => isOver || events.onMessage(message)),
         onMessage: listener => {
           receive = listener
         },
@@ -59,7 +61,7 @@ export function spawnInline(query: NormalQuery, clock: Clock, connect?: ConnectR
       openReader: () => Promise.reject(new Error('a query on the main thread reads through the host')),
     })
     return {
-      post: message => queueMicrotask(() => isOver || receive?.(message)),
+      post: message => nativeMicrotask(() => isOver || receive?.(message)),
       terminate() {
         receive?.({ type: 'close', isUrgent: true })
         end()

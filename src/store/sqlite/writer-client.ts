@@ -1,10 +1,12 @@
 // The main thread's end of the writer thread: hands over what one run of microtasks gathered, and answers callers.
+
 import { Worker } from 'node:worker_threads'
 import type { AggregateKey } from '../../core/command.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
+import { nativeMicrotask } from '../../time/native-timers.ts'
 import { realTimers, withHardDeadline } from '../../time/waiting.ts'
 import type { FetchedBlock, LeavingBlock } from '../archivable.ts'
 import type { Removal, SentBlock, Snapshot, StoreBatch, StoreProblem } from '../store.ts'
@@ -314,7 +316,7 @@ export async function startWriterClient(options: {
         if (isIdle) flush()
         else if (!isFlushDue) {
           isFlushDue = true
-          queueMicrotask(flush)
+          nativeMicrotask(flush)
         }
         return durable
       },
