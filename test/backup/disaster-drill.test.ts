@@ -2,6 +2,7 @@
 import t from 'tap'
 import { runDrill } from './disaster-drill.ts'
 
+t.setTimeout(300_000)
 for (const seed of process.env['SEED'] === undefined ? [1, 2] : [Number(process.env['SEED'])])
   t.test(`seed ${seed}`, { timeout: 120_000 }, async t => {
     const counts = await runDrill(t, seed)

@@ -204,3 +204,34 @@ t.test('a key location inside the archive is refused, whatever the URL parameter
     await t.rejects(world.start('a', options), { code: 'INVALID_ARGUMENT', message: /overlaps the archive/ })
   }),
 )
+
+t.test('forget is not complete if the writer dies before it confirms the removal', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, ['a', 'b', 'c'])
+    const writer = await writerOf(world)
+    const reader = await world.start('reader', { aggregates: [customer], role: 'query' })
+    await note(writer, 'ann')
+    await writer.archive.sync()
+    world.bucket(locations.keys).fault = () => 'hang'
+    const forgetting = reader.forget('ann')
+    await world.advance(2000)
+    world.kill(writer.peerId)
+    t.equal((await forgetting).complete, false)
+  }),
+)
+
+t.test('sync fails if an object in the middle of the archive is gone and cannot be rewritten', t =>
+  onVirtualTime(t, async world => {
+    const a = await world.start('a', withKeyCopy)
+    for (const id of ['ann', 'bob', 'eve', 'joe']) {
+      await note(a, id)
+      await a.archive.sync()
+    }
+    const bucket = world.bucket(locations.archive)
+    bucket.objects.delete(bucket.names().find(name => name.endsWith('0000000002-0000000002')) ?? '')
+    bucket.fault = ({ operation, name }) => {
+      if (operation === 'create' && name.includes('0000000002-')) throw new Error('quota exceeded')
+    }
+    await t.rejects(a.archive.sync({ timeoutMs: 5000 }), { message: /0000000002 is missing/ })
+  }),
+)

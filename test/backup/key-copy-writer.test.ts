@@ -175,3 +175,28 @@ t.test('two writers that overlap and fail at random never lose a key that was co
       { seed },
     )
 })
+
+t.test('an object that is cold or undeletable stays, and does not block the others', t =>
+  onVirtualTime(t, async world => {
+    const bucket = world.bucket(locations.keys)
+    const first = createWriter(world)
+    await first.add([keyOf(world, 'ann')])
+    await first.update()
+    const [cold = ''] = bucket.names()
+    bucket.cold.set(cold, 'GLACIER')
+    const second = createWriter(world)
+    await second.add([keyOf(world, 'bob')])
+    t.match(await second.update(), 'cannot be read')
+    t.ok(bucket.objects.has(cold), 'it is not deleted unread')
+
+    bucket.cold.clear()
+    bucket.fault = ({ operation, name }) => {
+      if (operation === 'remove' && name === cold) throw new Error('legal hold')
+    }
+    await second.update()
+    const count = bucket.objects.size
+    await second.add([keyOf(world, 'eve')])
+    t.match(await second.update(), 'legal hold')
+    t.equal(bucket.objects.size, count)
+  }),
+)

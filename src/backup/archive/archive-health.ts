@@ -161,7 +161,9 @@ export function createArchiveHealth(
   async function check(tail: Tail, { isForced }: { readonly isForced: boolean }): Promise<void> {
     const hasFailed = state.failure !== null
     const intervalMs = hasFailed ? backoffMs(state.failedListings, relisting) : listEveryMs
-    const isListingDue = isForced ? hasFailed : clock.now() - state.listedAtMs >= intervalMs
+    const isListingDue = isForced
+      ? hasFailed || state.listedAtMs === never
+      : clock.now() - state.listedAtMs >= intervalMs
     if (!isListingDue) {
       if (!isForced && clock.now() - state.readAtMs < readEveryMs) return
       state.readAtMs = clock.now()

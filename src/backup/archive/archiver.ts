@@ -154,6 +154,8 @@ export function createArchiver(init: ArchiverInit): Archiver {
       return state.round
     },
     async sync(signal) {
+      // Only a listing shows that an object in the middle is missing.
+      state.writer?.recheck()
       await flush(signal)
       throwIfIncomplete(state.writer?.status().failedCheck ?? null)
     },

@@ -16,6 +16,12 @@ const deniedCodes = ['EACCES', 'EPERM', 'EROFS']
 /** Every path that glyn-node writes has a cluster id in it. */
 const ownFolder = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/
 
+/** The start of the names of a key object's temporary files. Null for other objects. */
+function keyPrefixOf(objectName: string): string | null {
+  const [cluster, folder] = objectName.split('/')
+  return folder === 'keys' ? `${cluster}.keys.` : null
+}
+
 const hasCode = (error: unknown, ...codes: readonly string[]): boolean =>
   codes.includes((error as NodeJS.ErrnoException).code ?? '')
 
@@ -48,6 +54,15 @@ export function openFolderStore(url: URL): ObjectStore {
       const found = await stat(path).catch(nullFor('ENOENT', 'ESTALE'))
       if (found !== null && Date.now() - found.mtimeMs > temporaryMsMax) await removeTemporaryFile(path)
     }
+  }
+
+  /** A killed writer can leave keys in a temporary file. They are deleted with the next key object of their cluster, whatever their age. */
+  async function clearTemporaryKeys(objectName: string): Promise<void> {
+    const prefix = keyPrefixOf(objectName)
+    if (prefix === null) return
+    const folder = join(root, temporaryFolder)
+    for (const name of (await readdir(folder).catch(nullFor('ENOENT'))) ?? [])
+      if (name.startsWith(prefix)) await unlink(join(folder, name)).catch(nullFor('ENOENT'))
   }
 
   /** `folder` is empty for the root, and otherwise ends with a slash. */
@@ -91,7 +106,7 @@ export function openFolderStore(url: URL): ObjectStore {
     async create(name, bytes) {
       await checkRoot()
       const path = join(root, name)
-      const temporary = join(root, temporaryFolder, randomUUID())
+      const temporary = join(root, temporaryFolder, `${keyPrefixOf(name) ?? ''}${randomUUID()}`)
       await makeFolder(dirname(temporary))
       await makeFolder(dirname(path))
       if (!isCleared) await clearTemporaryFiles()
@@ -139,6 +154,7 @@ export function openFolderStore(url: URL): ObjectStore {
     },
     async remove(name) {
       try {
+        await clearTemporaryKeys(name)
         await unlink(join(root, name)).catch(nullFor('ENOENT'))
       } catch (error) {
         throw hasCode(error, ...deniedCodes) ? deletionForbidden((error as Error).message, error) : error

@@ -102,7 +102,8 @@ export function startKeyCopier(init: KeyCopierInit): KeyCopier {
     const gatherProblem = await init.gatherKeys(signal).then(() => null, messageOf)
     report(own, 'gatherProblem', gatherProblem)
     await update()
-    if (gatherProblem !== null) throw notCopied(gatherProblem)
+    const lack = gatherProblem ?? conflictOf(own)
+    if (lack !== null) throw notCopied(lack)
     if (startedAtMs < (own.copiedAtMs ?? 0)) return
     own.copiedAtMs = startedAtMs
     own.completeUntil = completeUntil

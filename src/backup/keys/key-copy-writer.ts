@@ -26,6 +26,8 @@ import { type LocalKeys, MergedKeys } from './merged-keys.ts'
 import { RecentKeys } from './recent-keys.ts'
 
 const checkIntervalMs = 60_000
+/** An update stops deleting after this many failures. */
+const failedDeletionsMax = 3
 /** Each check reads back about this much, which is 11 GB a month. */
 const bytesPerCheck = 256 * 1024
 
@@ -166,7 +168,9 @@ export class KeyCopyWriter {
   async #merge(object: KeyObject): Promise<void> {
     const { store, clock, signal } = this.#init
     const { name, group, bytes, coldClass } = object
-    const content = coldClass === undefined ? await readKeyObject(store, name, signal) : null
+    // A cold object may only be replaced unread if this writer knows its content.
+    const isKnownCold = coldClass !== undefined && this.#current.get(group)?.name === name
+    const content = isKnownCold ? null : await readKeyObject(store, name, signal)
     const pages = content?.pages ?? []
     let isUsable = content?.state === 'intact'
     for (const page of pages) {
@@ -181,7 +185,7 @@ export class KeyCopyWriter {
       this.#relyOn(group, { name, bytes }, pages)
       return
     }
-    if (coldClass !== undefined) this.#noteLoss(object, `in the storage class ${coldClass}`)
+    if (isKnownCold) this.#noteLoss(object, `in the storage class ${coldClass}`)
     else if (content?.state === 'damaged') this.#noteLoss(object, 'damaged')
     else if (content === null && currentName === name) this.#noteLoss(object, 'missing')
     if (currentName === name) this.#current.delete(group)
@@ -244,7 +248,9 @@ export class KeyCopyWriter {
 
   async #deleteSuperseded(): Promise<string | null> {
     const { store, signal } = this.#init
-    for (const name of this.#superseded) {
+    const failures: string[] = []
+    for (const name of [...this.#superseded]) {
+      if (failures.length >= failedDeletionsMax) break
       try {
         this.#isVersionKept = (await store.remove(name, signal))?.isVersionKept === true
       } catch (error) {
@@ -252,11 +258,17 @@ export class KeyCopyWriter {
         const what = isDeletionForbidden(error)
           ? 'the location forbids deletion'
           : 'an old copy could not be deleted'
-        return `${what} (${messageOf(error)})`
+        failures.push(`${what} (${messageOf(error)})`)
+        // It moves to the end, so that it cannot block the deletion of other objects.
+        this.#superseded.delete(name)
+        this.#superseded.add(name)
+        if (hasCode(error, 'TIMEOUT')) break
+        continue
       }
       this.#superseded.delete(name)
       this.#hasDeleted = true
     }
+    if (failures[0] !== undefined) return failures[0]
     return this.#isVersionKept ? 'the bucket has versioning turned on, and keeps deleted copies' : null
   }
 }

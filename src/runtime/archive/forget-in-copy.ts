@@ -47,7 +47,11 @@ export function createForgetInCopy(
     },
   )
 
-  async function ask(reference: string, options: Parameters<AddKeyCopy>[1]): Promise<Confirmation> {
+  /** Returns `unknown` if the writer did not answer and this member cannot tell whether there is a copy. */
+  async function ask(
+    { reference, complete }: SubjectReport,
+    options: Parameters<AddKeyCopy>[1],
+  ): Promise<Confirmation | 'unknown'> {
     const own = copier?.state().location
     const pending = (location: string, problem: string): KeyCopyReport => ({
       location,
@@ -60,7 +64,7 @@ export function createForgetInCopy(
       const confirmation = await confirm(reference, {
         timeoutMs,
         signal: options.signal,
-        isOnce: own === undefined,
+        isOnce: own === undefined && !complete,
       })
       if (confirmation !== null || own === undefined) return confirmation
       return pending(own, 'the member that leads the controller runs without --keys-to')
@@ -68,15 +72,23 @@ export function createForgetInCopy(
       options.signal?.throwIfAborted()
       if (!isGlynError(error)) throw error
       const location = (error.details as { readonly keyLocation?: string } | undefined)?.keyLocation ?? own
-      return location === undefined ? null : pending(location, error.message)
+      if (location !== undefined) return pending(location, error.message)
+      // A writer of release 0.4.0 cannot be asked, and the rule of that release applies.
+      return error.code === 'INVALID_ARGUMENT' ? null : 'unknown'
     }
   }
 
   return async (report, options) => {
     if (!report.members.some(({ state }) => state === 'forgotten')) return report
-    const keyCopy = await ask(report.reference, options)
+    const keyCopy = await ask(report, options)
     if (keyCopy === null) return report
     const nodes = report.members.map(({ name }) => name)
+    if (keyCopy === 'unknown') {
+      if (!report.complete) return report
+      const text =
+        'the key copy, if the cluster has one: the leader of the controller did not answer. Check again with --status'
+      return { ...report, complete: false, notReached: [{ text, nodes }, ...report.notReached] }
+    }
     const others = keyCopy.otherClusters.map(cluster => ({
       text: `${keyCopy.location} also has the keys of cluster ${cluster}, which may include this subject's. If that cluster is retired, run: glyn-node archive delete-keys '${keyCopy.location}' --cluster ${cluster}`,
       nodes,

@@ -84,7 +84,12 @@ function startRunningArchive(
       if (completeUntil === null && damage != null)
         throw new GlynError('UNAVAILABLE', `the archive ${location} is not complete: ${damage}`)
     },
-    repair: options => history.repair(options),
+    async repair(options) {
+      // Only the writer can tell that the newest object is missing. If this round fails, `status` says why, and the repair may be the fix.
+      archiver.recheck()
+      await archiver.flush(init.closed).catch(() => undefined)
+      return await history.repair(options)
+    },
     keyCopier,
     finalCopy: createFinalCopy(init, { archiver, keyCopier }),
   }
