@@ -6,6 +6,7 @@ import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
+import { levelForLosses } from '../core/lost-events.ts'
 import { controllerPartition, partitionOf } from '../core/partition-of.ts'
 import { replicaId } from '../core/replica-id.ts'
 import { openDataDirectory } from '../platform/data-directory.ts'
@@ -15,6 +16,7 @@ import { bootstrapEntry } from '../raft/bootstrap-entry.ts'
 import { encodeConfiguration } from '../raft/configuration.ts'
 import type { Entry } from '../raft/entry.ts'
 import { entryBytes } from '../raft/entry-bytes.ts'
+import { levelSetting } from '../store/check-write.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import { hashEntry } from '../store/hash-entry.ts'
 import { encodeRecord } from '../store/record-codec.ts'
@@ -162,8 +164,8 @@ export async function fillStore(
   const loss = await options.planLoss?.()
   const filler = createGapFiller(name, loss)
   const writer = createWriter(store)
-  /** Partitions in which the backup has entries whose events were removed. */
-  const thinned = new Set<number>()
+  /** By partition: the index of the last entry whose events were removed. */
+  const lastRemoved = new Map<number, number>()
   let header: BackupHeader | null = null
   let count = 0
   for await (const part of readBackup(source, name)) {
@@ -173,7 +175,8 @@ export async function fillStore(
     else if (part.type === 'gap') {
       for (const entries of filler.fill(part.gap)) await writer.add(part.gap.partition, entries)
     } else if (part.type === 'entries') {
-      if (part.entries.some(({ kind }) => kind === 'removed')) thinned.add(part.partition)
+      const removed = part.entries.findLast(({ kind }) => kind === 'removed')
+      if (removed !== undefined) lastRemoved.set(part.partition, removed.index)
       await writer.add(part.partition, filler.take(part.partition, part.entries))
       count += part.entries.length
       if (header !== null) onProgress?.(header, count)
@@ -189,7 +192,7 @@ export async function fillStore(
       }
       for (const wanted of summary.removedLater?.undeleted ?? []) {
         const place = locate(wanted.aggregate)
-        checkUndeleted(store, wanted, { ...place, mayLackEvents: thinned.has(place.partition) })
+        checkUndeleted(store, wanted, { ...place, lastRemovedIndex: lastRemoved.get(place.partition) ?? 0 })
       }
       const deletions = (summary.removedLater?.aggregates ?? []).flatMap(aggregate => {
         const place = locate(aggregate)
@@ -207,7 +210,10 @@ export async function fillStore(
       await store.write({
         partitions,
         snapshots: [],
-        settings: clusterSettingsRow({ ...cluster, clusterId }),
+        settings: {
+          ...clusterSettingsRow({ ...cluster, clusterId }),
+          ...(summary.lostRanges === undefined ? {} : { [levelSetting]: String(levelForLosses) }),
+        },
       })
       await removeAgain(
         store,

@@ -6,6 +6,9 @@ import { lossAcceptedEventType, lostEventType, removedEventType, systemPrefix } 
 /** The command that releases an aggregate from this quarantine. The aggregate's own code never sees it. */
 export const acceptLossCommand = `${systemPrefix}AcceptLoss`
 
+/** A cluster that was restored with losses starts at this level, because older releases ignore the quarantine. */
+export const levelForLosses = 5
+
 /** The data of a `glyn.Lost` event. */
 export interface Lost {
   /** True: this event takes the place of a lost one. False: the events before it may have been followed by others that are lost. */
@@ -30,6 +33,7 @@ export function lossAfter(
   { type, data }: Pick<RecordedEvent, 'type' | 'data'>,
   sequence: number,
 ): OpenLoss | undefined {
-  if (type === lostEventType) return loss ?? { sequence, isCertain: (JSON.parse(data) as Lost).isCertain }
+  if (type === lostEventType)
+    return loss ?? { sequence, isCertain: (JSON.parse(data) as Lost | null)?.isCertain === true }
   return type === lossAcceptedEventType || type === removedEventType ? undefined : loss
 }

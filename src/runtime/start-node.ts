@@ -9,6 +9,7 @@ import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { removedError } from '../cluster/removed-peers.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { thisRelease } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { checkName } from '../core/names.ts'
 import { watchStandstill } from '../core/standstill.ts'
@@ -31,6 +32,7 @@ import { releaseMemoryWhenIdle } from '../plugin/release-memory.ts'
 import type { HostedHandler, HostedProcess } from '../reaction/hosted-reactions.ts'
 import { loadReactions } from '../reaction/load-reactions.ts'
 import { canPark } from '../reaction/reaction.ts'
+import { levelSetting } from '../store/check-write.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import { openKeyLocation } from './archive/node-key-copy.ts'
@@ -216,7 +218,9 @@ export async function startNode(
     }
     const { clusterId, partitions } = settings
     parts.startMembership()
-    await settle(parts, settings, { ...entry, clock })
+    // A restore can require a higher level than this release otherwise needs.
+    const needed = Math.max(thisRelease.needed, Number(store.settings().get(levelSetting) ?? 0))
+    await settle(parts, settings, { ...entry, clock, release: { ...thisRelease, needed } })
     const heads = parts.sharedFeed === undefined ? await learnHeads(parts, { ...entry, clock }) : undefined
     if (heads !== undefined) ending.onClose(heads.stop)
     if (parts.sharedFeed !== undefined) await knowHeads(parts.sharedFeed)

@@ -1,4 +1,5 @@
 // Routes of one aggregate: execute a command, read the history.
+
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type parseBatchRequest, parseCommandRequest } from '../api/command-request.ts'
@@ -8,6 +9,7 @@ import type { CommandUnderWay, NodeApi } from '../api/node-api.ts'
 import { statusOfRejection } from '../api/status-of-error.ts'
 import { GlynError, hasCode, toErrorBody } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
+import { acceptLossCommand } from '../core/lost-events.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { isTraceparent } from '../platform/tracing.ts'
 import { createCallSignal } from './call-signal.ts'
@@ -86,6 +88,7 @@ export async function executeCommand(
   try {
     standstill.refuseLate(options.timeoutMs ?? callTimeoutMs)
     asked = node()
+    if (command === acceptLossCommand) caller.check('operate', { about: {} })
     const all = traceparent === undefined ? metadata : { traceparent, ...metadata }
     const signedOptions = { ...options, metadata: signed(all, caller), signal }
     const given = [type, id, { type: command, data }, signedOptions] as const

@@ -87,10 +87,11 @@ export function createBackupCommand(context: CommandContext): Command {
     // As it was given, where it names the file.
     const shown = name !== null && resolve(io.cwd, path) === file ? path : file
     await tell(io, shown, { flags, summary, what: 'saved', removed })
+    if (summary.lostRanges !== undefined) context.setExitCode(1)
     if (summary.lostRanges !== undefined)
       problems.push(
         [
-          'The backup is incomplete. The only copy of these log entries is in a damaged part of the archive:',
+          'The backup is incomplete. These log entries are in a damaged part of the archive, and no running node has them:',
           ...listRanges(summary.lostRanges),
           'Keep your older backups. To restore this one, use --skip-damaged.',
         ].join('\n'),

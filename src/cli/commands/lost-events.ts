@@ -116,7 +116,10 @@ async function findAffected(client: ControlClient, signal: AbortSignal): Promise
     const name = nameOf(aggregate)
     const lostEvents = affected.get(name)?.lostEvents ?? 0
     if (type === lostEventType)
-      affected.set(name, { ...aggregate, lostEvents: lostEvents + Number((data as Lost).isCertain) })
+      affected.set(name, {
+        ...aggregate,
+        lostEvents: lostEvents + Number((data as Lost | null)?.isCertain === true),
+      })
     else affected.delete(name)
   }
   signal.throwIfAborted()

@@ -86,7 +86,16 @@ export async function checkChains(
 ): Promise<DoctorCheck[]> {
   const checks: DoctorCheck[] = []
   const faults = store.check()
-  if (faults.length > 0)
+  // A node abandons the pages of a damaged cache when it rebuilds that cache.
+  if (faults.length > 0 && faults.every(fault => /^Page \d+:? (is )?never used$/.test(fault)))
+    checks.push(
+      notOk('database', 'SQLite finds abandoned pages, which can hide further damage from this check', {
+        state: 'warning',
+        remedy: 'stop the node, run `sqlite3 glyn.db vacuum`, and repeat this check',
+        details: { faults },
+      }),
+    )
+  else if (faults.length > 0)
     checks.push(
       notOk('database', `SQLite finds it damaged: ${faults.slice(0, 3).join('; ')}`, {
         remedy: 'keep the file, and let the node come back as a new one: the others have its history',

@@ -64,7 +64,8 @@ export function openStoreReader(path: string): StoreReader {
               .prepare<[], string>('pragma integrity_check(20)')
               .pluck()
               .all()
-              .filter(line => line !== 'ok'),
+              .flatMap(text => text.split('\n'))
+              .filter(line => line !== 'ok' && !line.startsWith('*** in database')),
           ),
         *checkBlocks() {
           try {
