@@ -34,6 +34,8 @@ export async function startSeaweedFs(folder: string, before?: SeaweedFs): Promis
     [
       ...['server', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', `-dir=${data}`, '-master.volumeSizeLimitMB=64'],
       ...['-s3', `-s3.config=${join(folder, 's3.json')}`, ...ports],
+      // Each bucket takes seven volumes, and the default of eight leaves none for a second bucket.
+      '-volume.max=64',
       // Else it takes port 8181, and a second server ends.
       '-s3.port.iceberg=0',
     ],
