@@ -235,3 +235,18 @@ t.test('sync fails if an object in the middle of the archive is gone and cannot 
     await t.rejects(a.archive.sync({ timeoutMs: 5000 }), { message: /0000000002 is missing/ })
   }),
 )
+
+t.test('repair also replaces a missing newest object', t =>
+  onVirtualTime(t, async world => {
+    const a = await world.start('a', withKeyCopy)
+    for (const id of ['ann', 'bob']) {
+      await note(a, id)
+      await a.archive.sync()
+    }
+    const bucket = world.bucket(locations.archive)
+    bucket.objects.delete(bucket.names().at(-1) ?? '')
+    await a.archive.repair()
+    world.kill('a')
+    t.equal((await world.restore('new', locations)).events, 2)
+  }),
+)

@@ -85,10 +85,11 @@ function startRunningArchive(
         throw new GlynError('UNAVAILABLE', `the archive ${location} is not complete: ${damage}`)
     },
     async repair(options) {
-      // Only the writer can tell that the newest object is missing. If this round fails, `status` says why, and the repair may be the fix.
+      const report = await history.repair(options)
+      // Only the writer can tell that the newest object is missing, and it then starts a new series. If this round fails, `status` says why.
       archiver.recheck()
       await archiver.flush(init.closed).catch(() => undefined)
-      return await history.repair(options)
+      return report
     },
     keyCopier,
     finalCopy: createFinalCopy(init, { archiver, keyCopier }),
