@@ -399,3 +399,16 @@ t.test('an address with a name that is too long is refused with the reason', asy
   t.equal(status, 400)
   t.match(JSON.parse(text), { error: { code: 'INVALID_ARGUMENT', message: /too long; allowed: 256 bytes/ } })
 })
+
+t.test(
+  'releasing an aggregate from the quarantine of lost events needs the permission to operate',
+  async t => {
+    const { node, ask } = await serve(t)
+    const statusWith = async (...may: string[]): Promise<number> => {
+      const request = { as: await tokenFor(node, ...may), body: '{"command":"glyn.AcceptLoss","data":{}}' }
+      return (await ask('POST /v1/aggregates/counter/a/commands', request)).status
+    }
+    t.equal(await statusWith('execute counter/*'), 403)
+    t.not(await statusWith('execute counter/*', 'operate'), 403)
+  },
+)
