@@ -40,8 +40,7 @@ t.test('a consumer holds it up, a restart does not, and the room is given back',
   await run('account', 'a', 'CloseYear', 'close')
   await each(number => run('account', 'a', 'Deposit', `new-${number}`))
   await eventually(() => compressed().includes('PlacedPlaced'), 'some are compressed')
-  const isNamed = async () => /consumer shipping has not handled/.test((await node.status()).problems.join())
-  await eventually(isNamed, 'the consumer is named')
+  t.equal(await typesOf('o0'), 'Placed,Delivered', 'nothing is removed before the consumer has read it')
 
   const backup = node.backup()[Symbol.asyncIterator]()
   await backup.next()
