@@ -43,6 +43,8 @@ export interface ThreadData<Data> {
   readonly data: Data
 }
 
+export type StartThread = typeof startThread
+
 /** Throws when the machine has no thread left. */
 export function startThread<ToThread, FromThread, Data = object>(
   code: ThreadCode<Data>,

@@ -8,6 +8,7 @@ import { GlynError } from '../core/errors.ts'
 import { decodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { QueryMessage } from '../core/query-message.ts'
+import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import { type StartTurns, startTurns } from '../plugin/start-turns.ts'
 import { createHeadHistory } from '../time/head-history.ts'
 import { within } from '../time/waiting.ts'
@@ -46,6 +47,8 @@ export interface QueryHostInit {
   readonly limits?: Partial<QueryLimits>
   /** For threads. Those of the process when left out. */
   readonly turns?: StartTurns
+  /** Starts the thread of a query file. Defaults to a worker thread. */
+  readonly startThread?: StartThread
   /** How the read models of definitions given in code are opened: as files when left out. For the simulator. */
   readonly connect?: ConnectReadModel
   readonly tracing?: BatchTracing
@@ -261,7 +264,12 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
 
   const planOf = (plugin: QueryPlugin): Plan => {
     const { name, file, contentHash } = plugin
-    return { name, file, contentHash, spawn: spawnInThread(plugin, { dataDirectory, limits }) }
+    return {
+      name,
+      file,
+      contentHash,
+      spawn: spawnInThread(plugin, { dataDirectory, limits, startThread: init.startThread ?? startThread }),
+    }
   }
 
   const inlinePlan = (hosted: AnyQuery | AnyQueryFunction): Plan => {

@@ -6,7 +6,7 @@ import type { Log } from '../core/log.ts'
 import { createErrorMemory, type ErrorText, type LastError, toErrorText } from '../plugin/error-text.ts'
 import { type PluginFile, stemOf } from '../plugin/plugin-files.ts'
 import { createPluginThread, type PluginThread, threadLimits } from '../plugin/plugin-thread.ts'
-import { startThread } from '../plugin/start-thread.ts'
+import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import { startTurns } from '../plugin/start-turns.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
 import type { HandlerFacts } from './handler-reaction.ts'
@@ -40,6 +40,8 @@ export function createHandlerThread(init: {
   readonly plugin: PluginFile
   readonly clock: Clock
   readonly log: Log
+  /** Defaults to a worker thread. */
+  readonly startThread?: StartThread | undefined
   /** Throws when the name is taken: the handler does not run then. */
   readonly onLoaded: (facts: HandlerFacts) => void
   /** It has sent a command to an aggregate of this type. */
@@ -61,7 +63,7 @@ export function createHandlerThread(init: {
   const thread = createPluginThread<ToHandler, FromHandler>({
     owner: { file, label: () => `handler ${name()}`, fields: () => ({ handler: name(), file }) },
     failure: 'PLUGIN_FAILED',
-    start: events => startThread({ ...code, limits: threadLimits }, events),
+    start: events => (init.startThread ?? startThread)({ ...code, limits: threadLimits }, events),
     turns: startTurns,
     limits: threadLimits,
     leftBehindMax,

@@ -6,6 +6,7 @@ import type { EventEnvelope } from '../core/event.ts'
 import { type EventFilter, passesFilter } from '../core/event-filter.ts'
 import { createPairCounts, createTimings, type PairCounts, type Timings } from '../core/timings.ts'
 import { type PluginFile, stemOf } from '../plugin/plugin-files.ts'
+import type { StartThread } from '../plugin/start-thread.ts'
 import { within } from '../time/waiting.ts'
 import { checkpointAggregate, resumedAggregate } from './checkpoint-aggregate.ts'
 import { consumersAggregate } from './consumer.ts'
@@ -92,6 +93,7 @@ export function createHostedReactions(init: {
   readonly environment: ReactionEnvironment
   readonly handlers: readonly HostedHandler[]
   readonly processes: readonly HostedProcess[]
+  readonly startThread?: StartThread | undefined
   /** A file says what its handler is called, and which version it is. */
   readonly onHandlerLoaded: (facts: HandlerFacts, file: string) => void
 }): HostedReactions {
@@ -123,6 +125,7 @@ export function createHostedReactions(init: {
       plugin,
       clock,
       log: environment.log,
+      startThread: init.startThread,
       onLoaded(facts) {
         claim('handler', facts, plugin.file)
         init.onHandlerLoaded(facts, plugin.file)

@@ -2,6 +2,7 @@
 import { GlynError } from '../core/errors.ts'
 import type { LastError } from '../plugin/error-text.ts'
 import type { PluginFile } from '../plugin/plugin-files.ts'
+import type { StartThread } from '../plugin/start-thread.ts'
 import type { Truncation } from '../store/shared-log.ts'
 import { createHeadHistory } from '../time/head-history.ts'
 import { within } from '../time/waiting.ts'
@@ -28,6 +29,8 @@ export interface ReactionsInit {
   readonly environment: ReactionEnvironment
   readonly handlers: readonly HostedHandler[]
   readonly processes: readonly HostedProcess[]
+  /** Starts the thread of a handler file. Defaults to a worker thread. */
+  readonly startThread?: StartThread | undefined
   /** Names of processes that have taken steps in a log that rests here. None when left out. */
   readonly stepsOf?: () => readonly string[]
 }

@@ -10,6 +10,7 @@ import type { Mesh } from '../mesh/mesh.ts'
 import { type DataDirectory, openDataDirectory } from '../platform/data-directory.ts'
 import { waitForRoom } from '../platform/disk-reserve.ts'
 import { systemClock } from '../platform/system-clock.ts'
+import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
 import type { PackingOptions } from '../store/sqlite/packer.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
@@ -58,6 +59,8 @@ export interface NodePorts {
   startMesh(request: MeshRequest): Promise<Mesh>
   /** Opens the archive or the key location. Throws INVALID_ARGUMENT. */
   openObjectStore(location: string): Promise<ObjectStore>
+  /** Starts the thread of a query file or a handler file. The threads of the store belong to the directory. */
+  readonly startThread: StartThread
   /** Called once the node has started. A test cluster uses it to see when the node is idle. */
   onStarted?(internals: NodeInternals): void
 }
@@ -78,4 +81,5 @@ export const systemPorts: NodePorts = {
   parseContactAddress,
   startMesh: async request => await (await import('./start-mesh.ts')).startMesh(request),
   openObjectStore,
+  startThread,
 }

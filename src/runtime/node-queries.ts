@@ -9,6 +9,7 @@ import type { QueryMessage } from '../core/query-message.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import { isTracing, traceBatch } from '../platform/tracing.ts'
+import type { StartThread } from '../plugin/start-thread.ts'
 import { loadQueries } from '../query/load-queries.ts'
 import type { EventSource, QueryStatus } from '../query/query.ts'
 import { createQueryHost, type QueryHost } from '../query/query-host.ts'
@@ -51,9 +52,10 @@ export async function startQueries(init: {
   readonly directory: DataDirectory
   readonly parts: NodeParts
   readonly history: string
-  readonly clock: Clock
+  readonly ports: { readonly clock: Clock; readonly startThread: StartThread }
 }): Promise<NodeQueries> {
-  const { options, directory, parts, clock } = init
+  const { options, directory, parts } = init
+  const { clock, startThread } = init.ports
   const { configDirectory, log, answerMbMax } = options
   const queryDirectory = configDirectory === null ? null : join(configDirectory, 'queries')
   const folder = queryDirectory === null ? undefined : await loadQueries(queryDirectory)
@@ -64,6 +66,7 @@ export async function startQueries(init: {
     clock,
     log,
     history: init.history,
+    startThread,
     ...(answerMbMax === undefined
       ? {}
       : { limits: { answerBytesMax: checkPositive('answerMbMax', answerMbMax) * 1024 ** 2 } }),

@@ -11,10 +11,10 @@ import { createLeaving, type Leaving, type LeavingBound } from '../backup/archiv
 import type { ObjectStore } from '../backup/archive/object-store.ts'
 import { oneCallAtATime } from '../backup/archive/one-call-at-a-time.ts'
 import type { Clock } from '../core/clock.ts'
-import type { ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { LocalStore } from '../store/store.ts'
 import { backoffMs, pause, repeat } from '../time/waiting.ts'
+import type { NodeTuning } from './node-tuning.ts'
 import { type OffloadLocation, trackOffloadLocation } from './offload-location.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { connectVerificationMembers } from './verification-members.ts'
@@ -27,18 +27,6 @@ const firstLeaveMs = 60_000
 /** The first pause after offloading has met damage, which the writer usually repairs by then. */
 const afterDamageMs = 10_000
 const recheckLocationMs = 60_000
-
-/** So that in a test minutes do what takes months. */
-export interface HistoryPace {
-  readonly blocks?: { readonly charactersMin?: number; readonly fetchedBytesMax?: number }
-  /** With less time to go back, after which blocks are allowed. */
-  readonly release?: ReleaseLevels
-  readonly archiveEveryMs?: number
-  /** Between two objects that are read back. */
-  readonly checkEveryMs?: number
-  /** Of each partition, so many stay whatever their age. */
-  readonly newestEntries?: number
-}
 
 /** What this node reads in the archive. */
 export interface OldHistory {
@@ -101,7 +89,7 @@ export function startOldHistory(
     readonly boundOf: (partition: number) => Promise<LeavingBound>
     readonly closed: AbortSignal
     readonly keepLocalMs?: number | undefined
-    readonly pace: HistoryPace
+    readonly pace: NodeTuning
   },
 ): RunningHistory {
   const { clock, store, parts, closed, keepLocalMs } = init

@@ -47,7 +47,8 @@ import { createNodeEnding } from './node-ending.ts'
 import type { CompleteNodeOptions, NodeOptions } from './node-options.ts'
 import { type NodePorts, systemPorts } from './node-ports.ts'
 import { startQueries } from './node-queries.ts'
-import { connectOldHistory, type HistoryPace } from './old-history.ts'
+import type { NodeTuning } from './node-tuning.ts'
+import { connectOldHistory } from './old-history.ts'
 import { assembleNode } from './parts/assemble-node.ts'
 import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
@@ -62,7 +63,7 @@ import { watchCode } from './watch-code.ts'
 /** Implements `createNode`. Tests pass `pace` to shorten intervals, and `ports` to run on virtual time. */
 export async function startNode(
   given: NodeOptions,
-  pace: HistoryPace = {},
+  pace: NodeTuning = {},
   ports: NodePorts = systemPorts,
 ): Promise<GlynNode> {
   const { options: chosen, shared, wrapper } = chooseStore(given)
@@ -164,6 +165,8 @@ export async function startNode(
       ...(ports.claimSecret === undefined ? {} : { claimSecret: ports.claimSecret }),
       log,
       timing: options.timing ?? defaultTiming,
+      startThread: ports.startThread,
+      ...pace.limits,
       ...(pace.release === undefined ? {} : { release: pace.release }),
       topic: options.topic,
       scope: options.scope,
@@ -219,8 +222,9 @@ export async function startNode(
     const { clusterId, partitions } = settings
     parts.startMembership()
     // A restore can require a higher level than this release otherwise needs.
-    const needed = Math.max(thisRelease.needed, Number(store.settings().get(levelSetting) ?? 0))
-    await settle(parts, settings, { ...entry, clock, release: { ...thisRelease, needed } })
+    const release = pace.release ?? thisRelease
+    const needed = Math.max(release.needed, Number(store.settings().get(levelSetting) ?? 0))
+    await settle(parts, settings, { ...entry, clock, release: { ...release, needed } })
     const heads = parts.sharedFeed === undefined ? await learnHeads(parts, { ...entry, clock }) : undefined
     if (heads !== undefined) ending.onClose(heads.stop)
     if (parts.sharedFeed !== undefined) await knowHeads(parts.sharedFeed)
@@ -229,7 +233,7 @@ export async function startNode(
 
     // What is asked of it.
     const history = readHistory(store, clusterId)
-    const queries = await startQueries({ options, directory, parts, history, clock })
+    const queries = await startQueries({ options, directory, parts, history, ports })
     ending.onClose(() => queries.close())
     ending.onClose(parts.inbox.onMessage(message => queries.deliver(message)))
     const closed = new AbortController()

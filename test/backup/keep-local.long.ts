@@ -21,8 +21,8 @@ import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { startNode } from '../../src/runtime/start-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { pause } from '../../src/time/waiting.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
 
 t.setTimeout(300_000)

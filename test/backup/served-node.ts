@@ -7,7 +7,7 @@ import { silentLog } from '../../src/core/log.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { counter } from '../runtime/memory-cluster.ts'
+import { counter } from '../support/counter.ts'
 
 export interface ServedNode {
   readonly node: NodeApi

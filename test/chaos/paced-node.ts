@@ -6,10 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { createStartCommand } from '../../src/cli/commands/start.ts'
 import { processIo } from '../../src/cli/io.ts'
 import { reportFailure } from '../../src/cli/report-failure.ts'
-import type { HistoryPace } from '../../src/runtime/old-history.ts'
+import type { NodeTuning } from '../../src/runtime/node-tuning.ts'
 import { startNode } from '../../src/runtime/start-node.ts'
 
-const pace: HistoryPace = {
+const pace: NodeTuning = {
   // What was fetched is displaced, and fetched again.
   blocks: { charactersMin: 1000, fetchedBytesMax: 512 * 1024 },
   archiveEveryMs: 2000,

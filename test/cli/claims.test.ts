@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { Command } from '../../src/core/command.ts'
 import { createNode, defineAggregate } from '../../src/index.ts'
-import { testTiming } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 const member = defineAggregate({
   type: 'member',

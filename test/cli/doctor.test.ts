@@ -9,9 +9,9 @@ import { checkNodeVersion } from '../../src/diagnosis/doctor/doctor-files.ts'
 import { assertNodeVersion } from '../../src/platform/version.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { testTiming } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 t.setTimeout(300_000)
 

@@ -10,9 +10,9 @@ import type { Accepted } from '../../src/core/outcome.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
 import { balance, bankAccount } from '../support/bank.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
 
 t.setTimeout(300_000)

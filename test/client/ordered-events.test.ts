@@ -13,8 +13,9 @@ import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { realClock } from '../mesh/real-clock.ts'
-import { counter, testTiming } from '../runtime/memory-cluster.ts'
+import { counter } from '../support/counter.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 const node = await createNode({
   topic: 'test',

@@ -1,7 +1,8 @@
 // A member that misses what was changed through another one asks before it says no.
 import t from 'tap'
-import { createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster } from '../runtime/memory-cluster.ts'
 import { isolate, required } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 t.test('after it has asked, each member knows a token that was made a moment before', async t => {
   const cluster = createMemoryCluster({ partitions: 1, replicas: 3 })

@@ -3,9 +3,10 @@ import t, { type Test } from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
 import { add, healAll, isolate, leaderOf, required } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** Two or three nodes, whose leader is damaged once it has more events than it keeps in memory. */
 async function clusterOf(t: Test, count: number) {

@@ -6,9 +6,10 @@ import type { Accepted } from '../../src/core/outcome.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
-import { createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
 import { add, leaderOf, required, startCluster } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 t.test('one node is a cluster; a second listens, a third makes three voters', async t => {
   const cluster = createMemoryCluster({ partitions: 3 })

@@ -5,9 +5,10 @@ import { createLeaving, type LeaveProgress } from '../../src/cluster/decommissio
 import { controllerPartition } from '../../src/core/partition-of.ts'
 import { peerIdOf } from '../../src/core/replica-id.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { eventually, type MemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
+import type { MemoryCluster, MemoryNode } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
 import { add, leaderOf, required, startCluster } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 const partitions = 6
 

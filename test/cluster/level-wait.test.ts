@@ -2,8 +2,9 @@
 import t from 'tap'
 import { sendCommand } from '../../src/client/remote-aggregates.ts'
 import { claimCommand } from '../../src/core/claims.ts'
-import { createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster } from '../runtime/memory-cluster.ts'
 import { purse } from '../sim/purses.ts'
+import { eventually } from '../support/eventually.ts'
 
 t.test('each member says how long it takes until the new release may write what is new', async t => {
   const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })

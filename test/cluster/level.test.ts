@@ -18,9 +18,10 @@ import { createTokensApi } from '../../src/runtime/access-tokens.ts'
 import { createLogApi } from '../../src/runtime/log-api.ts'
 import { migrations } from '../../src/store/sqlite/sqlite-schema.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
 import { add, required } from '../runtime/steering.ts'
 import { createRandom } from '../store/random.ts'
+import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
 
 const nodeOf = (peerId: string, level?: number): ClusterNode => ({

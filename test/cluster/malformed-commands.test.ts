@@ -5,9 +5,10 @@ import type { ControllerCommand } from '../../src/cluster/cluster-state.ts'
 import { controllerPartition } from '../../src/core/partition-of.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createTokensApi } from '../../src/runtime/access-tokens.ts'
-import { eventually, type MemoryNode } from '../runtime/memory-cluster.ts'
+import type { MemoryNode } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
 import { add, leaderOf, required, startCluster } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 const malformed: readonly (readonly [object, RegExp])[] = [
   [{ type: 'put-node' }, /put-node .*is malformed: node: /],

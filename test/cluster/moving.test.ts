@@ -3,14 +3,10 @@ import t from 'tap'
 import { thisRelease } from '../../src/core/level.ts'
 import { controllerPartition, partitionOf } from '../../src/core/partition-of.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
-import {
-  createMemoryCluster,
-  eventually,
-  type MemoryCluster,
-  type MemoryNode,
-} from '../runtime/memory-cluster.ts'
+import { createMemoryCluster, type MemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
 import { add, leaderOf, required, startCluster } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 const wantedBy = (node: MemoryNode): readonly number[] =>
   node.parts.dataPartitions().filter(partition => {

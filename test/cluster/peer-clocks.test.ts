@@ -3,7 +3,8 @@ import t from 'tap'
 import { createPeerClocks } from '../../src/cluster/peer-clocks.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 t.test('members say the time to each other', async t => {
   const cluster = createMemoryCluster({ partitions: 1 })

@@ -5,9 +5,10 @@ import { peerIdOf } from '../../src/core/replica-id.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { encodeRaftFrame } from '../../src/partition/raft-frame.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
-import { eventually, type MemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
+import type { MemoryCluster, MemoryNode } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
 import { add, leaderOf, required, startCluster } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 const partitions = 8
 

@@ -21,9 +21,10 @@ import { silentLog } from '../../src/core/log.ts'
 import { peerIdOf } from '../../src/core/replica-id.ts'
 import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
 import { add, required } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 const partitions = 16
 const node = (name: string, more: Partial<ClusterNode> = {}): ClusterNode => ({

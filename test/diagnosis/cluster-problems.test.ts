@@ -10,8 +10,10 @@ import { createProblemWatch } from '../../src/diagnosis/problem-watch.ts'
 import type { RpcHandler } from '../../src/mesh/rpc.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { counter, eventually, testTiming } from '../runtime/memory-cluster.ts'
+import { counter } from '../support/counter.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
+import { testTiming } from '../support/test-timing.ts'
 import { archiving, query, sources, stateOf, node as storedNode } from './some-sources.ts'
 
 const peers = ['a', 'b', 'c', 'd', 'e']

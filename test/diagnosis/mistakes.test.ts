@@ -5,9 +5,10 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
-import { eventually, testTiming } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { root } from '../support/snippets.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 const aggregate = (type: string, event: string): string => `
 import { defineAggregate } from 'glyn-node'

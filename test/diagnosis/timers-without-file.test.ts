@@ -3,7 +3,7 @@ import t from 'tap'
 import { after, send } from '../../src/reaction/actions.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createPlace } from '../reaction/on-a-node.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 const reminders = (name: string) =>
   defineProcess({

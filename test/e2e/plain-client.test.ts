@@ -11,7 +11,8 @@ import t, { type Test } from 'tap'
 import type { QueryMessage } from '../../src/core/query-message.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
-import { counter, eventually } from '../runtime/memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
 import { loadSchema } from '../support/load-schema.ts'
 
 const schema = await loadSchema('pubsub/topic-message.proto')

@@ -7,8 +7,8 @@ import { createConnections } from '../../src/store/postgres/connections.ts'
 import { checkPostgresOptions } from '../../src/store/postgres/postgres-options.ts'
 import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
 import type { SharedStore } from '../../src/store/shared-store.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
 import { binding, deposit } from '../store/shared-appends.ts'
+import { eventually } from '../support/eventually.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 
 const kills = 2

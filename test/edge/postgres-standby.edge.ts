@@ -3,9 +3,9 @@
 import t from 'tap'
 import { createNode } from '../../src/index.ts'
 import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
 import { binding, deposit } from '../store/shared-appends.ts'
 import { counter } from '../support/core-node.ts'
+import { eventually } from '../support/eventually.ts'
 import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)

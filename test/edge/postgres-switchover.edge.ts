@@ -4,8 +4,8 @@ import t from 'tap'
 import { hasCode } from '../../src/core/errors.ts'
 import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
 import type { SharedStore } from '../../src/store/shared-store.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
 import { binding, deposit } from '../store/shared-appends.ts'
+import { eventually } from '../support/eventually.ts'
 import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
 
 /** An address whose new connections lead where `to` says, as those of a name that moves; old ones stay. */

@@ -4,8 +4,8 @@ import { partitionOf } from '../../src/core/partition-of.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { glynStore } from '../../src/runtime/glyn-store.ts'
 import { sqliteStore } from '../../src/runtime/inner-store.ts'
-import { testTiming } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { testTiming } from '../support/test-timing.ts'
 import { customer, filesWith, tell } from './customers.ts'
 
 t.test('events, outcomes and snapshots', { timeout: 60_000 }, async t => {

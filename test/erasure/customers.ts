@@ -10,8 +10,8 @@ import type { DomainEvent } from '../../src/core/event.ts'
 import type { Accepted } from '../../src/core/outcome.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
-import { testTiming } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 type CustomerEvent =
   | DomainEvent<'Registered', { readonly name: string }>

@@ -7,7 +7,7 @@ import type { EventFilter } from '../../src/core/event-filter.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { startKeepers, tell } from './customers.ts'
 
 t.test('data that were moved to another event fail in words, for their aggregate only', async t => {

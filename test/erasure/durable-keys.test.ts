@@ -6,9 +6,10 @@ import type { DomainEvent } from '../../src/core/event.ts'
 import { referenceOf } from '../../src/store/event-cipher.ts'
 import type { KeyStore } from '../../src/store/key-store.ts'
 import { createMemoryKeyStore } from '../../src/store/memory/memory-key-store.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
 import { idIn, leaderOf, required } from '../runtime/steering.ts'
+import { eventually } from '../support/eventually.ts'
 
 const counter: AnyAggregate = defineAggregate<
   { total: number },

@@ -4,7 +4,7 @@ import Database from 'better-sqlite3'
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import type { EventEnvelope } from '../../src/core/event.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { filesWith, type Keeper, keysIn, startKeepers, tell } from './customers.ts'
 
 async function allEvents(node: NodeApi): Promise<readonly EventEnvelope[]> {

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
 import { defineQuery } from '../../src/query/define-query.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { type Keeper, startKeepers, tell } from './customers.ts'
 
 /** As after the loss of the disks that had them. */

@@ -7,7 +7,7 @@ import type { DomainEvent } from '../../src/core/event.ts'
 import { reasonNotKept } from '../../src/core/outcome.ts'
 import { send } from '../../src/reaction/actions.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { customer, filesWith, startKeepers, tell } from './customers.ts'
 
 /** Takes events from the consumer until it has parked one, with this reason. */

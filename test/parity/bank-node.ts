@@ -6,7 +6,7 @@ import { createNode } from '../../src/runtime/create-node.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { bankAccount } from '../support/bank.ts'
 
-export { eventually } from '../runtime/memory-cluster.ts'
+export { eventually } from '../support/eventually.ts'
 export { balance, bankAccount } from '../support/bank.ts'
 
 /** Closed when the test ends. */

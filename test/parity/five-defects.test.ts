@@ -14,9 +14,10 @@ import { hashEntry } from '../../src/store/hash-entry.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { decodeRecord, encodeRecord } from '../../src/store/record-codec.ts'
 import { countingQuery } from '../query/with-host.ts'
-import { eventually, type MemoryNode } from '../runtime/memory-cluster.ts'
+import type { MemoryNode } from '../runtime/memory-cluster.ts'
 import { add, idIn, leaderOf, nextLeader, required, startCluster } from '../runtime/steering.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 
 const partitions = 2
 const partition = 1

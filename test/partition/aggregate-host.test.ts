@@ -6,7 +6,7 @@ import { GlynError } from '../../src/core/errors.ts'
 import type { DomainEvent } from '../../src/core/event.ts'
 import type { Accepted, Outcome } from '../../src/core/outcome.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { counterAggregate, holdable, partition, type SingleHost, startSingleHost } from './single-host.ts'
 
 const range = (count: number): number[] => Array.from({ length: count }, (_, n) => n + 1)

@@ -3,7 +3,7 @@ import t from 'tap'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { Append } from '../../src/store/shared-store.ts'
 import { noCipher } from '../../src/store/subject-cipher.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { counterAggregate, holdable, partition, startSingleHost } from './single-host.ts'
 
 const given = (

@@ -18,7 +18,8 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { noCipher, type SubjectCipher } from '../../src/store/subject-cipher.ts'
-import { eventually, testTiming } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 export const partition = 1
 

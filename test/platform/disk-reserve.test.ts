@@ -7,7 +7,7 @@ import { freeReserve, keepReserve, reserveName, waitForRoom } from '../../src/pl
 import { diskOf } from '../../src/platform/disk-space.ts'
 import { lockDirectory } from '../../src/store/directory-lock.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { mountSmall, whyNoMount } from '../support/small-disk.ts'
 
 const mib = 1024 * 1024

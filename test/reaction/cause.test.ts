@@ -3,7 +3,7 @@ import t from 'tap'
 import type { EventEnvelope, GlynNode } from '../../src/index.ts'
 import { connect, defineHandler, defineProcess, send } from '../../src/index.ts'
 import { after } from '../../src/reaction/actions.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { createPlace } from './on-a-node.ts'
 
 t.setTimeout(300_000)

@@ -7,7 +7,7 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { createCursor } from '../../src/reaction/cursor.ts'
 import type { ReactionEnvironment } from '../../src/reaction/reaction.ts'
 import { restoresIn } from '../../src/reaction/restores.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** Of one event and of two, in turn: entry 1 has one. */
 function eventsOf(entries: number, charactersOf: (index: number) => number): readonly StoredEvent[] {

@@ -10,8 +10,8 @@ import { installPluginResolution } from '../../src/plugin/resolve-hook.ts'
 import type { AnyProcess } from '../../src/reaction/define-process.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { simulate } from '../../src/testing/simulate.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 
 t.setTimeout(300_000)
 installPluginResolution()

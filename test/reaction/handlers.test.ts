@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import type { Accepted } from '../../src/index.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { add, createPlace, noteHere, reactionOf } from './on-a-node.ts'
 
 t.setTimeout(300_000)

@@ -7,8 +7,9 @@ import type { LogFields } from '../../src/core/log.ts'
 import type { ReactionStatus } from '../../src/reaction/reaction-status.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
-import { counter, testTiming } from '../runtime/memory-cluster.ts'
+import { counter } from '../support/counter.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 export interface TestOfNodes {
   testdir(): string

@@ -10,8 +10,9 @@ import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { eventually, testTiming } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
+import { testTiming } from '../support/test-timing.ts'
 import { createPlace } from './on-a-node.ts'
 
 type Command = { readonly type: string; readonly data: object }

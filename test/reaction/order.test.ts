@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { add, createPlace, reactionOf } from './on-a-node.ts'
 
 t.setTimeout(120_000)

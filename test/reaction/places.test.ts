@@ -11,8 +11,9 @@ import type { ReactionEnvironment, ReactionPlaces } from '../../src/reaction/rea
 import { createReactionPlaces } from '../../src/runtime/parts/reaction-places.ts'
 import type { StoreBatch } from '../../src/store/store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster, eventually } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster } from '../runtime/memory-cluster.ts'
 import { settle } from '../runtime/settle.ts'
+import { eventually } from '../support/eventually.ts'
 
 type Served = (from: string, body: Uint8Array) => Promise<Uint8Array> | Uint8Array
 

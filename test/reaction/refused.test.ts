@@ -13,7 +13,7 @@ import { type AnyProcess, defineProcess } from '../../src/reaction/define-proces
 import { processReactions } from '../../src/reaction/process-reactions.ts'
 import type { ReactionEnvironment } from '../../src/reaction/reaction.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { runCli } from '../support/memory-io.ts'
 import { createPlace, reactionOf } from './on-a-node.ts'
 

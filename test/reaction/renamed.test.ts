@@ -3,7 +3,7 @@ import t from 'tap'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { after, cancel, send } from '../../src/reaction/actions.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { add, createPlace, noteHere, type Place, reactionOf } from './on-a-node.ts'
 
 /** Sends 10 to `<id>-late` after an hour, or two minutes for `soon`, unless the second event comes before. */

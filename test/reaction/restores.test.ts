@@ -13,7 +13,8 @@ import { instanceType } from '../../src/reaction/process-aggregate.ts'
 import { refusedKey } from '../../src/reaction/refused-commands.ts'
 import { settle } from '../../src/runtime/enter-cluster.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from '../runtime/memory-cluster.ts'
+import { createMemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 const partitions = 8
 const signal = AbortSignal.timeout(60_000)

@@ -6,10 +6,11 @@ import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { installPluginResolution } from '../../src/plugin/resolve-hook.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
-import { eventually, testTiming } from '../runtime/memory-cluster.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { runCli } from '../support/memory-io.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 const example = join(root, 'examples', 'fines')
 

@@ -6,7 +6,8 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../src/query/query-host.ts'
 import { createRandom } from '../store/random.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryNode } from './memory-cluster.ts'
 
 const nodes = 3
 const clients = 6

@@ -7,7 +7,8 @@ import { partitionOf } from '../../src/core/partition-of.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createAppender } from '../../src/runtime/appender.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryNode } from './memory-cluster.ts'
 
 const partitions = 4
 const given = (id: string, sequence: number, more: Partial<GivenAppend> = {}): GivenAppend => ({

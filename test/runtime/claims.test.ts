@@ -9,7 +9,8 @@ import { partitionOf } from '../../src/core/partition-of.ts'
 import { defineAggregate } from '../../src/index.ts'
 import { createMemoryKeyStore } from '../../src/store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryNode } from './memory-cluster.ts'
 
 const member = defineAggregate({
   type: 'member',

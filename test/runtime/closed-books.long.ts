@@ -5,8 +5,8 @@ import type { NodeApi } from '../../src/api/node-api.ts'
 import type { AnyAggregate } from '../../src/core/aggregate.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { startQueryNode } from '../support/query-node.ts'
-import { eventually } from './memory-cluster.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
 t.jobs = 4

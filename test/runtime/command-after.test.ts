@@ -3,7 +3,8 @@ import t from 'tap'
 import { hasCode } from '../../src/core/errors.ts'
 import type { EventEnvelope } from '../../src/core/event.ts'
 import { createNode, defineQuery } from '../../src/index.ts'
-import { counter, eventually } from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** Remembers in which order events came. */
 const seen = defineQuery({

@@ -9,8 +9,10 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { createConsumersApi } from '../../src/runtime/consumers.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
+import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
 import { createMemoryIo, runCli } from '../support/memory-io.ts'
-import { counter, eventually, testTiming } from './memory-cluster.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 const node = await createNode({
   topic: 'test',

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { readClusterSettings, readContacts, writeClusterSettings } from '../../src/platform/node-settings.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { settle } from './settle.ts'
 import { required, startCluster } from './steering.ts'
 

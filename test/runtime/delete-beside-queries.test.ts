@@ -3,8 +3,8 @@ import { existsSync, globSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
+import { eventually } from '../support/eventually.ts'
 import { startQueryNode } from '../support/query-node.ts'
-import { eventually } from './memory-cluster.ts'
 import { orderKeptFor, tryToDelete } from './shop.ts'
 
 /** Starts a node whose query has parked an event of `till/poisoned`. */

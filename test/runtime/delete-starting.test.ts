@@ -4,7 +4,8 @@ import type { Clock } from '../../src/core/clock.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createDeleteAggregate } from '../../src/runtime/removal/delete-aggregate.ts'
 import type { Holders } from '../../src/runtime/removal/holders.ts'
-import { createMemoryCluster, eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster } from './memory-cluster.ts'
 
 t.test('a leader that does not know the question yet is named as who holds it up', async t => {
   const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })

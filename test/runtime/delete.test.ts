@@ -1,8 +1,8 @@
 // Somebody deletes an aggregate: readers get all of its events first, then hear that they are gone.
 import t from 'tap'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
+import { eventually } from '../support/eventually.ts'
 import { startQueryNode } from '../support/query-node.ts'
-import { eventually } from './memory-cluster.ts'
 import { tryToDelete } from './shop.ts'
 
 const tills = `

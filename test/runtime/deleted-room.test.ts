@@ -6,8 +6,8 @@ import t from 'tap'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { examine } from '../../src/diagnosis/doctor/doctor.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
+import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
-import { eventually } from './memory-cluster.ts'
 
 t.setTimeout(120_000)
 

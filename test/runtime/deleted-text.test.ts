@@ -8,7 +8,7 @@ import { defineAggregate } from '../../src/core/aggregate.ts'
 import { examine } from '../../src/diagnosis/doctor/doctor.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 const note = defineAggregate({
   type: 'note',

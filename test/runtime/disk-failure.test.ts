@@ -3,7 +3,8 @@ import t, { type Test } from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { type HeldStore, holdable } from '../partition/single-host.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryNode } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 const diskFull = new GlynError('STORE_FULL', 'store memory: the disk is full')

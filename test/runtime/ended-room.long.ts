@@ -5,8 +5,8 @@ import Database from 'better-sqlite3'
 import t from 'tap'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
-import { eventually } from './memory-cluster.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
 t.setTimeout(120_000)

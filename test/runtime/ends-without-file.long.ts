@@ -8,7 +8,7 @@ import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import type { Reacted } from '../../src/reaction/process-aggregate.ts'
 import { createPlace, type Place } from '../reaction/on-a-node.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { accountKeptFor, orderKeptFor, tryToDelete } from './shop.ts'
 
 t.jobs = 4

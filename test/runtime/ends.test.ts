@@ -10,9 +10,9 @@ import { createNode } from '../../src/runtime/create-node.ts'
 import { placesOfQueries } from '../../src/runtime/removal/holders.ts'
 import { createPlace } from '../reaction/on-a-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
 import { startQueryNode } from '../support/query-node.ts'
-import { eventually } from './memory-cluster.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
 t.jobs = 6

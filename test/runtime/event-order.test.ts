@@ -5,13 +5,9 @@ import { toCut } from '../../src/core/event-order.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../src/query/query-host.ts'
-import {
-  counter,
-  createMemoryCluster,
-  eventually,
-  type MemoryCluster,
-  type MemoryNode,
-} from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 /** Remembers in which order events came. */

@@ -1,8 +1,8 @@
 // What becomes of commands and reads when the leader of their partition dies or is cut off.
 import t from 'tap'
 import type { Accepted, Outcome } from '../../src/core/outcome.ts'
+import { eventually } from '../support/eventually.ts'
 import type { MemoryNode } from './memory-cluster.ts'
-import { eventually } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 import {
   add,

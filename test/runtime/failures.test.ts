@@ -11,7 +11,8 @@ import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createFailuresApi, mergeOwners } from '../../src/runtime/failures.ts'
-import { eventually, testTiming } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 const order = defineAggregate({
   type: 'order',

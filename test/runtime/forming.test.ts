@@ -7,8 +7,8 @@ import { bootstrapEntry } from '../../src/raft/bootstrap-entry.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'
+import { counter } from '../support/counter.ts'
 import { directoryOf } from '../support/directory-of.ts'
-import { counter } from './memory-cluster.ts'
 import { add } from './steering.ts'
 
 const optionsOf = (dataDirectory: string): NodeOptions => ({

@@ -5,7 +5,7 @@ import { createNode } from '../../src/runtime/create-node.ts'
 import { glynStore } from '../../src/runtime/glyn-store.ts'
 import { type InnerStore, memoryStore, sqliteStore } from '../../src/runtime/inner-store.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
-import { counter } from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
 
 const counts = defineQuery<{ type: 'Added'; data: { by: number } }>({
   name: 'counts',

@@ -7,7 +7,9 @@ import type { Accepted, Outcome } from '../../src/core/outcome.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { purse } from '../sim/purses.ts'
-import { counter, createMemoryCluster, eventually, type MemoryNode } from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryNode } from './memory-cluster.ts'
 
 const partitions = 8
 let commands = 0

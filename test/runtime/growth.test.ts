@@ -2,7 +2,8 @@
 import t from 'tap'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster, testTiming } from './memory-cluster.ts'
+import { testTiming } from '../support/test-timing.ts'
+import { createMemoryCluster } from './memory-cluster.ts'
 
 const placedMsMax = 5000
 /** Nodes do not hand leadership to others that have just started: see `settlingTimeouts`. */

@@ -2,7 +2,8 @@
 import t from 'tap'
 import { type Log, silentLog } from '../../src/core/log.ts'
 import type { Accepted } from '../../src/core/outcome.ts'
-import { eventually, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import type { MemoryNode } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 import { add, leaderOf, logsAgree, required, startCluster } from './steering.ts'
 

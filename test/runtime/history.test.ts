@@ -7,8 +7,8 @@ import type { DomainEvent, EventEnvelope } from '../../src/core/event.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createPlace, type Place } from '../reaction/on-a-node.ts'
+import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
-import { eventually } from './memory-cluster.ts'
 
 t.setTimeout(300_000)
 

@@ -7,9 +7,11 @@ import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
+import { counter } from '../support/counter.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { loseEntries } from '../support/lose-entries.ts'
-import { counter, eventually, testTiming } from './memory-cluster.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 const total = defineQuery({
   name: 'total',

@@ -1,7 +1,8 @@
 // Two of three nodes do not reach each other, and the third one reaches both: everything goes on through it.
 import t, { type Test } from 'tap'
 import { peerIdOf } from '../../src/core/replica-id.ts'
-import { eventually, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import type { MemoryCluster, MemoryNode } from './memory-cluster.ts'
 import { add, idIn, leaderOf, required, startCluster } from './steering.ts'
 
 const partitions = 3

@@ -1,7 +1,8 @@
 // A partition that lost its majority: callers are told within their deadline who is missing, and since when.
 import t from 'tap'
 import type { GlynError } from '../../src/core/errors.ts'
-import { createMemoryCluster, eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 t.test('without a majority a command answers UNAVAILABLE in time, and names the missing', async t => {

@@ -1,10 +1,9 @@
 // Several nodes in one process on a memory mesh and memory stores: the real cluster code, without libp2p and disk.
 import type { ClusterSettings } from '../../src/cluster/cluster-state.ts'
-import { type AnyAggregate, defineAggregate, reject } from '../../src/core/aggregate.ts'
+import type { AnyAggregate } from '../../src/core/aggregate.ts'
 import type { Clock } from '../../src/core/clock.ts'
 import type { Command } from '../../src/core/command.ts'
 import type { GlynError } from '../../src/core/errors.ts'
-import type { DomainEvent } from '../../src/core/event.ts'
 import { type Log, silentLog } from '../../src/core/log.ts'
 import type { Outcome } from '../../src/core/outcome.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
@@ -18,26 +17,8 @@ import type { KeyStore } from '../../src/store/key-store.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { SharedStore } from '../../src/store/shared-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
-
-/** Fast enough for tests, slow enough for a busy machine. */
-export const testTiming = { tickMs: 20, electionTicks: 10, heartbeatTicks: 1 }
-
-interface CounterState {
-  readonly total: number
-}
-
-export const counter = defineAggregate<CounterState, Command, DomainEvent<'Added', { by: number }>>({
-  type: 'counter',
-  emptyState: { total: 0 },
-  snapshotEvery: 50,
-  handle(state, command) {
-    const { by } = command.data as { by: number }
-    if (command.type === 'Look') return []
-    if (state.total + by < 0) return reject('below_zero', `total is ${state.total}, asked to add ${by}`)
-    return { type: 'Added', data: { by } }
-  },
-  apply: (state, event) => ({ total: state.total + event.data.by }),
-})
+import { counter } from '../support/counter.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 export interface MemoryNode {
   readonly peerId: string
@@ -261,20 +242,5 @@ export function createMemoryCluster(
         network.crash(node.peerId)
       }
     },
-  }
-}
-
-/** Waits until the claim holds; after the deadline it throws, and says what was waited for. */
-export async function eventually(
-  claim: () => boolean | Promise<boolean>,
-  what: string | (() => string),
-  timeoutMs = 60_000,
-): Promise<void> {
-  const deadline = performance.now() + timeoutMs
-  while (!(await claim())) {
-    if (performance.now() > deadline) {
-      throw new Error(`not within ${timeoutMs} ms: ${typeof what === 'string' ? what : what()}`)
-    }
-    await new Promise(resolve => setTimeout(resolve, 10))
   }
 }

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { createNoContact } from '../../src/runtime/parts/no-contact.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { startCluster } from './steering.ts'
 
 t.test('told after 30 s without contact, then after twice as long each time, up to an hour', async t => {

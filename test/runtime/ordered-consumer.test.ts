@@ -6,7 +6,10 @@ import { restoreBackup } from '../../src/backup/restore-backup.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
-import { counter, createMemoryCluster, eventually, testTiming } from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
+import { testTiming } from '../support/test-timing.ts'
+import { createMemoryCluster } from './memory-cluster.ts'
 import { tryToDelete } from './shop.ts'
 
 const start = async (t: Test, dataDirectory: string | null = null): Promise<GlynNode> => {

@@ -10,14 +10,10 @@ import { createTurns } from '../../src/pubsub/turns.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import type { FollowInit } from '../../src/runtime/follow-feed.ts'
 import { type FeedSubscription, subscribeToFeed } from '../../src/runtime/subscription.ts'
-import {
-  counter,
-  createMemoryCluster,
-  eventually,
-  type MemoryCluster,
-  type MemoryNode,
-  testTiming,
-} from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
+import { testTiming } from '../support/test-timing.ts'
+import { createMemoryCluster, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 /** Of this release, once nobody can go back. */

@@ -2,8 +2,8 @@
 // queries feel it.
 import t from 'tap'
 import type { QueryStatus } from '../../src/query/query.ts'
+import { eventually } from '../support/eventually.ts'
 import { startQueryNode } from '../support/query-node.ts'
-import { eventually } from './memory-cluster.ts'
 
 const counting = (name: string, { init = '', handle = '', settings = '' } = {}): string => `
 import { defineQuery } from 'glyn-node'

@@ -7,7 +7,8 @@ import type { QueryMessage } from '../../src/core/query-message.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createSubscribers } from '../../src/runtime/subscribers.ts'
-import { counter, eventually } from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { eventually } from '../support/eventually.ts'
 
 interface Told {
   readonly node: NodeApi

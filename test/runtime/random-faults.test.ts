@@ -5,7 +5,8 @@ import { isGlynError } from '../../src/core/errors.ts'
 import type { Accepted } from '../../src/core/outcome.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
-import { eventually, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import type { MemoryCluster, MemoryNode } from './memory-cluster.ts'
 import { add, entriesOf, healAll, leaderOf, logsAgree, required, startCluster } from './steering.ts'
 
 const seeds = process.env['SEED'] === undefined ? [1, 2] : [Number(process.env['SEED'])]

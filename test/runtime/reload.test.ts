@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import type { Log } from '../../src/core/log.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 const counter = (apply: string): string => `import { defineAggregate } from 'glyn-node'
 import { factor } from '../factor.ts'

@@ -5,7 +5,7 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { createRemovalMarks } from '../../src/runtime/parts/removal-marks.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { batchOf, createChain } from '../store/entries.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 type Init = Parameters<typeof createRemovalMarks>[0]
 

@@ -4,7 +4,8 @@ import { hasCode } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createRestorePoints } from '../../src/runtime/parts/restore-points.ts'
-import { createMemoryCluster, eventually, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 const aggregate = { type: 'counter', id: 'a' }

@@ -13,8 +13,8 @@ import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { purse } from '../sim/purses.ts'
 import { bankAccount } from '../support/bank.ts'
+import { eventually } from '../support/eventually.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
-import { eventually } from './memory-cluster.ts'
 
 const settings = { topic: 'bank', partitions: 1 }
 

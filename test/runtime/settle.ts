@@ -3,7 +3,8 @@ import type { ClusterState } from '../../src/cluster/cluster-state.ts'
 import { controllerPlacement, placementChanges } from '../../src/cluster/wanted-placement.ts'
 import { controllerPartition } from '../../src/core/partition-of.ts'
 import type { Placement } from '../../src/core/placement.ts'
-import { eventually, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import type { MemoryCluster, MemoryNode } from './memory-cluster.ts'
 
 /** Waits until nothing moves any more by itself. */
 export async function settle(cluster: MemoryCluster): Promise<void> {

@@ -10,7 +10,8 @@ import {
   type SharedMemory,
 } from '../../src/store/memory/memory-shared-store.ts'
 import type { SharedStore } from '../../src/store/shared-store.ts'
-import { counter, testTiming } from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 interface Start {
   readonly dataDirectory?: string

@@ -12,7 +12,8 @@ import {
   type SharedMemory,
 } from '../../src/store/memory/memory-shared-store.ts'
 import type { SharedStore } from '../../src/store/shared-store.ts'
-import { createMemoryCluster, eventually, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryNode } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 const partitions = 4

@@ -2,7 +2,8 @@
 import t from 'tap'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
-import { counter, testTiming } from './memory-cluster.ts'
+import { counter } from '../support/counter.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 t.test('a node that joins knows the history that was there before it', async t => {
   const memory = createSharedMemory()

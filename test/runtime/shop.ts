@@ -4,7 +4,7 @@ import type { NodeApi } from '../../src/api/node-api.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import type { Command } from '../../src/core/command.ts'
 import { hasCode } from '../../src/core/errors.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** A command is the event that it wants. */
 export const orderKeptFor = (keepFor: string) =>

@@ -11,7 +11,7 @@ import { defineQuery } from '../../src/query/define-query.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createPlace, noteHere, type Place, reactionOf } from '../reaction/on-a-node.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** Yields the events that the command names. */
 const definition = {

@@ -2,7 +2,8 @@
 import type { Log } from '../../src/core/log.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import type { Entry } from '../../src/raft/entry.ts'
-import { createMemoryCluster, eventually, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { createMemoryCluster, type MemoryCluster, type MemoryNode } from './memory-cluster.ts'
 import { settle } from './settle.ts'
 
 /** `node-1`, `node-2`, …, with every replica in its place. */

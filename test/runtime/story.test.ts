@@ -15,7 +15,8 @@ import {
   stepOfCommand,
   tellStory,
 } from '../../src/runtime/story/tell-story.ts'
-import { eventually, testTiming } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { testTiming } from '../support/test-timing.ts'
 
 const repository = join(import.meta.dirname, '../..')
 

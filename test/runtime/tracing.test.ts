@@ -5,7 +5,7 @@ import { type Context, context, ROOT_CONTEXT, type Span, type SpanOptions, trace
 import t from 'tap'
 import { defineHandler, type GlynNode } from '../../src/index.ts'
 import { add, createPlace } from '../reaction/on-a-node.ts'
-import { eventually } from './memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 t.setTimeout(300_000)
 

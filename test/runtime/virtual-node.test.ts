@@ -1,6 +1,8 @@
 // The node that production runs also runs on virtual time, and a seed determines the whole run.
 import t, { type Test } from 'tap'
 import { defineAggregate } from '../../src/core/aggregate.ts'
+import { systemPorts } from '../../src/runtime/node-ports.ts'
+import { startNode } from '../../src/runtime/start-node.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const customer = defineAggregate({
@@ -56,4 +58,33 @@ t.test('a failover and a restore replay exactly from their seed', async t => {
 
 t.test('nodes with SQLite disks replay exactly, too', async t => {
   t.equal(await traceOf(t, 3, 0), await traceOf(t, 3, 0))
+})
+
+t.test('a real timer fails a test on virtual time, and the error names the seed', async t => {
+  const quiet = { comment() {}, passing: () => true } as unknown as Test
+  const sleep = () => new Promise<void>(resolve => setTimeout(resolve, 1))
+  await t.rejects(onVirtualTime(quiet, sleep, { seed: 7 }), /^seed 7: .*a real setTimeout was started/)
+  await t.resolves(onVirtualTime(quiet, world => world.outside(sleep)))
+})
+
+t.test('query files and handler files get their threads from the port', async t => {
+  const configDirectory = t.testdir({
+    queries: { 'count.js': "export default { name: 'count', handle() {} }" },
+    handlers: { 'mail.js': 'export default function mail() {}' },
+  })
+  const asked: string[] = []
+  const node = await startNode(
+    { topic: 'test', dataDirectory: null, configDirectory, partitions: 1 },
+    {},
+    {
+      ...systemPorts,
+      startThread({ name }) {
+        asked.push(name)
+        throw new Error('no thread is left')
+      },
+    },
+  )
+  t.teardown(() => node.close())
+  t.same(new Set(asked), new Set(['glyn-query', 'glyn-handler']))
+  t.match(await node.queries.list(), [{ lastError: { message: /no thread is left/ } }])
 })

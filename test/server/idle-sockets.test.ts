@@ -12,7 +12,7 @@ import t, { type Test } from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { watchIdleSockets } from '../../src/server/idle-sockets.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** A server whose connections time out once a call is `whole` or `begun`, and that answers only after a timeout. */
 async function setUp(t: Test, moment: 'whole' | 'begun'): Promise<number> {

@@ -9,8 +9,8 @@ import { type Log, type LogFields, silentLog } from '../../src/core/log.ts'
 import type { AccessToken } from '../../src/core/rights.ts'
 import { createAudit } from '../../src/server/audit.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
 import { type CoreNode, createCoreNode } from '../support/core-node.ts'
+import { eventually } from '../support/eventually.ts'
 
 const add = { type: 'Add', data: { by: 1 } }
 

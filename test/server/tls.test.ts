@@ -12,8 +12,8 @@ import { createControlClient } from '../../src/client/control-client.ts'
 import { type Log, silentLog } from '../../src/core/log.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { eventually } from '../runtime/memory-cluster.ts'
 import { createCoreNode } from '../support/core-node.ts'
+import { eventually } from '../support/eventually.ts'
 import { createFolder } from '../support/memory-io.ts'
 
 const executable = join(import.meta.dirname, '../../bin/glyn-node.js')

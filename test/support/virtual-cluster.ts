@@ -8,9 +8,11 @@ import type { GlynNode } from '../../src/api/glyn-node.ts'
 import { type ArchiveMoment, archiveAsBackup } from '../../src/backup/archive/read-archive.ts'
 import { loadKeyCopy } from '../../src/backup/keys/read-key-copy.ts'
 import { fillStore } from '../../src/backup/restore-backup.ts'
+import type { NodeParts } from '../../src/runtime/parts/node-parts.ts'
 import { createVirtualWorld } from '../../src/testing/cluster/virtual-world.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { openPackedStore } from '../store/packed-store.ts'
+import { forbidRealTimers } from './real-timers.ts'
 import { createVirtualBucket, type VirtualBucket } from './virtual-bucket.ts'
 
 export type World = ReturnType<typeof createWorld>['world']
@@ -48,6 +50,7 @@ function createWorld(seed: number) {
     openObjectStore: (location, node, clock) => bucket(location).open(node, clock),
   })
   const { clock, diskOf, createClusterId } = base
+  const timers = forbidRealTimers(base.driver.fail)
 
   function bucket(location: string): VirtualBucket {
     const found = buckets.get(location) ?? createVirtualBucket(location)
@@ -66,6 +69,13 @@ function createWorld(seed: number) {
     diskOf,
     nodes: base.nodes,
     start: base.start,
+    setDisk: base.setDisk,
+    /** The inner parts of a running node, for what its API does not show. */
+    partsOf(name: string): NodeParts {
+      const parts = base.machines.get(name)?.internals?.parts
+      if (parts === undefined) throw new Error(`node ${name} is not running`)
+      return parts
+    },
     /** Waits until every partition has this many voters. */
     untilVoters: (node: GlynNode, count: number) =>
       world.until(
@@ -79,18 +89,21 @@ function createWorld(seed: number) {
     turnCalendar: base.time.turnCalendar,
     async until(
       isTrue: () => boolean | Promise<boolean>,
-      what: string,
+      what: string | (() => string),
       { withinMs = 120_000, everyMs = 250 } = {},
     ) {
       for (const deadline = clock.now() + withinMs; !(await isTrue()); await pause(clock, everyMs))
-        if (clock.now() > deadline) throw new Error(`not within ${withinMs} ms: ${what}`)
+        if (clock.now() > deadline)
+          throw new Error(`not within ${withinMs} ms: ${typeof what === 'string' ? what : what()}`)
     },
     /** Runs real I/O, such as a command line, while virtual time is stopped. */
     async outside<Result>(work: () => Promise<Result>): Promise<Result> {
       const release = base.driver.hold()
+      const forbid = timers.allow()
       try {
         return await work()
       } finally {
+        forbid()
         release()
       }
     },
@@ -112,6 +125,7 @@ function createWorld(seed: number) {
   }
 
   async function close(): Promise<void> {
+    timers.restore()
     await base.close()
     if (folder !== undefined) rmSync(folder, { recursive: true, force: true })
   }

@@ -4,7 +4,7 @@ import type { Clock } from '../../core/clock.ts'
 import type { PluginFile } from '../../plugin/plugin-files.ts'
 import type { ThreadLimits } from '../../plugin/plugin-thread.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
-import { startThread, type ThreadEvents, type ThreadHandle } from '../../plugin/start-thread.ts'
+import type { StartThread, ThreadEvents, ThreadHandle } from '../../plugin/start-thread.ts'
 import { nativeMicrotask } from '../../time/native-timers.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -18,8 +18,13 @@ export type SpawnRunner = (events: ThreadEvents<FromRunner>, kept: KeptCode | nu
 /** Isolation: a plugin that loops, leaks or exits does so alone. `dataDirectory` becomes `GLYN_DATA_DIR` of its environment. */
 export function spawnInThread(
   plugin: PluginFile,
-  { dataDirectory, limits }: { readonly dataDirectory: string | null; readonly limits: ThreadLimits },
+  init: {
+    readonly dataDirectory: string | null
+    readonly limits: ThreadLimits
+    readonly startThread: StartThread
+  },
 ): SpawnRunner {
+  const { dataDirectory, limits, startThread } = init
   return (events, kept) => {
     const { GLYN_DATA_DIR: _, ...inherited } = process.env as Readonly<Record<string, string | undefined>>
     const env = dataDirectory === null ? inherited : { ...inherited, GLYN_DATA_DIR: dataDirectory }

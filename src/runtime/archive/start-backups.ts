@@ -11,7 +11,8 @@ import type { Log } from '../../core/log.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { startArchive } from '../node-archive.ts'
-import { type HistoryPace, type OldHistory, startOldHistory } from '../old-history.ts'
+import type { NodeTuning } from '../node-tuning.ts'
+import { type OldHistory, startOldHistory } from '../old-history.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import { createArchiveApi, type RunningArchive } from './archive-api.ts'
 import { createFinalCopy, type FinalCopy } from './final-copy.ts'
@@ -31,7 +32,7 @@ export interface BackupsInit extends WriterCallsInit {
   readonly isServing: () => boolean
   readonly boundOf: (partition: number) => Promise<LeavingBound>
   readonly keepLocalMs: number | undefined
-  readonly pace: HistoryPace
+  readonly pace: NodeTuning
 }
 
 export interface Backups {

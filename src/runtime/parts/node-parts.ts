@@ -24,6 +24,7 @@ import type { Rpc } from '../../mesh/rpc.ts'
 import type { AggregateBinding, AggregateHost } from '../../partition/aggregate-host.ts'
 import type { Quarantine } from '../../partition/quarantine.ts'
 import type { GroupListener, RaftEngine, RaftTiming } from '../../partition/raft-engine.ts'
+import type { StartThread } from '../../plugin/start-thread.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { MessageInbox } from '../../pubsub/message-inbox.ts'
 import type { Publisher } from '../../pubsub/publisher.ts'
@@ -88,6 +89,7 @@ export interface NodePartsInit {
   /** None when left out. */
   readonly handlers?: readonly HostedHandler[]
   readonly processes?: readonly HostedProcess[]
+  readonly startThread?: StartThread
   /** The cluster this node belongs to, once it does. */
   readonly settings: () => ClusterSettings | undefined
   /** This node must stop now. After a failure of the store, what it led was handed over first. */

@@ -11,6 +11,7 @@ import type { Rpc } from '../../mesh/rpc.ts'
 import type { AggregateHost } from '../../partition/aggregate-host.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import { traced } from '../../platform/tracing.ts'
+import type { StartThread } from '../../plugin/start-thread.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { isEventOf } from '../../pubsub/feed-batch.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
@@ -44,6 +45,7 @@ export function assembleReactions(init: {
   readonly handlers?: readonly HostedHandler[]
   readonly processes?: readonly HostedProcess[]
   readonly checkpointsPerPartMax?: number
+  readonly startThread?: StartThread
   readonly cipher: SubjectCipher
   /** Data were forgotten. */
   readonly onForgotten: (listener: () => void) => void
@@ -76,6 +78,7 @@ export function assembleReactions(init: {
   ): readonly StoredEvent[] | Promise<readonly StoredEvent[]> =>
     rows instanceof Promise ? rows.then(found => found.map(cipher.open)) : rows.map(cipher.open)
   const reactions: Reactions = createReactions({
+    startThread: init.startThread,
     environment: {
       store:
         shared === undefined || sharedFeed === undefined

@@ -8,9 +8,10 @@ import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { createMemoryNetwork, type MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
+import { readClusterSettings } from '../../platform/node-settings.ts'
 import type { NodeOptions } from '../../runtime/node-options.ts'
 import type { NodeInternals, NodePorts } from '../../runtime/node-ports.ts'
-import type { HistoryPace } from '../../runtime/old-history.ts'
+import type { NodeTuning } from '../../runtime/node-tuning.ts'
 import { startNode } from '../../runtime/start-node.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
@@ -46,6 +47,9 @@ export interface Machine {
   internals?: NodeInternals
 }
 
+/** Returns the ports that replace some of the virtual ones, for example to inject a fault. */
+export type ReplacePorts = (ports: NodePorts) => Partial<NodePorts>
+
 export interface VirtualWorld {
   readonly time: VirtualTime
   readonly driver: TimeDriver
@@ -58,10 +62,17 @@ export interface VirtualWorld {
   readonly machines: ReadonlyMap<string, Machine>
   createClusterId(): string
   diskOf(name: string, packing?: PackingOptions): Disk
+  /** Replaces the disk of a node that is not running. Undefined gives it an empty one. */
+  setDisk(name: string, disk: Disk | undefined): void
   /** The nodes that have started and are still running. */
   nodes(): GlynNode[]
   /** The name is also the peer id. A new node joins the running ones, and a node that ran before finds its disk again. */
-  start(name: string, options?: Partial<NodeOptions>, pace?: HistoryPace): Promise<GlynNode>
+  start(
+    name: string,
+    options?: Partial<NodeOptions>,
+    tuning?: NodeTuning,
+    replacePorts?: ReplacePorts,
+  ): Promise<GlynNode>
   /** Stops the node as SIGTERM does. */
   stop(name: string): Promise<void>
   /** Stops the node as SIGKILL does. Its disk stays. */
@@ -157,6 +168,12 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
           return init.openObjectStore(location, name, machine.process.clock)
         throw new GlynError('INVALID_ARGUMENT', `cannot open ${location}: a test cluster has no object store`)
       },
+      startThread({ plugin }) {
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `${plugin.file} needs a thread, and threads cannot run on virtual time. Pass its definition in code.`,
+        )
+      },
       onStarted(internals) {
         machine.internals = internals
       },
@@ -187,14 +204,21 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
     machines,
     createClusterId,
     diskOf,
+    setDisk(name, disk) {
+      if (disk === undefined) disks.delete(name)
+      else disks.set(name, disk)
+    },
     nodes,
-    async start(name, options = {}, pace = {}) {
-      const bootstrap = disks.has(name) ? [] : (nodes()[0]?.addresses() ?? [])
+    async start(name, options = {}, tuning = {}, replacePorts = () => ({})) {
+      const disk = disks.get(name)
+      const isMember = disk !== undefined && readClusterSettings(disk.store) !== undefined
+      const bootstrap = isMember ? [] : (nodes()[0]?.addresses() ?? [])
       const machine: Machine = { process: spawn(), sleepers: new Set() }
       machines.set(name, machine)
       const defaults = { topic: 'test', partitions: 2, log: logOf(name), onFatal: driver.fail }
       const all = { ...defaults, name, dataDirectory: name, bootstrap, ...options }
-      machine.node = await startNode(all, pace, portsOf(name, machine))
+      const ports = portsOf(name, machine)
+      machine.node = await startNode(all, tuning, { ...ports, ...replacePorts(ports) })
       return machine.node
     },
     async stop(name) {
