@@ -422,7 +422,7 @@ export const testedPromises: readonly TestedPromise[] = [
     holds: 'A query counts each event once, and a process takes each step once, whenever they are killed',
     promisedIn: ['G4', 'queries.md', 'reactions.md'],
     tests: [
-      'test/query/crash-at-every-step.test.ts',
+      'test/query/crash-at-every-step.system.ts',
       'test/e2e/query-kill.edge.ts',
       'test/sim/reactions.long.ts',
     ],
@@ -443,7 +443,7 @@ export const testedPromises: readonly TestedPromise[] = [
     name: 'closed',
     holds: 'Without the secret of the cluster, or the right of a token, nobody joins, reads or writes',
     promisedIn: ['G7', 'access.md', 'http.md'],
-    tests: ['test/e2e/strangers.edge.ts', 'test/mesh/private-network.test.ts', 'test/server/rights.test.ts'],
+    tests: ['test/e2e/strangers.edge.ts', 'test/mesh/private-network.system.ts', 'test/server/rights.test.ts'],
   },
   {
     name: 'unique-values',
@@ -485,9 +485,9 @@ export const testedPromises: readonly TestedPromise[] = [
     ],
     tests: [
       'test/repository/documents.test.ts',
-      'test/repository/readme.test.ts',
+      'test/repository/readme.system.ts',
       'test/repository/library-document.long.ts',
-      'test/repository/first-years-document.test.ts',
+      'test/repository/first-years-document.system.ts',
       'test/repository/settings-page.test.ts',
       'test/testing/document.test.ts',
       'test/edge/prometheus.edge.ts',

@@ -4,6 +4,7 @@ import { ChangedObject } from '../../src/core/changed-object.ts'
 import { copyState } from '../../src/core/own-state.ts'
 import { onCopies, onLoan } from '../../src/core/state-access.ts'
 import { createRandom } from '../store/random.ts'
+import { seed } from '../support/seed.ts'
 
 interface State {
   count: number
@@ -80,9 +81,7 @@ const steps: readonly ((state: State, key: number) => State)[] = [
   },
 ]
 
-const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
-
-t.test(`a lent state becomes what a copy would become (GLYN_SEED=${seed})`, async t => {
+t.test(`a lent state becomes what a copy would become (SEED=${seed})`, async t => {
   const random = createRandom(seed)
   const loan = onLoan({})
   const upTo = (limit: number): number => Math.floor(random() * limit)

@@ -5,13 +5,13 @@ import { join } from 'node:path'
 import t from 'tap'
 import { type ControlClient, createControlClient } from '../../src/client/control-client.ts'
 import { createRandom } from '../store/random.ts'
+import { seed } from '../support/seed.ts'
 import { createWorkplace, eventually } from './real-node.ts'
 
 const kills = 4
 const writers = 8
 const accounts = 20
 const killAfterMsMax = 900
-const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
 
 const till = `
 import { defineAggregate } from 'glyn-node'
@@ -44,7 +44,7 @@ export default defineQuery({
 })
 `
 
-t.test(`${kills} kills, each event counted once (GLYN_SEED=${seed})`, async t => {
+t.test(`${kills} kills, each event counted once (SEED=${seed})`, async t => {
   const random = createRandom(seed)
   const workplace = createWorkplace()
   t.teardown(() => workplace.close())

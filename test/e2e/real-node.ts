@@ -78,6 +78,7 @@ export interface Ready {
   readonly clusterId: string
   readonly addresses: readonly string[]
   readonly control: string
+  readonly http: string | null
 }
 
 export interface RealNode {

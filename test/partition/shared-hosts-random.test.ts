@@ -5,10 +5,10 @@ import type { Outcome } from '../../src/core/outcome.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
 import type { Append, AppendOptions } from '../../src/store/shared-store.ts'
 import { createRandom } from '../store/random.ts'
+import { seed } from '../support/seed.ts'
 import { faulty, lost, openMemory, startSharedHost } from './shared-hosts.ts'
 import { counterAggregate, partition } from './single-host.ts'
 
-const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
 const rounds = Number(process.env['GLYN_ROUNDS'] ?? 12)
 const clients = 8
 const steps = 25
@@ -16,7 +16,7 @@ const ids = ['a', 'b', 'c']
 
 for (let round = 0; round < rounds; round += 1) {
   const own = seed + round
-  t.test(`nothing is lost, doubled or decided on what is not so (GLYN_SEED=${own})`, async t => {
+  t.test(`nothing is lost, doubled or decided on what is not so (SEED=${own})`, async t => {
     const random = createRandom(own)
     const chance = (share: number): boolean => random() < share
     const pause = (ms: number): Promise<void> => new Promise(resolve => setTimeout(resolve, random() * ms))

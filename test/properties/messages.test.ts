@@ -1,6 +1,7 @@
 // Records and the messages between nodes. These formats have no checksum, so damaged bytes decode to a valid value or throw a GlynError.
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
+import t from 'tap'
 import {
   decodeAppendAnswers,
   decodeAppendRequest,
@@ -58,12 +59,13 @@ interface Codec<Value> {
 
 function testCodec<Value>(what: string, codec: Codec<Value>): void {
   const { values, encode, decode, check, examples = [] } = codec
-  property(`${what} decodes to what was encoded, also with a field of a newer release`, values, value => {
+  property(t, `${what} decodes to what was encoded, also with a field of a newer release`, values, value => {
     const bytes = encode(value)
     assertSame(decode(bytes), value)
     assertSame(decode(Buffer.concat([unknownField, bytes, unknownField])), value)
   })
   property(
+    t,
     `${what} that is damaged gives a valid value or a GlynError`,
     damaged(values.map(encode)),
     async bytes => {
@@ -99,6 +101,7 @@ testCodec('a record', {
 })
 
 property(
+  t,
   'a record shows whether the next entry belongs to the same command',
   fc.tuple(record, fc.boolean()),
   ([value, withNext]) => {
@@ -109,7 +112,7 @@ property(
   },
 )
 
-property('a Raft configuration decodes to its sorted members', configuration, value => {
+property(t, 'a Raft configuration decodes to its sorted members', configuration, value => {
   const sorted = { voters: value.voters.toSorted(), learners: value.learners.toSorted() }
   assertSame(decodeConfiguration(encodeConfiguration(value)), sorted)
 })
@@ -265,7 +268,7 @@ testCodec<readonly AppendAnswer[]>('a list of append answers', {
   examples: ['0a020804', '0a08080422046e756c6c', '08'],
 })
 
-property('a failed append keeps its code and its message', name, message => {
+property(t, 'a failed append keeps its code and its message', name, message => {
   const error = new GlynError('OVERLOADED', message, { details: { message } })
   const [answer] = decodeAppendAnswers(encodeAppendAnswers([{ type: 'failed', error }]), 1)
   assert.ok(answer?.type === 'failed')
@@ -287,6 +290,7 @@ const placement = fc.record({
 })
 
 property(
+  t,
   'a signed placement record decodes to what was signed, or gives a GlynError if it is damaged',
   fc.tuple(placement, damage),
   async ([value, edits]) => {
@@ -307,6 +311,7 @@ function parseStream(chunks: readonly Uint8Array[]): Uint8Array[] {
 }
 
 property(
+  t,
   'the frames of a mesh stream arrive as they were sent, however the stream is split',
   fc.tuple(fc.array(body), chunkSizes),
   async ([frames, sizes]) => {
@@ -325,6 +330,7 @@ const stream = fc
   .map(frames => Buffer.concat(frames.flatMap(frame => [Uint8Array.of(0, 0, 0, frame.length), frame])))
 
 property(
+  t,
   'a damaged mesh stream gives the same frames or a GlynError, however it is split',
   fc.tuple(damaged(stream), chunkSizes),
   async ([bytes, sizes]) => {

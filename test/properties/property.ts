@@ -3,7 +3,7 @@
 import { getHeapStatistics } from 'node:v8'
 import { createContext, Script } from 'node:vm'
 import * as fc from 'fast-check'
-import t from 'tap'
+import type { Test } from 'tap'
 import { type ErrorCode, hasCode } from '../../src/core/errors.ts'
 
 const seed = Number(process.env['SEED'] ?? 1)
@@ -17,6 +17,7 @@ interface PropertyOptions<Input> {
 
 /** Declares a test. `check` throws if the claim is false, and the failure then shows the seed and the smallest input that was found. */
 export function property<Input>(
+  t: Test,
   claim: string,
   inputs: fc.Arbitrary<Input>,
   check: (input: Input) => void | Promise<void>,

@@ -1,6 +1,7 @@
 // Blocks, backups, archives and key copies. These formats have checksums, so damage must never decode to other content.
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
+import t from 'tap'
 import {
   decodeObject,
   type Ends,
@@ -45,7 +46,7 @@ const asInBlock = (entries: readonly Entry[]): readonly Entry[] =>
 
 const entriesIn = (block: SentBlock): readonly Entry[] => openSentBlock(1, block, genesisHash).entries
 
-property('a block returns its entries, and their events by range and by aggregate', log, entries => {
+property(t, 'a block returns its entries, and their events by range and by aggregate', log, entries => {
   const block = blockOf(entries)
   assertSame(entriesIn(block), asInBlock(entries))
   const events = entries.flatMap(({ kind, index, payload }) =>
@@ -68,6 +69,7 @@ property('a block returns its entries, and their events by range and by aggregat
 
 // Some edits change nothing: the last byte of deflated data has unused bits, and zlib ignores what follows its checksum.
 property(
+  t,
   'a block with damaged text gives a GlynError, or the same entries',
   fc.tuple(log, damage),
   async ([entries, edits]) => {
@@ -79,6 +81,7 @@ property(
 )
 
 property(
+  t,
   'a block with a wrong size or last index gives a GlynError, and no huge allocation',
   fc.tuple(log, fc.constantFrom('textBytes', 'lastIndex'), count),
   async ([entries, field, value]) => {
@@ -90,6 +93,7 @@ property(
 )
 
 property(
+  t,
   'a block opens however well its text compresses',
   fc.integer({ min: 0, max: 2_000_000 }),
   length => {
@@ -102,6 +106,7 @@ property(
 const frameKind = fc.constantFrom('header', 'entries', 'end', 'error', 'packed')
 
 property(
+  t,
   'backup frames are read as they were written, however the stream is split',
   fc.tuple(fc.array(fc.record({ kind: frameKind, body: fc.uint8Array() })), chunkSizes),
   async ([frames, sizes]) => {
@@ -156,6 +161,7 @@ async function logsInBackup(chunks: readonly Uint8Array[]): Promise<Logs> {
 }
 
 property(
+  t,
   'a backup returns the logs that were written',
   fc.tuple(logs, chunkSizes),
   async ([partitions, sizes]) => {
@@ -178,6 +184,7 @@ function damagedFiles(
 const fileDamage = fc.tuple(damage, misplacement)
 
 property(
+  t,
   'a backup that is truncated or altered, or has a misplaced frame, gives a GlynError',
   fc.tuple(logs, fileDamage),
   async ([partitions, harm]) => {
@@ -237,6 +244,7 @@ async function readObject(bytes: Buffer, { first, steps }: Archive) {
 }
 
 property(
+  t,
   'an archive object returns its increments and their entries',
   archive,
   async input => {
@@ -257,6 +265,7 @@ const twoIncrements: Archive = {
 }
 
 property(
+  t,
   'an archive object that is truncated or altered, or has a misplaced frame, gives a GlynError',
   fc.tuple(archive, fileDamage),
   async ([input, harm]) => {
@@ -283,6 +292,7 @@ const keyPages = fc.array(keyPage, { minLength: 1, maxLength: 3 })
 const textOf = (page: KnownKeys): string => JSON.stringify(formatKnownKeys(page))
 
 property(
+  t,
   'a key object returns its pages, also in the form of release 0.4.0',
   keyPages,
   pages => {
@@ -295,6 +305,7 @@ property(
 const forgetting = (letter: string): KnownKeys => ({ keys: [], forgotten: [letter.repeat(43)] })
 
 property(
+  t,
   'a damaged key object returns only original pages, and is intact only if it returns all of them',
   fc.tuple(keyPages, damage, misplacement),
   ([pages, edits, misplaced]) => {
@@ -312,6 +323,7 @@ property(
 const validKey = { id: 'a'.repeat(22), subject: 'a'.repeat(43), aggregate: { type: 'a', id: 'a' }, key: null }
 
 property(
+  t,
   'a key object with any JSON in a field is reported as damaged',
   fc.tuple(fc.constantFrom('id', 'subject', 'aggregate', 'key'), fc.jsonValue({ maxDepth: 2 })),
   ([field, value]) => {

@@ -1,6 +1,7 @@
 // Tokens, times and schedules. People and clients write these, so any input gives a valid value or a GlynError, and never hangs.
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
+import t from 'tap'
 import { parseDuration } from '../../src/cli/parse-arguments.ts'
 import { parseDelay } from '../../src/core/delay.ts'
 import { formatOpen, parsePlace } from '../../src/core/event-cursor.ts'
@@ -45,13 +46,19 @@ const token = fc
   .tuple(positions, fc.constantFrom(formatToken, packToken), order)
   .map(([value, format, suffix]) => format(value) + suffix)
 
-property('a position token parses to its positions, listed or packed', fc.tuple(positions, order), input => {
-  const [value, suffix] = input
-  assertSame(parseToken(formatToken(value) + suffix), value)
-  assertSame(parseToken(packToken(value) + suffix), value)
-})
+property(
+  t,
+  'a position token parses to its positions, listed or packed',
+  fc.tuple(positions, order),
+  input => {
+    const [value, suffix] = input
+    assertSame(parseToken(formatToken(value) + suffix), value)
+    assertSame(parseToken(packToken(value) + suffix), value)
+  },
+)
 
 property(
+  t,
   'the token of a moving reader parses to its positions after every move',
   fc.tuple(positions, fc.boolean(), fc.array(partition, { maxLength: 20, size: 'max' })),
   ([start, isPacked, moves]) => {
@@ -67,13 +74,18 @@ property(
   { runs: 50 },
 )
 
-property('a truncated packed token gives a GlynError', fc.tuple(positions, fc.nat()), async ([value, at]) => {
-  const text = packToken(value)
-  fc.pre(text.startsWith('p:'))
-  assert.equal(await parse(() => parseToken(text.slice(0, 1 + (at % (text.length - 1))))), refused)
-})
+property(
+  t,
+  'a truncated packed token gives a GlynError',
+  fc.tuple(positions, fc.nat()),
+  async ([value, at]) => {
+    const text = packToken(value)
+    fc.pre(text.startsWith('p:'))
+    assert.equal(await parse(() => parseToken(text.slice(0, 1 + (at % (text.length - 1))))), refused)
+  },
+)
 
-property('a mistyped token gives valid positions or a GlynError', mistyped(token), async text => {
+property(t, 'a mistyped token gives valid positions or a GlynError', mistyped(token), async text => {
   const found = await parse(() => parseToken(text))
   if (found === refused) return
   for (const number of [...found].flat()) assert.ok(Number.isSafeInteger(number) && number >= 0)
@@ -86,11 +98,12 @@ const cursor = fc.record({
     .map(pairs => new Map(pairs)),
 })
 
-property('a stream cursor parses to its token and its open entries', cursor, value => {
+property(t, 'a stream cursor parses to its token and its open entries', cursor, value => {
   assertSame(parsePlace(value.token + formatOpen(value.open)), value)
 })
 
 property(
+  t,
   'a mistyped stream cursor gives valid entries or a GlynError',
   mistyped(cursor.map(({ open }) => `1:1${formatOpen(open)}`)),
   async text => {
@@ -107,12 +120,12 @@ const event = fc.record({
   part: fc.integer({ min: 1, max: 3 }),
 })
 
-property('an event id parses to its aggregate, sequence and part', event, value => {
+property(t, 'an event id parses to its aggregate, sequence and part', event, value => {
   const { aggregateType: type, aggregateId: id, sequence, part } = value
   assertSame(parseEventId(eventIdOf(value)), { aggregate: { type, id }, sequence, ...(part > 1 && { part }) })
 })
 
-property('a mistyped event id gives a valid place or null', mistyped(event.map(eventIdOf)), text => {
+property(t, 'a mistyped event id gives a valid place or null', mistyped(event.map(eventIdOf)), text => {
   const found = withDeadline(() => parseEventId(text))
   if (found === null) return
   assert.ok(text.startsWith(`${found.aggregate.type}/${found.aggregate.id}/`))
@@ -146,11 +159,12 @@ const moment = fc
     )
   })
 
-property('a time parses to its instant in every notation', moment, ({ text, timeMs }) => {
+property(t, 'a time parses to its instant in every notation', moment, ({ text, timeMs }) => {
   assert.equal(parseMoment(text), timeMs)
 })
 
 property(
+  t,
   'a date is accepted only if the calendar has it',
   fc.tuple(fc.integer({ min: 1970, max: 2400 }), fc.nat(13), fc.constantFrom(0, 1, 28, 29, 30, 31, 32)),
   ([year, month, day]) => {
@@ -162,6 +176,7 @@ property(
 )
 
 property(
+  t,
   'a mistyped time gives a valid instant or a GlynError',
   fc.oneof({ weight: 5, arbitrary: mistyped(moment.map(({ text }) => text)) }, anyValue),
   async value => {
@@ -176,7 +191,7 @@ const delay = fc
   .tuple(fc.oneof(fc.nat(700), fc.nat()), fc.constantFrom('ms', 's', 'm', 'h', 'd'))
   .map(([amount, unit]) => ({ text: `${amount}${unit}`, unit, ms: amount * unitsMs[unit] }))
 
-property('a delay or a timeout parses to its milliseconds if it is in range', delay, async input => {
+property(t, 'a delay or a timeout parses to its milliseconds if it is in range', delay, async input => {
   const { text, unit, ms } = input
   assert.equal(await parse(() => parseDelay(text)), ms <= 3650 * dayMs ? ms : refused)
   const isTimeout = ms >= 1 && ms <= 10 * minuteMs && unit !== 'h' && unit !== 'd'
@@ -184,6 +199,7 @@ property('a delay or a timeout parses to its milliseconds if it is in range', de
 })
 
 property(
+  t,
   'a mistyped delay or timeout gives whole milliseconds or a GlynError',
   fc.oneof(mistyped(delay.map(({ text }) => text)), anyValue),
   async value => {
@@ -194,6 +210,7 @@ property(
 )
 
 property(
+  t,
   'an interval schedule fires at the first multiple of its interval after a given time',
   fc.tuple(fc.integer({ min: 1, max: 1_000_000 }), fc.nat(2 ** 41), fc.nat(2 ** 41)),
   ([seconds, lastMs, afterMs]) => {
@@ -251,6 +268,7 @@ const dailySchedule = fc.record({
 })
 
 property(
+  t,
   'a daily schedule fires once on each of its days, at its local time',
   fc.tuple(dailySchedule, nearSunday),
   ([{ minutes, timeZone, on }, afterMs]) => {
@@ -293,6 +311,7 @@ const validWhen = fc.oneof(
 )
 
 property(
+  t,
   'any arguments give a GlynError, or a schedule that has a next turn after it is stored',
   fc.tuple(
     fc.oneof({ weight: 3, arbitrary: validWhen }, mistyped(validWhen), anyValue),

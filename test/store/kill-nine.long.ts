@@ -9,6 +9,7 @@ import { createSqliteReader } from '../../src/store/sqlite/sqlite-reader.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import { openSqliteWriter } from '../../src/store/sqlite/sqlite-writer.ts'
 import { verifyLog } from '../../src/store/verify-log.ts'
+import { seed } from '../support/seed.ts'
 import { createChain, filler } from './entries.ts'
 import { allowBlocks } from './packed-store.ts'
 import { createRandom } from './random.ts'
@@ -17,9 +18,8 @@ import { runChild } from './run-child.ts'
 const rounds = 16
 const partitions = 4
 const killAfterMsMax = 120
-const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
 
-t.test(`${rounds} kills lose nothing acknowledged (GLYN_SEED=${seed})`, async t => {
+t.test(`${rounds} kills lose nothing acknowledged (SEED=${seed})`, async t => {
   const random = createRandom(seed)
   const path = join(t.testdir(), 'glyn.db')
   /** By partition: what is known to be durable, and the lowest index that was given up on purpose since. */
@@ -94,7 +94,7 @@ t.test(`${rounds} kills lose nothing acknowledged (GLYN_SEED=${seed})`, async t 
   t.ok(acknowledged > rounds / 3, `${acknowledged} writes were acknowledged`)
 })
 
-t.test(`kills while the WAL is checkpointed lose nothing, either (GLYN_SEED=${seed})`, async t => {
+t.test(`kills while the WAL is checkpointed lose nothing, either (SEED=${seed})`, async t => {
   const random = createRandom(seed)
   const path = join(t.testdir(), 'glyn.db')
   for (let round = 1; round <= 2; round += 1) {
@@ -115,45 +115,42 @@ t.test(`kills while the WAL is checkpointed lose nothing, either (GLYN_SEED=${se
   }
 })
 
-t.test(
-  `kills while entries move into blocks leave each of them in one place (GLYN_SEED=${seed})`,
-  async t => {
-    const random = createRandom(seed)
-    const path = join(t.testdir(), 'glyn.db')
-    const chains = [1, 2, 3].map(partition => createChain({ partition }))
-    const writer = openSqliteWriter(path)
-    allowBlocks(writer)
-    const writes = chains.map((chain, place) => {
-      for (let number = 0; number < 500; number += 1)
-        chain.command(`${place}-${number % 7}`, { events: 1 + (number % 3) })
-      const hardState = { term: 1, vote: null, commit: chain.entries.length }
-      return { partition: place + 1, hardState, truncateFrom: null, entries: chain.entries }
-    })
-    writer.commit({ writes, snapshots: [], settings: [] })
-    while (writer.foldOn(1));
-    writer.close()
+t.test(`kills while entries move into blocks leave each of them in one place (SEED=${seed})`, async t => {
+  const random = createRandom(seed)
+  const path = join(t.testdir(), 'glyn.db')
+  const chains = [1, 2, 3].map(partition => createChain({ partition }))
+  const writer = openSqliteWriter(path)
+  allowBlocks(writer)
+  const writes = chains.map((chain, place) => {
+    for (let number = 0; number < 500; number += 1)
+      chain.command(`${place}-${number % 7}`, { events: 1 + (number % 3) })
+    const hardState = { term: 1, vote: null, commit: chain.entries.length }
+    return { partition: place + 1, hardState, truncateFrom: null, entries: chain.entries }
+  })
+  writer.commit({ writes, snapshots: [], settings: [] })
+  while (writer.foldOn(1));
+  writer.close()
 
-    const found: number[] = []
-    let end: number | string = 'SIGKILL'
-    for (let round = 1; round <= 6 && end === 'SIGKILL'; round += 1) {
-      const child = runChild('./pack-until-killed.ts', { arguments: [path] })
-      await Promise.any([child.line('packed'), child.line('done')])
-      setTimeout(() => child.process.kill('SIGKILL'), random() * 60)
-      end = await child.ended
-      const connection = openReadConnection(path)
-      const reader = createSqliteReader(connection, path)
-      for (const [place, chain] of chains.entries()) {
-        const entries = reader.log(place + 1).entries(1, 999, 1e9)
-        if (!isDeepStrictEqual(entries, chain.entries))
-          t.fail(`round ${round}, partition ${place + 1}: other entries`)
-      }
-      const rows = connection.prepare('select count(*) from log').pluck().get()
-      const events = connection.prepare('select sum(last_idx - first_idx + 1) from blocks').pluck().get()
-      found.push(Number(events))
-      if (connection.prepare('pragma integrity_check').pluck().get() !== 'ok')
-        t.fail(`round ${round}: ${rows} rows`)
-      connection.close()
+  const found: number[] = []
+  let end: number | string = 'SIGKILL'
+  for (let round = 1; round <= 6 && end === 'SIGKILL'; round += 1) {
+    const child = runChild('./pack-until-killed.ts', { arguments: [path] })
+    await Promise.any([child.line('packed'), child.line('done')])
+    setTimeout(() => child.process.kill('SIGKILL'), random() * 60)
+    end = await child.ended
+    const connection = openReadConnection(path)
+    const reader = createSqliteReader(connection, path)
+    for (const [place, chain] of chains.entries()) {
+      const entries = reader.log(place + 1).entries(1, 999, 1e9)
+      if (!isDeepStrictEqual(entries, chain.entries))
+        t.fail(`round ${round}, partition ${place + 1}: other entries`)
     }
-    t.ok(new Set(found).size > 2, `entries in blocks after each kill: ${found}`)
-  },
-)
+    const rows = connection.prepare('select count(*) from log').pluck().get()
+    const events = connection.prepare('select sum(last_idx - first_idx + 1) from blocks').pluck().get()
+    found.push(Number(events))
+    if (connection.prepare('pragma integrity_check').pluck().get() !== 'ok')
+      t.fail(`round ${round}: ${rows} rows`)
+    connection.close()
+  }
+  t.ok(new Set(found).size > 2, `entries in blocks after each kill: ${found}`)
+})

@@ -1,36 +1,11 @@
-// What a user reads when the database is not as it should be: where, what, and what to do; never the password.
-import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
-import { join } from 'node:path'
 import t from 'tap'
-import type { ErrorCode, GlynError } from '../../src/core/errors.ts'
+import type { ErrorCode } from '../../src/core/errors.ts'
 import { toStoreError } from '../../src/store/postgres/postgres-errors.ts'
 import type { PostgresOptions } from '../../src/store/postgres/postgres-options.ts'
 import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
-import { postgresIsMissing, startPostgres } from '../support/postgres-server.ts'
-import { binding, deposit } from './shared-appends.ts'
-
-const password = 'geheim-4711'
-
-async function errorOf(action: () => unknown): Promise<GlynError> {
-  try {
-    await action()
-  } catch (error) {
-    return error as GlynError
-  }
-  throw new Error('nothing went wrong')
-}
-
-async function openError(options: PostgresOptions): Promise<GlynError> {
-  return errorOf(async () => {
-    const store = postgresStore({ connectTimeoutMs: 2000, ...options })
-    try {
-      await store.open(binding)
-    } finally {
-      await store.close()
-    }
-  })
-}
+import { errorOf, openError, password } from './postgres-open-error.ts'
+import { binding } from './shared-appends.ts'
 
 t.test('options that are not allowed are named', async t => {
   const connectionString = `postgres://bank:${password}@db.example/bank`
@@ -127,64 +102,4 @@ t.test('nobody there', async t => {
   const socket = await openError({ connectionString: 'postgres:///bank?host=/no/such/folder' })
   t.match(socket, { code: 'UNAVAILABLE', message: /there is no socket/ })
   for (const { message } of [silent, refused, unknown]) t.notMatch(message, new RegExp(password))
-})
-
-t.test('a real server that says no', { skip: postgresIsMissing() ?? false }, async t => {
-  const server = await startPostgres()
-  t.teardown(() => server.stop())
-  server.sql(`create role closed login password '${password}'; create role guest login; create database bank;
-    create database latin encoding 'SQL_ASCII' template template0; create database readonly;
-    alter database readonly set default_transaction_read_only = on`)
-  const hba = join(server.folder, 'data', 'pg_hba.conf')
-  writeFileSync(
-    hba,
-    `host all closed 127.0.0.1/32 scram-sha-256\nhost all stranger all reject\n${readFileSync(hba, 'utf8')}`,
-  )
-  server.sql('select pg_reload_conf()')
-
-  const cases: readonly (readonly [string, Partial<PostgresOptions>, ErrorCode, RegExp])[] = [
-    [server.url({ user: 'closed', password: 'x' }), {}, 'INVALID_CONFIGURATION', /user or password is wrong/],
-    [server.url({ user: 'closed' }), {}, 'INVALID_CONFIGURATION', /wants a password/],
-    [server.url({ user: 'nobody', password }), {}, 'INVALID_CONFIGURATION', /does not let this user in/],
-    [server.url({ user: 'stranger', password }), {}, 'INVALID_CONFIGURATION', /pg_hba.conf/],
-    [
-      server.url({ database: 'nowhere', password }),
-      {},
-      'INVALID_CONFIGURATION',
-      /does not exist; make it with createdb/,
-    ],
-    [server.url({ database: 'latin' }), {}, 'INVALID_CONFIGURATION', /encoding SQL_ASCII, .*allowed: UTF8/],
-    [server.url({ database: 'readonly' }), {}, 'STORE_READ_ONLY', /name the primary/],
-    [server.url({ user: 'guest', database: 'bank' }), {}, 'STORE_READ_ONLY', /lacks a right; .*grant create/],
-    [`${server.connectionString}?sslmode=verify-full`, {}, 'INVALID_CONFIGURATION', /speaks no TLS/],
-  ]
-  for (const [connectionString, options, code, message] of cases) {
-    const error = await openError({ connectionString, connectTimeoutMs: 20_000, ...options })
-    t.equal(error.code, code, `${connectionString}: ${error.message}`)
-    t.match(error.message, message)
-    t.match(error.message, /postgres:\/\/127.0.0.1|postgres store/)
-    t.notMatch(error.message, new RegExp(password))
-  }
-
-  t.test('a right that is missing later, a table that is gone', async t => {
-    const owner = postgresStore({ connectionString: server.connectionString })
-    t.teardown(() => owner.close())
-    await owner.open(binding)
-    server.sql('grant usage on schema glyn to guest; grant select on all tables in schema glyn to guest')
-    const guest = postgresStore({ connectionString: server.url({ user: 'guest' }) })
-    t.teardown(() => guest.close())
-    await guest.open(binding)
-    t.strictSame(await guest.heads(), new Map(), 'who may only read can read')
-    t.match(await errorOf(() => guest.append([deposit('a', 0, 'c')])), {
-      code: 'STORE_READ_ONLY',
-      message: /lacks a right/,
-    })
-    server.sql('drop table glyn.snapshots')
-    t.match(await errorOf(() => owner.latestSnapshot({ type: 'a', id: 'b' })), {
-      code: 'EVENT_STORE_ERROR',
-      message: /tables of the store are missing/,
-    })
-    await owner.append([deposit('a', 0, 'c')])
-    t.equal(server.sql('select count(*) from glyn.events'), '1', 'and the rest goes on')
-  })
 })

@@ -9,6 +9,7 @@ import { openReadConnection } from '../../src/store/sqlite/sqlite-connection.ts'
 import { createSqliteReader } from '../../src/store/sqlite/sqlite-reader.ts'
 import { openSqliteWriter } from '../../src/store/sqlite/sqlite-writer.ts'
 import { verifyLog } from '../../src/store/verify-log.ts'
+import { seed } from '../support/seed.ts'
 import { createChain } from './entries.ts'
 import { allowBlocks } from './packed-store.ts'
 import { createRandom } from './random.ts'
@@ -16,14 +17,13 @@ import { runChild } from './run-child.ts'
 
 t.setTimeout(1_200_000)
 
-const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
 const killsMin = 30
 const accounts = 40
 const entries = 1500
 const all = { afterIndex: 0, throughIndex: 1e9, limit: 1e9 }
 const byAccount = (events: readonly StoredEvent[]) => Map.groupBy(events, ({ aggregateId }) => aggregateId)
 
-t.test(`${killsMin} kills leave each account whole or gone (GLYN_SEED=${seed})`, async t => {
+t.test(`${killsMin} kills leave each account whole or gone (SEED=${seed})`, async t => {
   const random = createRandom(seed)
   let kills = 0
   let amongRewrites = 0

@@ -4,14 +4,14 @@ import t from 'tap'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import type { LocalStore, PartitionWrite, Snapshot } from '../../src/store/store.ts'
+import { seed } from '../support/seed.ts'
 import { type Chain, createChain } from './entries.ts'
 import { createRandom } from './random.ts'
 
-const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
 const partitions = [0, 1, 2, 7]
 const batchesMax = 150
 
-t.test(`random histories read the same from memory and from SQLite (GLYN_SEED=${seed})`, async t => {
+t.test(`random histories read the same from memory and from SQLite (SEED=${seed})`, async t => {
   const random = createRandom(seed)
   const upTo = (limit: number): number => Math.floor(random() * limit)
   const path = join(t.testdir(), 'glyn.db')

@@ -18,6 +18,7 @@ import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import { openSqliteWriter, type SqliteWriter } from '../../src/store/sqlite/sqlite-writer.ts'
 import type { PartitionWrite, StoreBatch } from '../../src/store/store.ts'
 import { verifyLog } from '../../src/store/verify-log.ts'
+import { seed } from '../support/seed.ts'
 import { batchOf, type Chain, createChain } from './entries.ts'
 import { allowBlocks, unpackFor } from './packed-store.ts'
 import { createRandom } from './random.ts'
@@ -56,11 +57,9 @@ function fill(chain: Chain, entries: number, name = 'a'): readonly Entry[] {
   return chain.entries.slice(from)
 }
 
-const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
-
 for (const packing of [undefined, { newestEvents: 20, charactersMin: 900 }]) {
   const steps = packing === undefined ? 'folds' : 'folds, packing'
-  t.test(`at every step of ${steps}, commits and truncations all reads are whole (GLYN_SEED=${seed})`, t =>
+  t.test(`at every step of ${steps}, commits and truncations all reads are whole (SEED=${seed})`, t =>
     readAtEveryStep(t, packing),
   )
 }

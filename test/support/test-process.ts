@@ -1,4 +1,4 @@
-// Imported first in every test process (see run-tap.ts), which is then there in half the time.
+// Imported first in every test process (see run-tests.ts). It halves the time that the process needs to start.
 import { readdirSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 

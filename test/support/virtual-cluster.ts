@@ -13,6 +13,7 @@ import { createVirtualWorld } from '../../src/testing/cluster/virtual-world.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { openPackedStore } from '../store/packed-store.ts'
 import { forbidRealTimers } from './real-timers.ts'
+import { seed as defaultSeed } from './seed.ts'
 import { createVirtualBucket, type VirtualBucket } from './virtual-bucket.ts'
 
 export type World = ReturnType<typeof createWorld>['world']
@@ -24,7 +25,7 @@ export const slowTiming = { tickMs: 10_000, electionTicks: 10, heartbeatTicks: 1
 export async function onVirtualTime(
   t: Test,
   body: (world: World) => Promise<void>,
-  { seed = Number(process.env['SEED'] ?? 1) } = {},
+  { seed = defaultSeed } = {},
 ): Promise<void> {
   const { world, run, close } = createWorld(seed)
   try {

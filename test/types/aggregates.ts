@@ -1,4 +1,4 @@
-// What must compile, and what must not, of defineAggregate. Compiled by `npm run check`; nothing here runs.
+// What must compile, and what must not, of defineAggregate. `types.test.ts` compiles it.
 import {
   type AnyAggregate,
   type CodeOf,

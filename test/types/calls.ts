@@ -1,4 +1,4 @@
-// What must compile, and what must not, of calls by definition. Compiled by `npm run check`; nothing here runs.
+// What must compile, and what must not, of calls by definition. `types.test.ts` compiles it.
 import {
   defineAnswer,
   defineQuery,

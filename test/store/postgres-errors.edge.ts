@@ -1,0 +1,71 @@
+// The errors that a user reads when a real PostgreSQL refuses the store. None contains the password.
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import type { ErrorCode } from '../../src/core/errors.ts'
+import type { PostgresOptions } from '../../src/store/postgres/postgres-options.ts'
+import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
+import { startPostgres } from '../support/postgres-server.ts'
+import { errorOf, openError, password } from './postgres-open-error.ts'
+import { binding, deposit } from './shared-appends.ts'
+
+t.test('each refusal of a real server has a code and advice', async t => {
+  const server = await startPostgres()
+  t.teardown(() => server.stop())
+  server.sql(`create role closed login password '${password}'; create role guest login; create database bank;
+    create database latin encoding 'SQL_ASCII' template template0; create database readonly;
+    alter database readonly set default_transaction_read_only = on`)
+  const hba = join(server.folder, 'data', 'pg_hba.conf')
+  writeFileSync(
+    hba,
+    `host all closed 127.0.0.1/32 scram-sha-256\nhost all stranger all reject\n${readFileSync(hba, 'utf8')}`,
+  )
+  server.sql('select pg_reload_conf()')
+
+  const cases: readonly (readonly [string, Partial<PostgresOptions>, ErrorCode, RegExp])[] = [
+    [server.url({ user: 'closed', password: 'x' }), {}, 'INVALID_CONFIGURATION', /user or password is wrong/],
+    [server.url({ user: 'closed' }), {}, 'INVALID_CONFIGURATION', /wants a password/],
+    [server.url({ user: 'nobody', password }), {}, 'INVALID_CONFIGURATION', /does not let this user in/],
+    [server.url({ user: 'stranger', password }), {}, 'INVALID_CONFIGURATION', /pg_hba.conf/],
+    [
+      server.url({ database: 'nowhere', password }),
+      {},
+      'INVALID_CONFIGURATION',
+      /does not exist; make it with createdb/,
+    ],
+    [server.url({ database: 'latin' }), {}, 'INVALID_CONFIGURATION', /encoding SQL_ASCII, .*allowed: UTF8/],
+    [server.url({ database: 'readonly' }), {}, 'STORE_READ_ONLY', /name the primary/],
+    [server.url({ user: 'guest', database: 'bank' }), {}, 'STORE_READ_ONLY', /lacks a right; .*grant create/],
+    [`${server.connectionString}?sslmode=verify-full`, {}, 'INVALID_CONFIGURATION', /speaks no TLS/],
+  ]
+  for (const [connectionString, options, code, message] of cases) {
+    const error = await openError({ connectionString, connectTimeoutMs: 20_000, ...options })
+    t.equal(error.code, code, `${connectionString}: ${error.message}`)
+    t.match(error.message, message)
+    t.match(error.message, /postgres:\/\/127.0.0.1|postgres store/)
+    t.notMatch(error.message, new RegExp(password))
+  }
+
+  t.test('a right that is missing later, a table that is gone', async t => {
+    const owner = postgresStore({ connectionString: server.connectionString })
+    t.teardown(() => owner.close())
+    await owner.open(binding)
+    server.sql('grant usage on schema glyn to guest; grant select on all tables in schema glyn to guest')
+    const guest = postgresStore({ connectionString: server.url({ user: 'guest' }) })
+    t.teardown(() => guest.close())
+    await guest.open(binding)
+    t.strictSame(await guest.heads(), new Map(), 'who may only read can read')
+    t.match(await errorOf(() => guest.append([deposit('a', 0, 'c')])), {
+      code: 'STORE_READ_ONLY',
+      message: /lacks a right/,
+    })
+    server.sql('drop table glyn.snapshots')
+    t.match(await errorOf(() => owner.latestSnapshot({ type: 'a', id: 'b' })), {
+      code: 'EVENT_STORE_ERROR',
+      message: /tables of the store are missing/,
+    })
+    await owner.append([deposit('a', 0, 'c')])
+    t.equal(server.sql('select count(*) from glyn.events'), '1', 'and the rest goes on')
+  })
+})

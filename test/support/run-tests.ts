@@ -1,0 +1,80 @@
+// Implements `npm test` and `npm run test:system`: builds the package, chooses the files and runs tap.
+import { spawn, spawnSync } from 'node:child_process'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join, relative, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { buildPackage } from './build-package.ts'
+import { bundlePackages } from './bundle-packages.ts'
+import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
+import { bundles } from './test-process.ts'
+
+const shell = process.platform === 'win32'
+const [suite, ...words] = process.argv.slice(2)
+const flags = words.filter(word => word.startsWith('-'))
+const files = chooseFiles(words.filter(word => !word.startsWith('-')))
+
+// tap generates its Test class from the plugins in .taprc, but too late for the run that notices a difference. We leave out
+// @tapjs/typescript, because Node strips types itself, and @tapjs/mock, whose hooks slow down every import.
+const generated = join(checkout, 'node_modules/@tapjs/test/test-built/dist/esm/index.js')
+if (/@tapjs\/(typescript|mock)"/.test(readFileSync(generated, 'utf8'))) {
+  const { status } = spawnSync('tap', ['build'], { stdio: 'inherit', shell })
+  if (status !== 0) process.exit(status ?? 1)
+}
+
+const built = join(checkout, '.tap/package')
+buildPackage(built)
+await bundlePackages(fileURLToPath(bundles))
+
+const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
+const tap = spawn('tap', [...flags, ...writeEntries(files)], {
+  cwd: checkout,
+  stdio: 'inherit',
+  shell,
+  env: {
+    ...process.env,
+    PACKAGE_UNDER_TEST: built,
+    NODE_COMPILE_CACHE: join(checkout, '.tap/compile-cache'),
+    NODE_OPTIONS: [process.env['NODE_OPTIONS'], testProcess].filter(option => option !== undefined).join(' '),
+  },
+})
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => tap.kill(signal))
+tap.on('exit', code => {
+  process.exitCode = code ?? 1
+})
+
+/** Each choice is a part of the system tests, a folder or a file. No choice means the whole suite. */
+function chooseFiles(choices: readonly string[]): string[] {
+  const parts = new Map<string, string>(suite === 'system' ? Object.entries(systemParts) : [])
+  const all = (suite === 'system' ? [...parts.values()] : ['.test.ts']).flatMap(findTestFiles)
+  if (choices.length === 0) return all
+  const chosen = choices.flatMap(choice => {
+    const ending = parts.get(choice)
+    const path = relative(checkout, resolve(choice)).replaceAll('\\', '/')
+    const found = all.filter(file =>
+      ending === undefined ? file === path || file.startsWith(`${path}/`) : file.endsWith(ending),
+    )
+    if (found.length > 0) return found
+    const advice =
+      suite === 'system'
+        ? `Give a folder, a file, or one of these parts: ${[...parts.keys()].join(', ')}.`
+        : 'Give a folder or a .test.ts file. Other files belong to npm run test:system.'
+    process.stderr.write(`${choice} matches no test. ${advice} Write options of tap as --name=value.\n`)
+    return process.exit(2)
+  })
+  return [...new Set(chosen)]
+}
+
+/** Writes one program for each group of files that share a process, and returns everything that tap has to run. */
+function writeEntries(chosen: readonly string[]): string[] {
+  const folder = '.tap/shared'
+  rmSync(join(checkout, folder), { recursive: true, force: true })
+  mkdirSync(join(checkout, folder), { recursive: true })
+  const { alone, shared } = groupFiles(chosen)
+  const entries = [...shared].map(([name, group]) => {
+    const entry = `${folder}/${name}.mjs`
+    const program = `import { runInThisProcess } from '../../test/support/shared-process.ts'\n`
+    writeFileSync(join(checkout, entry), `${program}runInThisProcess(${JSON.stringify(group)})\n`)
+    return entry
+  })
+  return [...entries, ...alone]
+}

@@ -1,0 +1,47 @@
+// Runs several test files in one process, one after the other, each as a subtest. The source is then loaded and compiled once.
+import { registerHooks } from 'node:module'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
+import t, { type Test } from 'tap'
+import { checkout } from './test-files.ts'
+
+/** The subtest of each file, by the URL of the file. The file gets it as the default export of `tap`. */
+export const subtests = new Map<string, Test>()
+
+const fileTimeoutMs = 300_000
+
+/** The state that one file could leave behind for the next. */
+const processState = () => ({
+  environment: { ...process.env },
+  directory: process.cwd(),
+  clock: [setTimeout, setInterval, setImmediate, Date, Date.now, Math.random],
+})
+
+export function runInThisProcess(files: readonly string[]): void {
+  registerHooks({
+    resolve(specifier, context, next) {
+      const { parentURL = '' } = context
+      if (specifier !== 'tap' || !subtests.has(parentURL)) return next(specifier, context)
+      const source = `import { subtests } from ${JSON.stringify(import.meta.url)}
+        export default subtests.get(${JSON.stringify(parentURL)})`
+      return { url: `data:text/javascript,${encodeURIComponent(source)}`, shortCircuit: true }
+    },
+  })
+  for (const file of files) {
+    const url = pathToFileURL(join(checkout, file)).href
+    // This is the folder that the file has when it runs alone.
+    const testdir = join(checkout, '.tap/fixtures', file.replaceAll('/', '-'))
+    let before = processState()
+    const ended = t.test(file, { timeout: fileTimeoutMs, testdir }, async subtest => {
+      before = processState()
+      subtests.set(url, subtest)
+      await import(url)
+    })
+    ended.subtest?.on('end', () => {
+      const after = processState()
+      if (!isDeepStrictEqual(after, before))
+        t.strictSame(after, before, `${file} restores the state of the process`)
+    })
+  }
+}
