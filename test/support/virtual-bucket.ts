@@ -1,96 +1,24 @@
-// An object store in memory, on the clock of the node that calls it, with the faults of real services.
+// The simulator's object store in memory, which tests can also save to a folder.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { deletionForbidden, type ObjectStore } from '../../src/backup/archive/object-store.ts'
-import type { Clock } from '../../src/core/clock.ts'
-import { GlynError } from '../../src/core/errors.ts'
-import { pause } from '../../src/time/waiting.ts'
+import { createMemoryBucket } from '../../src/testing/simulator/archive/memory-bucket.ts'
 
-export interface BucketCall {
-  readonly node: string
-  readonly operation: 'list' | 'create' | 'read' | 'remove'
-  /** The object, or the prefix of a listing. */
-  readonly name: string
-}
+export type { BucketCall } from '../../src/testing/simulator/archive/memory-bucket.ts'
 
 export type VirtualBucket = ReturnType<typeof createVirtualBucket>
 
 export function createVirtualBucket(location: string) {
-  const objects = new Map<string, Buffer>()
-  const bucket = {
-    location,
-    objects,
-    /** The storage class of each object that cannot be read. */
-    cold: new Map<string, string>(),
-    calls: [] as BucketCall[],
-    /** The number of names that all listings have returned. */
-    listedCount: 0,
-    latencyMs: 5,
-    forbidsDeletion: false,
-    /**
-     * Runs before each call takes effect, and may throw or delay it. 'hang' leaves the call unanswered until its signal is aborted, as S3 does.
-     * 'hang-forever' ignores the signal, as a network file system does.
-     */
-    fault: undefined as ((call: BucketCall) => unknown) | undefined,
-    names: () => [...objects.keys()].sort(),
-    flipBit(name: string, offset?: number) {
-      const bytes = Buffer.from(objects.get(name) ?? '')
-      const at = offset ?? bytes.length - 10
-      bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at)
-      objects.set(name, bytes)
-    },
+  const bucket = createMemoryBucket(location)
+  return Object.assign(bucket, {
     /** Writes the objects into a folder, for the command line. Returns the URL of the folder. */
     saveTo(folder: string): string {
       mkdirSync(folder, { recursive: true })
-      for (const [name, bytes] of objects) {
+      for (const [name, bytes] of bucket.objects) {
         mkdirSync(dirname(join(folder, name)), { recursive: true })
         writeFileSync(join(folder, name), bytes)
       }
       return pathToFileURL(folder).href
     },
-    open(node: string, clock: Clock): ObjectStore {
-      async function begin(operation: BucketCall['operation'], name: string, signal: AbortSignal) {
-        const call = { node, operation, name }
-        bucket.calls.push(call)
-        await pause(clock, bucket.latencyMs)
-        const fault = await bucket.fault?.(call)
-        if (fault === 'hang-forever') await new Promise(() => {})
-        if (fault === 'hang' && !signal.aborted)
-          await new Promise(resolve => signal.addEventListener('abort', resolve, { once: true }))
-        if (fault === 'hang') throw signal.reason
-      }
-      return {
-        location,
-        async list(prefix, signal, { after = '' } = {}) {
-          await begin('list', prefix, signal)
-          const names = bucket.names().filter(name => name.startsWith(prefix) && name > after)
-          bucket.listedCount += names.length
-          return names.map(name => {
-            const coldClass = bucket.cold.get(name)
-            return { name, bytes: objects.get(name)?.length ?? 0, ...(coldClass ? { coldClass } : {}) }
-          })
-        },
-        async create(name, bytes, signal) {
-          await begin('create', name, signal)
-          if (objects.has(name)) return false
-          objects.set(name, Buffer.from(bytes))
-          return true
-        },
-        async read(name, signal, { bytesMax } = {}) {
-          await begin('read', name, signal)
-          if (bucket.cold.has(name))
-            throw new GlynError('UNAVAILABLE', `GetObject ${name}: InvalidObjectState, status 403`)
-          return objects.get(name)?.subarray(0, bytesMax) ?? null
-        },
-        async remove(name, signal) {
-          await begin('remove', name, signal)
-          if (bucket.forbidsDeletion)
-            throw deletionForbidden(`DeleteObject ${name}: AccessDenied, status 403`)
-          objects.delete(name)
-        },
-      }
-    },
-  }
-  return bucket
+  })
 }
