@@ -37,6 +37,7 @@ export async function bundlePackages(folder: string): Promise<void> {
     bundle: true,
     splitting: true,
     chunkNames: 'chunks/[hash]',
+    alias: { 'async-hook-domain': './test/support/light-domain.ts' },
     external: ['@opentelemetry/api', 'react', 'react-element-to-jsx-string'],
     platform: 'node',
     format: 'esm',
