@@ -11,11 +11,12 @@ import { type DataDirectory, openDataDirectory } from '../platform/data-director
 import { waitForRoom } from '../platform/disk-reserve.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type StartThread, startThread } from '../plugin/start-thread.ts'
+import type { ConnectReadModel } from '../query/thread/read-model.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
 import type { PackingOptions } from '../store/sqlite/packer.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodeQueries } from './node-queries.ts'
-import type { NodeParts } from './parts/node-parts.ts'
+import type { NodeParts, NodePartsInit } from './parts/node-parts.ts'
 
 export interface DirectoryRequest {
   /** Null keeps everything in memory. */
@@ -61,6 +62,14 @@ export interface NodePorts {
   openObjectStore(location: string): Promise<ObjectStore>
   /** Starts the thread of a query file or a handler file. The threads of the store belong to the directory. */
   readonly startThread: StartThread
+  /** Opens the read models of queries that are given in code. By default they are files in the data directory. */
+  readonly readModels?: { readonly directory: string; readonly connect: ConnectReadModel }
+  /** Wraps the listener of a Raft group. The simulator uses it to see a commit before the node acts on it. */
+  readonly watchGroup?: NonNullable<NodePartsInit['watch']>
+  /** Called when the parts of the node exist, before any of them starts. */
+  onAssembled?(parts: NodeParts): void
+  /** Called when the node begins to close by itself. The options `onFatal` and `onLeft` are called only after it has closed. */
+  onClosing?(error: Error, cause: 'failed' | 'removed'): void
   /** Called once the node has started. A test cluster uses it to see when the node is idle. */
   onStarted?(internals: NodeInternals): void
 }

@@ -2,19 +2,18 @@
 import { join } from 'node:path'
 import { checkPositive } from '../api/check-arguments.ts'
 import type { QueriesApi } from '../api/queries-api.ts'
-import type { Clock } from '../core/clock.ts'
 import { entryPointUrl } from '../core/entry-points.ts'
 import { formerNames, passesStored, toStoredFilter } from '../core/event-filter.ts'
 import type { QueryMessage } from '../core/query-message.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import { isTracing, traceBatch } from '../platform/tracing.ts'
-import type { StartThread } from '../plugin/start-thread.ts'
 import { loadQueries } from '../query/load-queries.ts'
 import type { EventSource, QueryStatus } from '../query/query.ts'
 import { createQueryHost, type QueryHost } from '../query/query-host.ts'
 import { watchQueries } from '../query/watch-queries.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
+import type { NodePorts } from './node-ports.ts'
 import { openingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { upcastingFeed } from './parts/upcast-events.ts'
@@ -52,16 +51,17 @@ export async function startQueries(init: {
   readonly directory: DataDirectory
   readonly parts: NodeParts
   readonly history: string
-  readonly ports: { readonly clock: Clock; readonly startThread: StartThread }
+  readonly ports: Pick<NodePorts, 'clock' | 'startThread' | 'readModels'>
 }): Promise<NodeQueries> {
   const { options, directory, parts } = init
-  const { clock, startThread } = init.ports
+  const { clock, startThread, readModels } = init.ports
   const { configDirectory, log, answerMbMax } = options
   const queryDirectory = configDirectory === null ? null : join(configDirectory, 'queries')
   const folder = queryDirectory === null ? undefined : await loadQueries(queryDirectory)
   const host = createQueryHost({
     queries: [...(folder?.queries ?? []), ...(options.queries ?? [])],
-    dataDirectory: directory.path,
+    dataDirectory: readModels?.directory ?? directory.path,
+    ...(readModels === undefined ? {} : { connect: readModels.connect }),
     source: eventSource(parts, directory.databasePath),
     clock,
     log,

@@ -11,6 +11,8 @@ export interface NodeTuning {
   readonly checkEveryMs?: number
   /** The number of entries of each partition that stay local whatever their age. */
   readonly newestEntries?: number
+  /** False makes a node accept expired requests after a pause. Refusing them is best effort, so the simulator runs without it. */
+  readonly refusesLateRequests?: boolean
   readonly limits?: Pick<
     NodePartsInit,
     'replacing' | 'copyLimits' | 'paceLimits' | 'caughtUpEntriesMax' | 'actorsMax' | 'checkpointsPerPartMax'

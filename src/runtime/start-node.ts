@@ -148,9 +148,9 @@ export async function startNode(
     if (settings !== undefined || !waitsForOthers(options)) await connect(settings ?? options)
     const mesh = await ports.startMesh({ options, directory, clock })
     ending.onClose(() => mesh.stop())
-    const standstill = watchStandstill(clock)
-    ending.onClose(() => standstill.stop())
-    const rpc = createRpc({ mesh, clock, log, standstill })
+    const standstill = pace.refusesLateRequests === false ? undefined : watchStandstill(clock)
+    ending.onClose(() => standstill?.stop())
+    const rpc = createRpc({ mesh, clock, log, ...(standstill === undefined ? {} : { standstill }) })
     const clients = serveClients(rpc, clock, log)
     const name = options.name ?? mesh.peerId.slice(-6)
     const parts = assembleNode({
@@ -180,7 +180,11 @@ export async function startNode(
       handlers: reacting.handlers,
       processes: reacting.processes,
       settings: () => settings,
-      onFatal: ending.fail,
+      ...(ports.watchGroup === undefined ? {} : { watch: ports.watchGroup }),
+      onFatal(error) {
+        ports.onClosing?.(error, 'failed')
+        ending.fail(error)
+      },
       onStoreFailed(error) {
         if (!hasCode(error, 'STORE_FULL')) return
         const bytes = freeReserve(directory.path)
@@ -191,6 +195,7 @@ export async function startNode(
         rememberRemoval(store, settings?.clusterId ?? '').catch((reason: unknown) =>
           log.warn({ error: String(reason) }, 'node: that it was removed could not be written down'),
         )
+        ports.onClosing?.(error, 'removed')
         ending.removed(error, { hasLeft })
       },
       noContact: {
@@ -201,6 +206,7 @@ export async function startNode(
       },
     })
     ending.onClose(() => parts.stop())
+    ports.onAssembled?.(parts)
     parts.reactions.setUnloadedProcesses(reacting.unloaded)
     // Before this node leads anything: what a handler starts from is what was committed before.
     await parts.reactions.start()
