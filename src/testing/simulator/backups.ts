@@ -3,19 +3,21 @@
 import { fillStore } from '../../backup/restore-backup.ts'
 import { readToEnd } from '../../backup/save-backup.ts'
 import { writeBackup } from '../../backup/write-backup.ts'
+import { invariant } from '../../core/assert.ts'
 import { isGlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/token.ts'
 import type { LogCopy } from '../../runtime/parts/log-copy.ts'
-import { backupFrom } from '../../runtime/removal/copies.ts'
+import type { KnownKeys } from '../../store/key-store.ts'
 import { pause } from '../../time/waiting.ts'
 import type { Canon } from './canon.ts'
 import type { Ledger } from './ledger.ts'
 import { clocksApartMs } from './phases.ts'
 import type { RaftWatch } from './raft-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
-import type { RunningNode } from './running-node.ts'
 import type { Dice } from './seeded-random.ts'
-import { firstWallTimeMs, type SimulatedNode } from './simulated-node.ts'
+import type { SimulatedDisk } from './simulated-disk.ts'
+import { exportKeys } from './simulated-keys.ts'
+import { firstWallTimeMs, type RunningNode, type SimulatedNode } from './simulated-node.ts'
 import type { Story } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import type { VirtualTime } from './virtual-time.ts'
@@ -38,6 +40,7 @@ export function startBackups(init: {
   readonly ledger: Ledger
   readonly reactions: ReactionWatch
   readonly nodes: () => readonly SimulatedNode[]
+  readonly disks: () => readonly SimulatedDisk[]
   readonly violated: (text: string) => void
   /** No restore point is made, and nothing in the cluster needs one. */
   readonly isWithoutPoint: boolean
@@ -47,16 +50,21 @@ export function startBackups(init: {
   const { time, dice, story, canon, ledger, reactions } = init
   let last: TakenBackup | null = null
 
+  /** A backup contains no keys, so the operator copies them afterwards. */
+  const fleetKeys = (): readonly KnownKeys[] => init.disks().map(({ keys }) => exportKeys(keys))
+
   async function take(node: SimulatedNode): Promise<void> {
     const before = [...ledger.accepted()]
     const bytes: Buffer[] = []
-    const summary = await node.call(async running => {
-      const copy = backupFrom(running.parts.feed.heads())
-      await running.copies.begin(copy)
-      return await readToEnd(bytesOf(running, init.isWithoutPoint ? dice : undefined), 'the backup', {
-        onBytes: async part => void bytes.push(part),
-      }).finally(() => running.copies.end(copy))
-    })
+    const summary = await node.call(running =>
+      readToEnd(
+        init.isWithoutPoint ? backupWithoutPoint(running, dice) : running.api.backup(),
+        'the backup',
+        {
+          onBytes: async part => void bytes.push(part),
+        },
+      ),
+    )
     const positions = parseToken(summary.token)
     for (const { commandId, position } of before) {
       if (position.index > (positions.get(position.partition) ?? 0))
@@ -69,6 +77,7 @@ export function startBackups(init: {
     if (point?.isMade !== true && !init.isWithoutPoint) return
     last = {
       bytes,
+      keys: fleetKeys(),
       positions,
       entries: canon.committedThrough(positions),
       released: new Map(canon.released),
@@ -99,22 +108,20 @@ export function startBackups(init: {
   return { taken: () => last }
 }
 
-/** `withoutPoint`: these dice say in which moment each partition ends. */
-function bytesOf(
-  { parts, clock, settings }: RunningNode,
-  withoutPoint: Dice | undefined,
-): AsyncIterable<Uint8Array> {
+/** A backup whose partitions end at random moments, as they do when no restore point can be made. The API cannot ask for one. */
+function backupWithoutPoint({ parts, clock }: RunningNode, dice: Dice): AsyncIterable<Uint8Array> {
   const head: LogCopy['head'] = async (partition, signal) => {
-    if (withoutPoint !== undefined) await pause(clock, withoutPoint.between(1, headMsMax))
+    await pause(clock, dice.between(1, headMsMax))
     return await parts.logCopy.head(partition, signal)
   }
   return writeBackup({
     copy: { ...parts.logCopy, head },
-    restorePoints:
-      withoutPoint === undefined
-        ? parts.restorePoints
-        : { make: async () => ({ type: 'none', why: 'the simulator makes none' }) },
-    settings: () => ({ ...settings, ...parts.state().settings }),
+    restorePoints: { make: async () => ({ type: 'none', why: 'the simulator makes none' }) },
+    settings() {
+      const { settings } = parts.state()
+      invariant(settings !== undefined && settings !== null, 'a node that has started knows its cluster')
+      return settings
+    },
     timeMs: clock.wallTime(),
     signal: new AbortController().signal,
   })
@@ -123,7 +130,7 @@ function bytesOf(
 /** The disk of this node, which is empty, is that of the only node of a new cluster then. */
 export async function restoreTo(
   { peerId, disk }: SimulatedNode,
-  { bytes, timeMs }: TakenBackup,
+  { bytes, keys = [], timeMs }: TakenBackup,
   watch: Pick<RaftWatch, 'hardening' | 'durable'>,
 ): Promise<void> {
   const { storageId, durable } = disk
@@ -141,4 +148,5 @@ export async function restoreTo(
   }
   const { signal } = new AbortController()
   await fillStore(source(), 'the backup', { store, peerId, clusterId: 'restored', timeMs, signal })
+  for (const known of keys) await disk.keys.join(known)
 }

@@ -19,6 +19,7 @@ import { renamedTypes, upcastRow } from '../../core/upcast.ts'
 import { type Configuration, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import { decodeRecord, isWithNext } from '../../store/record-codec.ts'
+import { decryptRow } from './simulated-keys.ts'
 import type { About } from './story.ts'
 
 export interface CanonicalEntry {
@@ -229,7 +230,7 @@ export class Canon {
       return
     }
     history.commands.set(commandId, index)
-    const rows = toStoredEvents(record, { partition, index })
+    const rows = toStoredEvents(record, { partition, index }).map(decryptRow)
     if (!isOwn) {
       addTo(this.#events, partition, rows)
       addTo(this.#current, partition, rows.flatMap(this.toCurrent))

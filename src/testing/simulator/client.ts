@@ -14,13 +14,13 @@ import {
 import { GlynError, hasCode, isGlynError, mayHaveArrived } from '../../core/errors.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import type { Position } from '../../core/position.ts'
+import { formatToken } from '../../core/token.ts'
 import { orConflict } from '../../partition/outcomes.ts'
 import type { AnyQuery } from '../../query/define-query.ts'
 import { nameOf } from './canon.ts'
 import type { Ledger } from './ledger.ts'
-import type { RunningNode } from './running-node.ts'
 import type { Dice } from './seeded-random.ts'
-import type { SimulatedNode } from './simulated-node.ts'
+import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { About, Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
@@ -154,7 +154,7 @@ export function createClient(init: ClientInit): ClientHandle {
       const nodes = init.nodes()
       if (nodes.length > 0) {
         try {
-          return await attempt(dice.pick(nodes), dice.between(timeoutMsMin, timeoutMsMax), isRetry)
+          return await attempt(dice.pick(nodes), dice.integer(timeoutMsMin, timeoutMsMax), isRetry)
         } catch (error) {
           if (isForEver(error)) throw error
           if (!isPassing(error)) {
@@ -176,15 +176,16 @@ export function createClient(init: ClientInit): ClientHandle {
     timeoutMs: number,
   ): Promise<Outcome> {
     const asked = ledger.sends(envelope, node.peerId)
-    const outcome = await ask(node, timeoutMs, running => running.execute(envelope, { timeoutMs })).catch(
-      (error: unknown): Outcome => {
-        if (isForEver(error)) ledger.refusedForEver(envelope, error.code)
-        if (!hasCode(error, 'SEQUENCE_CONFLICT')) throw error
-        // An answer as well.
-        const { code, message, details } = error
-        return { type: 'rejected', commandId: envelope.commandId, code, message, details }
-      },
-    )
+    const { aggregate, command, ...options } = envelope
+    const send = ({ api }: RunningNode): Promise<Outcome> =>
+      api.execute(aggregate.type, aggregate.id, command, { ...options, timeoutMs })
+    const outcome = await ask(node, timeoutMs, send).catch((error: unknown): Outcome => {
+      if (isForEver(error)) ledger.refusedForEver(envelope, error.code)
+      if (!hasCode(error, 'SEQUENCE_CONFLICT')) throw error
+      // An answer as well.
+      const { code, message, details } = error
+      return { type: 'rejected', commandId: envelope.commandId, code, message, details }
+    })
     ledger.answered(envelope, asked, outcome)
     return outcome
   }
@@ -265,7 +266,9 @@ export function createClient(init: ClientInit): ClientHandle {
       const what = `loading ${nameOf(aggregate)}`
       return again(what, { attemptsMax: Number.POSITIVE_INFINITY }, async (node, timeoutMs) => {
         const asked = ledger.reads(aggregate, node.peerId)
-        const loaded = await ask(node, timeoutMs, running => running.load(aggregate, { timeoutMs }))
+        const loaded = await ask(node, timeoutMs, ({ api }) =>
+          api.loadAggregate(aggregate.type, id, { timeoutMs }),
+        )
         ledger.loaded(asked, loaded)
         return loaded as never
       })
@@ -276,9 +279,9 @@ export function createClient(init: ClientInit): ClientHandle {
         `question ${question} to query ${name}`,
         { attemptsMax: Number.POSITIVE_INFINITY },
         (node, timeoutMs) => {
-          const after = new Map(positions)
-          return ask(node, timeoutMs, running =>
-            running.queries.ask(name, question, parameters, { timeoutMs, after }),
+          const after = positions.size === 0 ? {} : { after: formatToken(positions) }
+          return ask(node, timeoutMs, ({ api }) =>
+            api.query(name, question, parameters, { ...after, timeoutMs }),
           )
         },
       )

@@ -11,6 +11,7 @@ import type { RaftStatus } from '../../raft/raft.ts'
 import { type Canon, nameOf, sameBytes } from './canon.ts'
 import { dueTo, type FeedReader, handledBy, parkedBy } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
+import { decryptRow, decryptSnapshot } from './simulated-keys.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { About } from './story.ts'
 
@@ -224,7 +225,7 @@ function whatStoreDiffers(
       throughIndex: canon.log(partition).length,
       limit: Number.MAX_SAFE_INTEGER,
     }
-    const rows = disk.durable.readAggregate(key, range)
+    const rows = disk.durable.readAggregate(key, range).map(decryptRow)
     const gone = (rows[0]?.sequence ?? 1) - 1
     if (
       gone + rows.length !== events.length ||
@@ -239,8 +240,9 @@ function whatStoreDiffers(
     const snapshot = disk.durable.latestSnapshot(key)
     if (snapshot === undefined || !aggregates.has(key.type)) continue
     const expected = JSON.parse(JSON.stringify(states[snapshot.sequence] ?? null)) as unknown
-    if (!isDeepStrictEqual(JSON.parse(snapshot.state), expected)) {
-      const text = `${peerId} holds a snapshot of ${nameOf(key)} at ${snapshot.sequence} that its events do not make: ${snapshot.state}`
+    const state = decryptSnapshot(snapshot)
+    if (state === undefined || !isDeepStrictEqual(JSON.parse(state), expected)) {
+      const text = `${peerId} holds a snapshot of ${nameOf(key)} at ${snapshot.sequence} that its events do not make: ${state}`
       return { text, about }
     }
   }

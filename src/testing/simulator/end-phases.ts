@@ -1,8 +1,7 @@
 // What a healed cluster goes through where events are removed: all goes that is due, a machine is replaced, and commands of long ago come again.
-import { unlist } from '../../reaction/process-waiting.ts'
-import { type RefusedCommands, refusedType } from '../../reaction/refused-commands.ts'
 import type { Canon } from './canon.ts'
 import type { ClientHandle } from './client.ts'
+import { refusedCommandsOf } from './dead-letters.ts'
 import type { EndWatch } from './end-watch.ts'
 import type { Fleet } from './fleet.ts'
 import type { Ledger } from './ledger.ts'
@@ -29,14 +28,11 @@ export async function seeEndsThrough(init: {
   /** As people do: what was put aside is handled by now, and what is still on a list holds up its instance. */
   function clearLists(): void {
     const [node] = fleet.ready()
-    for (const { key, states } of canon.aggregates())
-      for (const { entry } of key.type === refusedType
-        ? Object.values(states.at(-1) as RefusedCommands)
-        : []) {
-        const command = unlist(key.id, entry, -states.length)
-        // What fails is tried again at the next look.
-        node?.call(running => running.execute(command, { timeoutMs: dropTimeoutMs })).catch(() => {})
-      }
+    // What fails is tried again at the next poll.
+    for (const { process, entry } of refusedCommandsOf(canon))
+      node
+        ?.call(({ api }) => api.processes.dropRefused(process, { of: entry }, { timeoutMs: dropTimeoutMs }))
+        .catch(() => {})
   }
 
   const allGoes = (what: string, isDone: () => string | null = () => null): Promise<void> =>
@@ -56,7 +52,7 @@ export async function seeEndsThrough(init: {
     await allGoes('a new machine has what is left')
     if (isViolated()) return
     // It ends when it has left.
-    old.call(({ parts }) => parts.leaving.leave({})).catch(error => old.isGone || client.complain(error))
+    old.call(({ api }) => api.leave()).catch(error => old.isGone || client.complain(error))
     await allGoes('the old machine leaves', () => (old.isGone ? null : `${old.peerId} is a member`))
     if (isViolated()) return
   }

@@ -1,10 +1,9 @@
 // Readers of the feed: they follow it on one node, move to another one now and then, and go on where they stopped.
+import { invariant } from '../../core/assert.ts'
 import type { Positions } from '../../core/position.ts'
-import { subscribeToFeed } from '../../runtime/subscription.ts'
 import type { FeedReader } from './event-watch.ts'
-import type { RunningNode } from './running-node.ts'
 import type { Dice } from './seeded-random.ts'
-import type { SimulatedNode } from './simulated-node.ts'
+import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** Of each partition, before somebody begins in the middle. */
@@ -53,15 +52,15 @@ export function startFeedReader(init: FeedReaderInit): void {
     signal: AbortSignal,
     isCurrent: () => boolean,
   ): Promise<boolean> {
-    const { parts, clock } = running
+    const { api, parts } = running
     const place = reader.place ?? beginIn(parts.feed.heads())
     if (place === null) return false
     // Sometimes it only knows what it has read, and not of which order that is.
     const from = dice.chance(0.5) ? place : place.replace(/@\w+/, '')
-    const partitions = parts.dataPartitions()
-    const inOrder = reader.isInOrder ? parts.order : undefined
-    const options = { from, signal, partitions, clock, inOrder, hasParts: () => true }
-    for await (const batch of subscribeToFeed(parts.feed, options).batches()) {
+    const order = reader.isInOrder ? ({ order: 'cluster' } as const) : {}
+    const batches = api.subscribe({ ...order, from, signal }).batches?.()
+    invariant(batches !== undefined, 'a subscription on a node can be read in batches')
+    for await (const batch of batches) {
       for (const [at, event] of batch.events.entries()) {
         if (!isCurrent()) return false
         reader.reads(event)

@@ -2,11 +2,14 @@
 import { isOlderCopy } from '../../partition/older-copy.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { NemesisInit } from './nemesis.ts'
-import type { RunningNode } from './running-node.ts'
 import type { Dice } from './seeded-random.ts'
-import { createSimulatedNode, type SimulatedNode, type SimulatedWorld } from './simulated-node.ts'
+import {
+  createSimulatedNode,
+  type RunningNode,
+  type SimulatedNode,
+  type SimulatedWorld,
+} from './simulated-node.ts'
 
-const removeTimeoutMs = 3000
 const lookAfterMs = 20_000
 const removeAgainMs = 500
 const olderCopyStarts = 3
@@ -65,9 +68,7 @@ export function createFleet(init: {
       again()
       return
     }
-    by.call(running =>
-      running.parts.controller.submit({ type: 'remove-node', peerId }, { timeoutMs: removeTimeoutMs }),
-    ).then(
+    by.call(({ api }) => api.removeMember(peerId)).then(
       () => {
         story.tell(`${peerId} is removed from the cluster`)
         again()

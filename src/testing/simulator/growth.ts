@@ -1,8 +1,7 @@
 // A cluster grows and shrinks, nothing breaks, and clients go on: each time all replicas must get to their places.
 import { placeableNodes } from '../../cluster/cluster-state.ts'
-import type { RunningNode } from './running-node.ts'
 import type { Dice } from './seeded-random.ts'
-import type { SimulatedNode } from './simulated-node.ts'
+import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
@@ -14,7 +13,6 @@ export interface GrowthStep {
   readonly replicas?: number
 }
 
-const settingsTimeoutMs = 10_000
 const startMsMax = 3000
 
 export interface Growth {
@@ -65,7 +63,7 @@ export function createGrowth(init: {
       const [node] = staying.splice(dice.integer(0, staying.length - 1), 1)
       if (node === undefined) return
       story.tell(`${node.peerId} is told to leave`)
-      call(node, 'it cannot leave', ({ parts }) => parts.leaving.leave({}))
+      call(node, 'it cannot leave', ({ api }) => api.leave())
     }
   }
 
@@ -73,12 +71,7 @@ export function createGrowth(init: {
     const [node] = holders()
     if (node === undefined) return
     story.tell(`partitions shall have ${replicas} replicas`)
-    call(node, 'the replicas cannot be changed', ({ parts }) =>
-      parts.controller.submit(
-        { type: 'change-settings', settings: { replicas } },
-        { timeoutMs: settingsTimeoutMs },
-      ),
-    )
+    call(node, 'the replicas cannot be changed', ({ api }) => api.changeSettings({ replicas }))
   }
 
   return {

@@ -180,7 +180,7 @@ export class Ledger {
     return text === undefined ? undefined : { ...(JSON.parse(text) as ToDecide), commandId }
   }
 
-  loaded(asked: Asked, loaded: LoadedState): void {
+  loaded(asked: Asked, loaded: Pick<LoadedState, 'sequence' | 'state'>): void {
     const { aggregate } = asked
     const history = this.#historyOf(aggregate)
     const name = `${nameOf(aggregate)}, asked of ${asked.of},`

@@ -276,7 +276,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
       const node = victim()
       story.tell(`${node.peerId} is told to leave`)
       node
-        .call(({ parts }) => parts.leaving.leave({}))
+        .call(({ api }) => api.leave())
         .catch((error: unknown) => story.tell(`${node.peerId} leaves later or never: ${String(error)}`))
     },
     'lost-disk'() {

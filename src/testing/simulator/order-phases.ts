@@ -8,16 +8,15 @@ import { silentLog } from '../../core/log.ts'
 import type { AnyQuery } from '../../query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../query/query-host.ts'
 import { eventSource } from '../../runtime/node-queries.ts'
-import { subscribeToFeed } from '../../runtime/subscription.ts'
 import type { Canon } from './canon.ts'
 import type { CutWatch } from './cut-watch.ts'
 import { digestOf, hasOneOrder } from './event-watch.ts'
 import type { Fleet } from './fleet.ts'
 import { convergenceMsMax, type Phases } from './phases.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
-import type { RunningNode } from './running-node.ts'
 import type { Dice } from './seeded-random.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
+import type { RunningNode } from './simulated-node.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
 import type { About, Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
@@ -196,10 +195,9 @@ export function createOrderPhases(init: {
     rebuildRows: names => rebuild(({ name }) => names.includes(name), rowsOf),
 
     refusePlace: from =>
-      perform('to go on at a place from before the restore', async ({ parts, clock }) => {
-        const options = { from, until: 'now', partitions, clock, inOrder: parts.order }
+      perform('to go on at a place from before the restore', async ({ api }) => {
         try {
-          await subscribeToFeed(parts.feed, options).next()
+          await api.subscribe({ from, until: 'now', order: 'cluster' })[Symbol.asyncIterator]().next()
           violated(`the place ${from} is taken, which is of the order before the restore`)
         } catch (error) {
           if (!hasCode(error, 'INVALID_ARGUMENT')) throw error

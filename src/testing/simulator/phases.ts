@@ -2,8 +2,9 @@
 // violation.
 import type { AnyQuery } from '../../query/define-query.ts'
 import type { AnyHandler } from '../../reaction/define-handler.ts'
-import { tellAgain } from '../../reaction/process-waiting.ts'
+import type { AnyProcess } from '../../reaction/define-process.ts'
 import { type ConvergenceInit, whatDiffers, whatIsMissing, whatIsOutOfPlace } from './convergence.ts'
+import { createDeadLetterRetries } from './dead-letters.ts'
 import type { Fleet } from './fleet.ts'
 import { createGrowth } from './growth.ts'
 import { createNemesis, type FaultKind, type NemesisInit } from './nemesis.ts'
@@ -31,7 +32,6 @@ const formingKinds: readonly FaultKind[] = [
 /** Within so much virtual time after healing everything must be whole: two of the longest backoffs there are. */
 export const convergenceMsMax = 150_000
 const lookMs = 100
-const tellTimeoutMs = 3000
 /** More events at one instant than any work makes. */
 const eventsAtOnceMax = 100_000
 
@@ -66,8 +66,9 @@ export function createPhases(init: {
   readonly fleet: Fleet
   readonly queries: readonly AnyQuery[]
   readonly handlers: readonly AnyHandler[]
+  readonly processes: readonly AnyProcess[]
   readonly reactions: ReactionWatch
-  readonly promises: Pick<PromiseWatch, 'whatIsToldWrong'>
+  readonly promises: Pick<PromiseWatch, 'whatIsToldWrong' | 'reports'>
   readonly victims: Omit<NemesisInit, 'dice' | 'kinds' | 'paceMs' | 'crashElected'>
   readonly converging: () => ConvergenceInit
   /** The code of people throws now and then. */
@@ -88,19 +89,7 @@ export function createPhases(init: {
     })
   }
 
-  /** As people do who have corrected the code of handlers and processes: what was put aside is handled again. */
-  function tellAsides(): void {
-    for (const { rows, ...aside } of reactions.asides()) {
-      const [node] = fleet.ready()
-      // What fails is tried again at the next look.
-      for (const command of tellAgain(aside, rows))
-        node?.call(running => running.execute(command, { timeoutMs: tellTimeoutMs })).catch(() => {})
-    }
-    for (const { name } of init.handlers.filter(({ onError }) => onError === 'park'))
-      for (const node of fleet.ready())
-        for (const owner of node.running?.parts.reactions.owners('handler', name).values() ?? [])
-          node.call(() => owner.handleParked('retry', () => true)).catch(() => {})
-  }
+  const retryDeadLetters = createDeadLetterRetries(init)
 
   const converge: Phases['converge'] = async (withinMs, what, isDone, whatIsNotSo = whatIsMissing) => {
     const untilMs = time.now() + withinMs
@@ -109,7 +98,7 @@ export function createPhases(init: {
       if (time.now() < nextLookMs) return false
       nextLookMs = time.now() + lookMs
       fleet.restartFailed()
-      if (!init.isCodeBroken()) tellAsides()
+      if (!init.isCodeBroken()) retryDeadLetters()
       const undone = isDone()
       const missing = undone === null ? whatIsNotSo(converging()) : { text: undone, about: {} }
       if (missing === null) return true
@@ -159,6 +148,7 @@ export function createPhases(init: {
     async slowDown() {
       const slow = chooseSlowDisk({
         ...{ story, nodes: fleet.ready(), dice: dice.apart('slow disk') },
+        reports: promises.reports,
         partitions: Array.from({ length: plan.partitions }, (_, place) => place + 1),
       })
       if (slow === undefined) return

@@ -35,7 +35,7 @@ export function startProber(init: ProberInit): void {
     const { key } = dice.pick(histories)
     const asked = ledger.reads(key, node.peerId)
     node
-      .call(running => running.load(key, { timeoutMs }))
+      .call(({ api }) => api.loadAggregate(key.type, key.id, { timeoutMs }))
       .then(
         loaded => ledger.loaded(asked, loaded),
         (error: unknown) => {

@@ -1,8 +1,9 @@
-// Whoever watches the promises is watched, too: a protection that is gone must be told by every node that can see it, and nobody may
-// cry when all is whole. What is true comes from the simulation, and not from what the nodes know.
-import type { LastingProblem } from '../../diagnosis/problem-watch.ts'
+// Checks what `status` reports against the true state of the simulation. A node must report a failure that it can see, and no node may report a
+// problem once the cluster is healthy.
+import type { NodeStatus } from '../../api/node-api.ts'
+import { isGlynError } from '../../core/errors.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
-import type { SimulatedNode } from './simulated-node.ts'
+import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const lookMs = 500
@@ -13,8 +14,12 @@ const quietMsMax = 30_000
 /** Who has a default number of copies. */
 const replicasDefault = 3
 
+type Problems = NonNullable<NodeStatus['problemDetails']>
+
 export interface PromiseWatch {
   start(): void
+  /** Whether the latest status of the node reports a problem with this health check. */
+  reports(node: SimulatedNode, check: string): boolean
   /**
    * What a node cries, or does not say, when everything is as it should be; null when each says what is true. `mayBeParked`: nobody has
    * handled again yet what queries had put aside.
@@ -29,6 +34,8 @@ export function createPromiseWatch(init: {
   readonly nodes: () => readonly SimulatedNode[]
   /** Those that belong to the cluster. */
   readonly present: () => readonly SimulatedNode[]
+  /** Some process has refused commands that wait for an operator. */
+  readonly hasRefusedCommands: () => boolean
   /** Wanted copies. */
   readonly replicas: () => number
   readonly violated: (text: string) => void
@@ -41,6 +48,30 @@ export function createPromiseWatch(init: {
   >()
   /** Since when two have been able to reach each other. */
   const linked = new Map<string, number>()
+
+  /** The latest answers of each process: about itself, and about the whole cluster. */
+  const answers = { own: new Map<RunningNode, Problems>(), cluster: new Map<RunningNode, Problems>() }
+  const underWay = { own: new Set<RunningNode>(), cluster: new Set<RunningNode>() }
+
+  /** Each process has at most one request of each kind under way. */
+  function askStatus(node: SimulatedNode, scope: 'own' | 'cluster'): void {
+    const { running } = node
+    if (running === undefined || node.state !== 'ready' || underWay[scope].has(running)) return
+    underWay[scope].add(running)
+    node
+      .call(({ api }) => api.status({ own: scope === 'own', brief: true }))
+      .then(
+        ({ problemDetails = [] }) => {
+          answers[scope].set(running, problemDetails)
+          if (scope === 'own' && node.running === running) checkMembers(node, problemDetails)
+        },
+        (error: unknown) => {
+          if (!isGlynError(error) || (node.running === running && node.state === 'ready'))
+            violated(`status fails on ${node.peerId}: ${String(error)}`)
+        },
+      )
+      .finally(() => underWay[scope].delete(running))
+  }
 
   const stateOf = ({ state }: SimulatedNode): 'serves' | 'down' | 'else' =>
     state === 'ready' ? 'serves' : state === 'down' || state === 'failed' ? 'down' : 'else'
@@ -65,31 +96,29 @@ export function createPromiseWatch(init: {
       }
   }
 
+  function checkMembers(node: SimulatedNode, problems: Problems): void {
+    note()
+    if (lasts(node, 'serves') < toldMsMax) return
+    for (const other of init.nodes()) {
+      const known = node.parts?.state().nodes.get(other.peerId)
+      if (other === node || known === undefined || known.state === 'removed') continue
+      // While another member still vouches for it, the problem is reported as a missing link.
+      const isTold = tells(problems, ['members', 'commands', 'links'], known.name)
+      // An older copy of its disk may run under its name.
+      const isDown = init.nodes().every(one => one.peerId !== other.peerId || lasts(one, 'down') > toldMsMax)
+      if (isDown && !isTold)
+        violated(
+          `${node.peerId} does not say that ${other.peerId} is down, but: ${problems.map(({ what }) => what).join('; ')}`,
+        )
+      const linkedMs = time.now() - (linked.get(`${node.peerId} ${other.peerId}`) ?? time.now())
+      if (linkedMs > quietMsMax && tells(problems, ['members'], other.peerId))
+        violated(`${node.peerId} reports that ${other.peerId} is gone, although it is reachable`)
+    }
+  }
+
   function look(): void {
     note()
-    for (const node of init.present()) {
-      const { running } = node
-      if (running === undefined || lasts(node, 'serves') < toldMsMax) continue
-      const problems = running.problems()
-      const members = running.parts.state().nodes
-      for (const other of init.nodes()) {
-        const known = members.get(other.peerId)
-        if (other === node || known === undefined || known.state === 'removed') continue
-        // For a moment somebody may still say that it works, and then it is the way to it that is missed.
-        const isTold = tells(problems, ['members', 'commands', 'links'], known.name)
-        // An older copy of its disk may run under its name.
-        const isDown = init
-          .nodes()
-          .every(one => one.peerId !== other.peerId || lasts(one, 'down') > toldMsMax)
-        if (isDown && !isTold)
-          violated(
-            `${node.peerId} does not say that ${other.peerId} is down, but: ${problems.map(({ text }) => text).join('; ')}`,
-          )
-        const linkedMs = time.now() - (linked.get(`${node.peerId} ${other.peerId}`) ?? time.now())
-        if (linkedMs > quietMsMax && tells(problems, ['members'], other.peerId))
-          violated(`${node.peerId} cries that ${other.peerId} is gone, which is there`)
-      }
-    }
+    for (const node of init.present()) askStatus(node, 'own')
     time.after(lookMs, look)
   }
 
@@ -102,30 +131,45 @@ export function createPromiseWatch(init: {
     const isShort = holding < init.replicas() && (hadMore || init.replicas() !== replicasDefault)
     return new Set([
       ...(Math.max(...clocks) - Math.min(...clocks) > 1000 ? ['clocks'] : []),
+      ...(init.hasRefusedCommands() ? ['process-commands'] : []),
       ...(isShort ? ['copies'] : []),
     ])
   }
 
   return {
     start: look,
+    reports: ({ running }, check) =>
+      running !== undefined && answers.own.get(running)?.some(({ promise }) => promise === check) === true,
     whatIsToldWrong({ mayBeParked }) {
       const wanted = expected()
-      for (const { peerId, running } of init.present()) {
-        const lost = (running?.problems() ?? []).filter(({ tone }) => tone === undefined)
-        const cried = lost.find(
-          ({ promise, id }) => !wanted.has(promise.name) && !(mayBeParked && id.endsWith(' parked')),
-        )
-        if (cried !== undefined) return `${peerId} still says: ${cried.text}`
-        const missing = [...wanted].find(name => lost.every(({ promise }) => promise.name !== name))
-        if (missing !== undefined) return `${peerId} does not say that a promise is broken: ${missing}`
-      }
-      return null
+      const wrong = init.present().flatMap(node => {
+        const { peerId, running } = node
+        const problems = running && answers.cluster.get(running)
+        const text =
+          problems === undefined ? 'has not answered status' : whatIsWrong(problems, wanted, mayBeParked)
+        if (text === null) return []
+        askStatus(node, 'cluster')
+        return [`${peerId} ${text}`]
+      })
+      // The next phase needs fresh answers.
+      if (wrong.length === 0) answers.cluster.clear()
+      return wrong[0] ?? null
     },
   }
 }
 
-const tells = (problems: readonly LastingProblem[], promises: readonly string[], name: string): boolean =>
+function whatIsWrong(problems: Problems, wanted: ReadonlySet<string>, mayBeParked: boolean): string | null {
+  const lost = problems.filter(({ isPassing }) => !isPassing)
+  const isParked = ({ promise, what, todo }: Problems[number]): boolean =>
+    promise === 'queries' && /parked|aside/.test(`${what} ${todo}`)
+  const unfounded = lost.find(problem => !wanted.has(problem.promise) && !(mayBeParked && isParked(problem)))
+  if (unfounded !== undefined) return `still reports (${unfounded.promise}): ${unfounded.what}`
+  const missing = [...wanted].find(name => lost.every(({ promise }) => promise !== name))
+  return missing === undefined ? null : `does not report that the health check ${missing} fails`
+}
+
+const tells = (problems: Problems, promises: readonly string[], name: string): boolean =>
   problems.some(
-    ({ promise, tone, what }) =>
-      tone === undefined && promises.includes(promise.name) && new RegExp(`\\b${name}\\b`).test(what),
+    ({ promise, isPassing, what }) =>
+      !isPassing && promises.includes(promise) && new RegExp(`\\b${name}\\b`).test(what),
   )

@@ -177,16 +177,6 @@ export class ReactionWatch {
     this.#calendarMs = dateMs
   }
 
-  /** What people are asked about now: instances that wait, each with the event that it is to be told first. */
-  asides(): readonly (PutAside & { readonly rows: readonly StoredEvent[] })[] {
-    const canon = this.#init.canon()
-    return [...this.#waiting.values()].flatMap(({ event: { aggregate, sequence, part = 1 }, ...aside }) => {
-      const row = canon.aggregate(aggregate)?.events[sequence - 1]
-      const rows = row === undefined ? [] : canon.toCurrent(row).filter(one => (one.part ?? 1) === part)
-      return rows.length === 0 ? [] : [{ ...aside, rows }]
-    })
-  }
-
   /** Who still needs this event, or this step of an instance, in words; null when nobody does. */
   whoLacks(stored: StoredEvent): string | null {
     const { aggregateType: type, aggregateId: id, partition } = stored

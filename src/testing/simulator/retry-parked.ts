@@ -1,6 +1,5 @@
 // When all is healed, people have what is parked handled again, on every node: nothing may be left then.
 import type { AnyQuery } from '../../query/define-query.ts'
-import type { ParkedOutcome } from '../../query/thread/parked-operations.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 
 const retryTimeoutMs = 30_000
@@ -15,9 +14,12 @@ export async function retryParked(init: {
   const parking = init.queries.filter(({ onError }) => onError === 'park')
   const retry = async ({ peerId, running }: SimulatedNode, { name }: AnyQuery): Promise<void> => {
     if (running === undefined) return
-    const ask = { kind: 'retry', timeoutMs: retryTimeoutMs } as const
     try {
-      const outcome = (await running.queries.ask(name, 'retry', { all: true }, ask)) as ParkedOutcome
+      const outcome = await running.api.queries.retryParked(
+        name,
+        { all: true },
+        { timeoutMs: retryTimeoutMs },
+      )
       const { handled, failed, counts } = outcome
       if (handled > 0) init.tell(`${peerId} handles ${handled} parked entries of query ${name} again`)
       if (failed.length + counts.failed + counts.held === 0) return

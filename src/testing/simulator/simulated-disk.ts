@@ -4,6 +4,8 @@
 import type { PaceLimits } from '../../cluster/disk-pace.ts'
 import { GlynError } from '../../core/errors.ts'
 import { removedEventType } from '../../core/system-types.ts'
+import type { KeyStore } from '../../store/key-store.ts'
+import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../store/memory/memory-store.ts'
 import { removalsOf } from '../../store/removed-events.ts'
 import { writeInstead } from '../../store/sent-blocks.ts'
@@ -37,9 +39,13 @@ export interface SimulatedDisk {
   readonly storageId: string
   /** What a crash would leave. */
   readonly durable: LocalStore
+  /** The encryption keys that a crash would leave. */
+  readonly keys: KeyStore
   health: DiskHealth
   /** For one process: what others opened before is dead. */
   open(process: SimulatedProcess): LocalStore
+  /** A write of keys takes one fsync, and is lost if the process dies before that. */
+  openKeys(process: SimulatedProcess): KeyStore
   /** The power goes: of what was under way a part may be durable, in order. */
   crash(): void
   /** What a snapshot of the volume holds, made at this moment. */
@@ -68,6 +74,8 @@ interface Waiting {
 export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
   const { time, dice } = init
   const durable = init.content ?? createMemoryStore({ storageId: init.storageId, blockCharacters })
+  const keys = createMemoryKeyStore()
+  const keyDice = dice.apart('keys')
   let health = healthyDisk
   /** The group whose fsync is under way, of the process that is. Empty again as soon as the disk is done with it. */
   let syncing: readonly Waiting[] = []
@@ -156,6 +164,26 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
     }
   }
 
+  function openKeys(process: SimulatedProcess): KeyStore {
+    /** Writes finish in the order in which they began. */
+    let busyUntilMs = 0
+    const synced = <T>(write: () => Promise<T>): Promise<T> =>
+      new Promise<T>((resolve, reject) => {
+        busyUntilMs = Math.max(busyUntilMs, time.now()) + keyDice.between(health.syncMsMin, health.syncMsMax)
+        time.after(busyUntilMs - time.now(), () =>
+          process.take(() => {
+            if (health.failure === 'none') write().then(resolve, reject)
+            else reject(failureOf(health.failure))
+          }),
+        )
+      })
+    return {
+      ...keys,
+      join: known => synced(() => keys.join(known)),
+      markTold: ids => synced(() => keys.markTold(ids)),
+    }
+  }
+
   function hardenSome(group: readonly Waiting[]): void {
     for (const { batch } of group.slice(0, dice.integer(0, group.length))) harden(batch).catch(init.onRefused)
   }
@@ -163,6 +191,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
   return {
     storageId: init.storageId,
     durable,
+    keys,
     get health() {
       return health
     },
@@ -170,6 +199,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
       health = next
     },
     open,
+    openKeys,
     crash() {
       generation += 1
       hardenSome(syncing)

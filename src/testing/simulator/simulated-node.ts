@@ -1,39 +1,44 @@
-// One machine of the simulation: a disk that stays, and the processes that come and go on it. It starts and stops as a real
-// node does, from the same parts; only the mesh, the disk, the clock and the dice are simulated.
+// One machine of the simulation: a disk that persists, and the processes that run on it one after the other. Each process is a production node,
+// built by `startNode` on a simulated mesh, disk and clock.
 
 import type { Database } from 'better-sqlite3'
-import { type ClusterSettings, checkMember, levelForCuts } from '../../cluster/cluster-state.ts'
+import type { GlynNode } from '../../api/glyn-node.ts'
+import type { ObjectStore } from '../../backup/archive/object-store.ts'
+import { type ClusterSettings, levelForCuts } from '../../cluster/cluster-state.ts'
 import type { CopyLimits } from '../../cluster/copying.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../../core/level.ts'
-import { silentLog } from '../../core/log.ts'
-import { createRpc } from '../../mesh/create-rpc.ts'
 import type { MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
-import type { Mesh } from '../../mesh/mesh.ts'
 import type { RaftTiming } from '../../partition/raft-engine.ts'
-import { readClusterSettings, readContacts, readHistory } from '../../platform/node-settings.ts'
+import type { DataDirectory } from '../../platform/data-directory.ts'
+import { readClusterSettings } from '../../platform/node-settings.ts'
 import type { AnyQuery } from '../../query/define-query.ts'
-import { createQueryHost, type QueryHost } from '../../query/query-host.ts'
 import type { AnyHandler } from '../../reaction/define-handler.ts'
 import type { AnyProcess } from '../../reaction/define-process.ts'
-import { formCluster, joinCluster, settle, waitsForOthers, waitUntil } from '../../runtime/enter-cluster.ts'
-import { eventSource } from '../../runtime/node-queries.ts'
-import { assembleNode } from '../../runtime/parts/assemble-node.ts'
+import type { NodeOptions } from '../../runtime/node-options.ts'
+import type { NodeInternals, NodePorts } from '../../runtime/node-ports.ts'
+import type { NodeTuning } from '../../runtime/node-tuning.ts'
 import type { NodeParts } from '../../runtime/parts/node-parts.ts'
-import { createCopies } from '../../runtime/removal/copies.ts'
-import { placesOfQueries } from '../../runtime/removal/holders.ts'
-import { startRemovals } from '../../runtime/removal/start-removals.ts'
+import { startNode } from '../../runtime/start-node.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { RaftWatch, WatchedReplica } from './raft-watch.ts'
-import { createRunningNode, type RunningNode } from './running-node.ts'
+import { createSeededPorts } from './seeded-ports.ts'
 import type { Dice } from './seeded-random.ts'
 import { createSimulatedDisk, type SimulatedDisk, simulatedPace } from './simulated-disk.ts'
+import { keyBytesOf } from './simulated-keys.ts'
 import { createSimulatedMesh } from './simulated-mesh.ts'
 import { createSimulatedProcess, type SimulatedProcess } from './simulated-process.ts'
 import { createSimulatedReadModels } from './simulated-read-models.ts'
 import type { Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
+
+/** A node that has started. Clients use `api`; the checks of the simulator may also inspect its parts. */
+export interface RunningNode extends NodeInternals {
+  readonly api: GlynNode
+  readonly clock: Clock
+}
 
 /** What a node shares with the others of its simulation. */
 export interface SimulatedWorld {
@@ -47,8 +52,6 @@ export interface SimulatedWorld {
   readonly queriesOf: (peerId: string) => readonly AnyQuery[]
   readonly handlersOf: (peerId: string) => readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
-  /** Some of these say that events are to go. */
-  readonly removes: boolean
   readonly settings: Omit<ClusterSettings, 'clusterId'>
   readonly timing: RaftTiming
   /** Clocks run so much faster or slower, at most. */
@@ -64,6 +67,12 @@ export interface SimulatedWorld {
   readonly entered: (peerId: string, cluster: ClusterSettings) => void
   /** A process ends, whyever. */
   readonly ends: (parts: NodeParts) => void
+  /** Additional options of a node. Called at each of its starts. */
+  readonly optionsOf?: (peerId: string) => Partial<NodeOptions>
+  /** Additional tuning of a node. Called at each of its starts. */
+  readonly tuningOf?: (peerId: string) => NodeTuning
+  /** Opens the archive or the key location for one process of a node. */
+  readonly openObjectStore?: (location: string, peerId: string, process: SimulatedProcess) => ObjectStore
 }
 
 export interface SimulatedNode {
@@ -99,8 +108,6 @@ export interface SimulatedNode {
   call<T>(action: (running: RunningNode) => Promise<T>): Promise<T>
 }
 
-const handOverTimeoutMs = 5000
-const finishTimeoutMs = 5000
 /** Short, so that a fault of some seconds is long enough. */
 const replacing = { byNameMs: 1500, backMs: 500 }
 /** Few: a seed has no time for many. */
@@ -136,7 +143,10 @@ export function createSimulatedNode(
     storageId,
     content: olderCopy?.content,
     onHardening: batch => world.watch.hardening(replica, batch),
-    onDurable: batch => world.watch.durable(replica, batch),
+    onDurable(batch) {
+      world.watch.durable(replica, batch)
+      if (Object.keys(batch.settings).length > 0) reportCluster()
+    },
     onRefused: error => world.violated(`the disk of ${peerId} refused a write: ${String(error)}`),
   })
   const replica: WatchedReplica = {
@@ -160,7 +170,11 @@ export function createSimulatedNode(
   let isGone = false
   /** By query. */
   const databases = new Map<string, Database>()
-  let closeAll: (() => Promise<void>) | undefined
+
+  function reportCluster(): void {
+    const settings = readClusterSettings(disk.durable)
+    if (settings !== undefined) world.entered(peerId, settings)
+  }
 
   function end(ending: SimulatedProcess, next: 'down' | 'failed'): void {
     if (process !== ending) return
@@ -185,159 +199,135 @@ export function createSimulatedNode(
     },
   })
 
-  async function run(
-    own: SimulatedProcess,
-    { bootstrap, expect }: { readonly bootstrap: readonly string[]; readonly expect: number | undefined },
-  ): Promise<void> {
+  function portsOf(own: SimulatedProcess): NodePorts {
     const { clock } = own
-    const random = dice.apart(`life ${incarnation}`).random
-    const store = disk.open(own)
-    const mesh: Mesh = createSimulatedMesh({
-      mesh: world.network.createMesh({ peerId, scope: world.settings.scope }),
-      process: own,
-      gossipDelaysMs: world.gossipDelaysMs,
-      silent: world.silent,
-      onSend(to, channel, frame) {
-        story.note(Math.round(time.now() * 1000) + frame.length)
-        if (channel !== 'rpc') world.watch.sent(replica, to, frame)
-      },
-      after: (delayMs, action) => void time.after(delayMs, action),
-    })
-    await mesh.start()
-    // Nobody refuses what is too old after a standstill: the promises must hold without that.
-    const rpc = createRpc({ mesh, clock })
-    let settings = readClusterSettings(store)
-    const aggregates = new Map(
-      world.aggregates.map(definition => [
-        definition.type,
-        { definition: withoutSubject(definition), definitionId: 'simulated' },
-      ]),
-    )
-    const assembled = assembleNode({
-      mesh,
-      rpc,
-      store,
+    const seeded = createSeededPorts({
       clock,
-      random,
-      log: silentLog,
-      timing: world.timing,
+      random: dice.apart(`life ${incarnation}`).random,
+      idRandom: dice.apart(`ids ${incarnation}`).random,
+    })
+    let assembled: NodeParts | undefined
+    return {
+      ...seeded,
+      clock,
+      claimSecret: 'simulated',
+      createClusterId: () => `cluster-of-${peerId}`,
+      createSubjectKey(subject, aggregate) {
+        const created = seeded.createSubjectKey(subject, aggregate)
+        return { ...created, key: keyBytesOf(created.id) }
+      },
+      async openDirectory() {
+        const store = disk.open(own)
+        return {
+          path: null,
+          databasePath: null,
+          // Only the libp2p mesh needs the private key.
+          identity: { peerId } as DataDirectory['identity'],
+          store,
+          keys: disk.openKeys(own),
+          keep: async () => {},
+          close: () => store.close(),
+        }
+      },
+      async startMesh() {
+        // A process that was killed while it started must not take the address of its successor.
+        await new Promise<void>(resolve => own.take(resolve))
+        const mesh = createSimulatedMesh({
+          mesh: world.network.createMesh({ peerId, scope: world.settings.scope }),
+          process: own,
+          gossipDelaysMs: world.gossipDelaysMs,
+          silent: world.silent,
+          onSend(to, channel, frame) {
+            story.note(Math.round(time.now() * 1000) + frame.length)
+            if (channel !== 'rpc') world.watch.sent(replica, to, frame)
+          },
+          after: (delayMs, action) => void time.after(delayMs, action),
+        })
+        await mesh.start()
+        return mesh
+      },
+      async openObjectStore(location) {
+        if (world.openObjectStore !== undefined) return world.openObjectStore(location, peerId, own)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `cannot open ${location}: this simulation has no object store`,
+        )
+      },
+      readModels: { directory: `/${storageId}`, connect: readModels.connect },
+      watchGroup: (partition, listener) =>
+        world.watch.listener(replica, partition, {
+          listener,
+          raft: () => assembled?.engine.group(partition),
+        }),
+      onAssembled(created) {
+        assembled = created
+        if (process === own) parts = created
+      },
+      onClosing: (error, cause) => onClosing(own, error, cause),
+    }
+  }
+
+  async function run(own: SimulatedProcess, entry: Pick<NodeOptions, 'bootstrap' | 'expect'>): Promise<void> {
+    const isSupported = ({ order }: AnyQuery): boolean => order === undefined || release !== olderRelease
+    const options: NodeOptions = {
       topic: world.settings.topic,
       scope: world.settings.scope,
+      partitions: world.settings.partitions,
+      replicas: world.settings.replicas,
+      ...(world.settings.replaceAfterMs === undefined
+        ? {}
+        : { replaceAfterMs: world.settings.replaceAfterMs }),
+      ...entry,
       name,
-      replacing,
-      release,
       role,
-      aggregates,
-      handlers: world.handlersOf(peerId),
-      processes: world.processes.map(definition => ({ definition, file: null })),
-      actorsMax: world.actorsMax,
-      copyLimits: world.copyLimits,
-      paceLimits: simulatedPace,
-      caughtUpEntriesMax: world.caughtUpEntriesMax,
-      claimSecret: 'simulated',
-      checkpointsPerPartMax,
-      settings: () => settings,
-      onFatal: error => onFatal(own, error),
-      onRemoved: error => onRemoved(own, error),
-      watch: (partition, listener) =>
-        world.watch.listener(replica, partition, { listener, raft: () => assembled.engine.group(partition) }),
-    })
-    parts = assembled
-    let queries: QueryHost | undefined
-    const closed = new AbortController()
-    closeAll = async () => {
-      closed.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping'))
-      await queries?.close()
-      await assembled.stop()
-      await mesh.stop()
-      await store.close()
-    }
-    await assembled.reactions.start()
-    assembled.start()
-    const options = { ...world.settings, role, bootstrap, expect, log: silentLog } as const
-    if (settings === undefined) {
-      if (waitsForOthers(options)) settings = await joinCluster(assembled, options, store)
-      settings ??= await formCluster(assembled, async () => `cluster-of-${peerId}`, options)
-    } else {
-      assembled.membership.learn(readContacts(store))
-      assembled.membership.greet(bootstrap)
-    }
-    const found = settings
-    world.entered(peerId, found)
-    assembled.startMembership()
-    await settle(assembled, found, { ...options, clock, release })
-    queries = createQueryHost({
-      queries: world
-        .queriesOf(peerId)
-        .filter(({ order }) => order === undefined || release !== olderRelease)
-        .map(held),
       dataDirectory: `/${storageId}`,
-      connect: readModels.connect,
-      source: eventSource(assembled, null),
-      clock,
-      log: silentLog,
-      history: readHistory(store, found.clusterId),
-    })
-    await queries.start()
-    const started = createRunningNode({
-      parts: assembled,
-      clock,
-      settings: found,
-      queries,
-      copies: createCopies({
-        ...{ self: peerId, rpc, clock, log: silentLog },
-        checkMember: from => checkMember(assembled.state(), from),
-      }),
-    })
-    running = started
-    if (world.removes)
-      startRemovals({
-        ...{
-          self: peerId,
-          rpc,
-          clock,
-          log: silentLog,
-          parts: assembled,
-          aggregates,
-          store,
-          closed: closed.signal,
-        },
-        here: {
-          queries: (partition, wanted) => placesOfQueries(started.queries, partition, wanted),
-          archive: () => null,
-        },
-        copies: started.copies,
-        consumers: async () => [],
-        consumersApi: { list: async () => [], parked: async () => [] },
-      })
+      timing: world.timing,
+      aggregates: world.aggregates,
+      queries: world.queriesOf(peerId).filter(isSupported).map(held),
+      handlers: world.handlersOf(peerId),
+      processes: world.processes,
+      onFatal: () => end(own, 'failed'),
+      onLeft: () => end(own, 'failed'),
+      ...world.optionsOf?.(peerId),
+    }
+    const { actorsMax, copyLimits, caughtUpEntriesMax } = world
+    const tuning: NodeTuning = {
+      release,
+      refusesLateRequests: false,
+      limits: {
+        replacing,
+        actorsMax,
+        copyLimits,
+        paceLimits: simulatedPace,
+        caughtUpEntriesMax,
+        checkpointsPerPartMax,
+      },
+      ...world.tuningOf?.(peerId),
+    }
+    reportCluster()
+    let internals: NodeInternals | undefined
+    const onStarted = (started: NodeInternals): void => {
+      internals = started
+    }
+    const api = await startNode(options, tuning, { ...portsOf(own), onStarted })
+    if (process !== own || state !== 'starting' || internals === undefined) return
+    running = { ...internals, api, clock: own.clock }
     state = 'ready'
     story.tell(`${peerId} is ready`)
   }
 
-  /** It answers nobody any more, and ends. */
-  function onRemoved(own: SimulatedProcess, error: Error): void {
+  function onClosing(own: SimulatedProcess, error: Error, cause: 'failed' | 'removed'): void {
     if (process !== own || isGone) return
-    story.tell(`${peerId} ends: ${error.message}`)
-    isGone = true
-    failure = error.message
-    state = 'stopping'
-    running = undefined
-    void closeAll?.().then(() => end(own, 'failed'))
-  }
-
-  function onFatal(own: SimulatedProcess, error: Error): void {
-    if (process !== own) return
     const isExpected =
+      cause === 'removed' ||
       hasCode(error, 'STORE_FULL', 'EVENT_STORE_ERROR') ||
       (olderCopy !== undefined && hasCode(error, 'STORE_OUTDATED'))
-    if (!isExpected) {
-      world.violated(`${peerId} stopped because of a broken invariant: ${error.message}`)
-    }
-    story.tell(`${peerId} stops by itself: ${error.message}`)
+    if (!isExpected) world.violated(`${peerId} stopped because of a broken invariant: ${error.message}`)
+    story.tell(`${peerId} ${cause === 'removed' ? 'ends' : 'stops by itself'}: ${error.message}`)
+    isGone = cause === 'removed'
     failure = error.message
     state = 'stopping'
     running = undefined
-    void closeAll?.().then(() => end(own, 'failed'))
   }
 
   return {
@@ -380,7 +370,7 @@ export function createSimulatedNode(
       state = 'starting'
       failure = undefined
       story.tell(`${peerId} starts`)
-      run(own, { bootstrap, expect }).catch((error: unknown) => {
+      run(own, { bootstrap, ...(expect === undefined ? {} : { expect }) }).catch((error: unknown) => {
         if (process !== own) return
         failure = error instanceof Error ? error.message : String(error)
         story.tell(`${peerId} cannot start: ${failure}`)
@@ -414,24 +404,17 @@ export function createSimulatedNode(
     },
     stop() {
       const own = process
-      const assembled = parts
-      const close = closeAll
-      if (own?.state !== 'running' || state !== 'ready' || assembled === undefined || close === undefined)
-        return
+      const api = running?.api
+      if (own?.state !== 'running' || state !== 'ready' || api === undefined) return
       story.tell(`${peerId} is told to stop`)
       state = 'stopping'
-      const leave = async (): Promise<void> => {
-        await assembled.reactions.drain()
-        await assembled.reconciler.handOver({ timeoutMs: handOverTimeoutMs })
-        const isFinished = (): boolean => assembled.host.pendingCount() + assembled.router.underWay() === 0
-        await waitUntil(isFinished, { clock: own.clock, timeoutMs: finishTimeoutMs })
-        await close()
-        story.tell(`${peerId} has stopped`)
-        end(own, 'down')
-      }
-      own.take(() => {
-        leave().catch((error: unknown) => world.violated(`${peerId} cannot stop: ${String(error)}`))
-      })
+      api.close().then(
+        () => {
+          if (process === own) story.tell(`${peerId} has stopped`)
+          end(own, 'down')
+        },
+        (error: unknown) => world.violated(`${peerId} cannot stop: ${String(error)}`),
+      )
     },
     call<T>(action: (running: RunningNode) => Promise<T>): Promise<T> {
       const own = process
@@ -448,9 +431,4 @@ export function createSimulatedNode(
       })
     },
   }
-}
-
-/** Ids of keys and what is made with them are random, and would make every run another one: data rest as they are here. */
-function withoutSubject({ subject: _, ...rest }: AnyAggregate): AnyAggregate {
-  return rest
 }

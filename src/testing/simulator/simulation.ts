@@ -23,6 +23,7 @@ import { type ClientHandle, createClient } from './client.ts'
 import { startClockJumps } from './clock-jumps.ts'
 import { type ConvergenceInit, whatDiffers, whatIsMissing } from './convergence.ts'
 import { createCutWatch } from './cut-watch.ts'
+import { refusedCommandsOf } from './dead-letters.ts'
 import { seeEndsThrough } from './end-phases.ts'
 import { createEndWatch } from './end-watch.ts'
 import { FeedReader, watchQuery } from './event-watch.ts'
@@ -145,7 +146,6 @@ export async function runSimulation(
       ),
     handlersOf: peerId => reactions.handlers(peerId),
     processes: reactions.processes(),
-    removes: ends.hasRules,
     settings: {
       topic: 'simulation',
       scope: 'simulation',
@@ -199,6 +199,7 @@ export async function runSimulation(
 
   const promises = createPromiseWatch({
     ...{ time, network, present, violated, nodes: () => [...fleet.nodes, ...fleet.copies] },
+    hasRefusedCommands: () => refusedCommandsOf(canon).length > 0,
     replicas: () => ready()[0]?.running?.parts.state().settings?.replicas ?? plan.replicas,
   })
   /** All is whole, and so the nodes say. */
@@ -223,6 +224,7 @@ export async function runSimulation(
     ...{ plan, dice, time, story, fleet, reactions, promises, victims, converging, violated, isViolated },
     queries: init.queries,
     handlers: init.handlers,
+    processes: init.processes,
     isCodeBroken: () => pluginsThrow > 0,
   })
   const { converge } = phases
@@ -316,6 +318,7 @@ export async function runSimulation(
         placeInOrder: () =>
           readers.map(({ place }) => place).find(place => orderOf(place ?? '') !== '') ?? null,
         nodes: ready,
+        disks: () => fleet.nodes.map(({ disk }) => disk),
         isOver: () => isEnding,
       })
     nemesis.start()

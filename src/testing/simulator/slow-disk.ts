@@ -28,6 +28,8 @@ export interface SlowDiskPhase {
 export function chooseSlowDisk(init: {
   readonly dice: Dice
   readonly story: Story
+  /** Whether the latest status of the node reports a problem with this health check. */
+  readonly reports: (node: SimulatedNode, check: string) => boolean
   readonly partitions: readonly number[]
   readonly nodes: readonly SimulatedNode[]
 }): SlowDiskPhase | undefined {
@@ -59,7 +61,7 @@ export function chooseSlowDisk(init: {
     whatIsWrong() {
       const led = partitions.filter(leads)
       if (led.length > 0) return `${peerId} leads partition ${led.join(', ')}`
-      const isTold = node.running?.problems().some(({ promise }) => promise.name === 'disk-speed') === true
+      const isTold = init.reports(node, 'disk-speed')
       return isTold ? null : `${peerId} does not say that its disk is slow`
     },
     repair() {

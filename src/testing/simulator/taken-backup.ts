@@ -1,11 +1,14 @@
 // What is known of a backup that the simulator has made: enough to judge the cluster that begins with it.
 import type { AggregateKey } from '../../core/command.ts'
 import type { Positions } from '../../core/position.ts'
+import type { KnownKeys } from '../../store/key-store.ts'
 import type { CommittedEntry } from './canon.ts'
 
 /** A backup, and what the simulation knew of its cluster. */
 export interface TakenBackup {
   readonly bytes: readonly Buffer[]
+  /** The encryption keys that are restored with it. */
+  readonly keys?: readonly KnownKeys[]
   readonly positions: Positions
   /** What is in it, in the order in which it was committed. */
   readonly entries: readonly CommittedEntry[]

@@ -1,0 +1,60 @@
+// An operator who retries the dead letters of handlers and processes. Only listed entries are retried, one by one, so an event that is neither
+// handled nor listed keeps the cluster from converging.
+import type { GlynNode } from '../../api/glyn-node.ts'
+import { isGlynError } from '../../core/errors.ts'
+import type { AnyHandler } from '../../reaction/define-handler.ts'
+import type { AnyProcess } from '../../reaction/define-process.ts'
+import { type RefusedCommands, refusedType } from '../../reaction/refused-commands.ts'
+import type { Canon } from './canon.ts'
+import type { Fleet } from './fleet.ts'
+import type { Dice } from './seeded-random.ts'
+
+const options = { timeoutMs: 3000 }
+
+/** The entries on the lists of all processes, according to what is committed. */
+export const refusedCommandsOf = (
+  canon: Canon,
+): readonly { readonly process: string; readonly entry: string }[] =>
+  [...canon.aggregates()]
+    .filter(({ key }) => key.type === refusedType)
+    .flatMap(({ key, states }) =>
+      Object.values(states.at(-1) as RefusedCommands).map(({ entry }) => ({ process: key.id, entry })),
+    )
+
+/** Returns a function that starts a round of retries, unless one is under way. */
+export function createDeadLetterRetries(init: {
+  readonly dice: Dice
+  readonly fleet: Pick<Fleet, 'ready'>
+  readonly handlers: readonly AnyHandler[]
+  readonly processes: readonly AnyProcess[]
+  readonly violated: (text: string) => void
+}): () => void {
+  const dice = init.dice.apart('dead letters')
+  const parking = init.handlers.filter(({ onError }) => onError === 'park')
+  let isUnderWay = false
+
+  async function retryListed({ handlers, processes }: GlynNode): Promise<void> {
+    for (const { name } of parking)
+      for (const { event, state } of await handlers.parked(name, options))
+        if (state === 'parked') await handlers.retryParked(name, { of: event }, options)
+    for (const { name } of init.processes)
+      for (const { entry, event } of await processes.refused(name, options))
+        if (event !== undefined) await processes.retryRefused(name, { of: entry }, options)
+  }
+
+  return () => {
+    const nodes = init.fleet.ready()
+    if (isUnderWay || nodes.length === 0 || parking.length + init.processes.length === 0) return
+    isUnderWay = true
+    dice
+      .pick(nodes)
+      .call(({ api }) => retryListed(api))
+      .catch((error: unknown) => {
+        // The next round repeats what the cluster could not do.
+        if (!isGlynError(error)) init.violated(`retrying dead letters failed: ${String(error)}`)
+      })
+      .finally(() => {
+        isUnderWay = false
+      })
+  }
+}
