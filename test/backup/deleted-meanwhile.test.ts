@@ -1,51 +1,54 @@
-// A backup or an export that begins after the members were asked, and before a deletion is written, holds nothing up. So it waits for the deletion.
-import { join } from 'node:path'
-import t, { type Test } from 'tap'
-import { restoreBackup } from '../../src/backup/restore-backup.ts'
+import t from 'tap'
+import { fillStore } from '../../src/backup/restore-backup.ts'
 import { silentLog } from '../../src/core/log.ts'
+import type { Rpc } from '../../src/mesh/rpc.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createLogApi, type LogApi } from '../../src/runtime/log-api.ts'
+import type { NodeParts } from '../../src/runtime/parts/node-parts.ts'
 import { backupFrom, createCopies } from '../../src/runtime/removal/copies.ts'
 import { startRemovals } from '../../src/runtime/removal/start-removals.ts'
-import { createMemoryCluster } from '../runtime/memory-cluster.ts'
-import { counter } from '../support/counter.ts'
-import { directoryOf } from '../support/directory-of.ts'
-import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
-import { serveNode } from './served-node.ts'
+import { atLevel, startMember } from '../support/steering.ts'
+import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 
 const settings = { clusterId: 'old', topic: 'test', scope: 'default', partitions: 1, replicas: 1 }
 
+/** The test runs its own instances of the deletion and the copies, so that it can pause them. Their methods need other names than the node's. */
+const rpcOf = ({ rpc }: NodeParts): Rpc => ({
+  serve: (method, handler) => rpc.serve(`test.${method}`, handler),
+  request: (peerId, method, ...rest) => rpc.request(peerId, `test.${method}`, ...rest),
+  close() {},
+})
+
 /** `gone` is deleted by its leader `a`. In the gap, `through` begins to read a copy; the rest of it is read afterwards. */
 async function copyInGap<Part>(
-  t: Test,
+  world: World,
   through: 'a' | 'b',
   copyOf: (api: LogApi) => AsyncIterable<Part>,
   { gapMs = 0, isUnnoticed = false } = {},
 ) {
-  const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })
   const closed = new AbortController()
-  t.teardown(() => {
-    closed.abort()
-    return cluster.stop()
-  })
-  const options = { aggregates: [counter], releaseLevel: 4 }
-  const nodes = [await cluster.start('a', options), await cluster.start('b', { ...options, role: 'query' })]
-  await eventually(() => nodes.every(({ parts }) => parts.state().level >= 4), 'the level has risen')
+  const options = { partitions: 1, replicas: 1 }
+  const nodes = [
+    await startMember(world, 'a', options, atLevel(4)),
+    await startMember(world, 'b', { ...options, role: 'query' }, atLevel(4)),
+  ]
+  await world.until(() => nodes.every(({ parts }) => parts.state().level >= 4), 'the level has risen')
   // More than an export reads at once.
   for (const id of [...Array(200).fill('gone'), 'left', 'early'])
-    await nodes[0]?.execute(id, { type: 'Add', data: { by: 1 } })
+    await nodes[0]?.execute('counter', id, { type: 'Add', data: { by: 1 } })
 
   let isWanted = false
   let skippedMs = 0
-  const clock = { ...systemClock, now: () => systemClock.now() + skippedMs }
+  const clock = { ...world.clock, now: () => world.clock.now() + skippedMs }
   /** The copy waits for its own node, or asks another. */
   const waiting = Promise.withResolvers<void>()
   let copy: AsyncIterator<Part> | undefined
   let first: Promise<IteratorResult<Part>> | undefined
   const apis = new Map<string, LogApi>()
   const [leader] = nodes.map(({ peerId: self, parts, store }) => {
-    const init = { self, rpc: parts.rpc, parts, clock, log: silentLog, closed: closed.signal }
+    const rpc = rpcOf(parts)
+    const init = { self, rpc, parts, clock, log: silentLog, closed: closed.signal }
     const copies = createCopies({
       ...{ ...init, checkMember() {} },
       clock: {
@@ -56,10 +59,10 @@ async function copyInGap<Part>(
         },
       },
       rpc: {
-        serve: parts.rpc.serve,
+        serve: rpc.serve,
         request(...all) {
           waiting.resolve()
-          return parts.rpc.request(...all)
+          return rpc.request(...all)
         },
       },
     })
@@ -85,66 +88,76 @@ async function copyInGap<Part>(
     leader?.deleteAggregate({ type: 'counter', id }, { timeoutMs })
   // The first deletion of a leader takes several attempts.
   await remove('early')
-  await eventually(() => (nodes[1]?.parts.feed.heads().get(1) ?? 0) > 201, 'b knows how far the log is')
+  await world.until(() => (nodes[1]?.parts.feed.heads().get(1) ?? 0) > 201, 'b knows how far the log is')
   isWanted = true
   const deletion = await remove('gone', 4000)
   const read: Part[] = []
   for (let next = await first; next?.done === false; next = await copy?.next()) read.push(next.value)
+  closed.abort()
+  for (const { peerId } of nodes) world.kill(peerId)
   return { read, deletion }
 }
 
 for (const through of ['a', 'b'] as const) {
-  t.test(`a backup through ${through} has the word of the deletion`, async t => {
-    const { read: bytes } = await copyInGap(t, through, api => api.backup())
-    const directory = join(directoryOf(t), 'restored')
-    const signal = AbortSignal.timeout(60_000)
-    await restoreBackup(ReadableStream.from(bytes), 'backup', directory, { log: silentLog, signal })
-    const { node } = await serveNode(t, directory, { partitions: 1 })
-    t.match(await node.loadEvents('counter', 'gone'), { length: 1, 0: { type: 'glyn.Removed' } })
-    await t.rejects(node.execute('counter', 'gone', { type: 'Add', data: { by: 1 } }), {
-      code: 'AGGREGATE_ENDED',
-    })
-    t.match(await node.loadAggregate('counter', 'left'), { sequence: 1 })
-  })
+  t.test(`a backup through ${through} has the tombstone of the deletion`, t =>
+    onVirtualTime(t, async world => {
+      const { read: bytes } = await copyInGap(world, through, api => api.backup())
+      await fillStore(ReadableStream.from(bytes), 'backup', {
+        store: world.diskOf('restored').store,
+        peerId: 'restored',
+        clusterId: '01900000-0000-7000-8000-000000000000',
+        timeMs: world.clock.wallTime(),
+        signal: new AbortController().signal,
+      })
+      const node = await startMember(world, 'restored', { partitions: 1 })
+      t.match(await node.loadEvents('counter', 'gone'), { length: 1, 0: { type: 'glyn.Removed' } })
+      await t.rejects(node.execute('counter', 'gone', { type: 'Add', data: { by: 1 } }), {
+        code: 'AGGREGATE_ENDED',
+      })
+      t.match(await node.loadAggregate('counter', 'left'), { sequence: 1 })
+    }),
+  )
 
-  t.test(`an export through ${through} does not have half of the aggregate`, async t => {
-    const { read: events } = await copyInGap(t, through, api =>
-      api.subscribe({ from: 'start', until: 'now' }),
-    )
-    t.same(
-      events.flatMap(({ type, aggregate }) => (type === 'Added' ? aggregate.id : [])),
-      ['left'],
-    )
-  })
+  t.test(`an export through ${through} does not have half of the aggregate`, t =>
+    onVirtualTime(t, async world => {
+      const { read: events } = await copyInGap(world, through, api =>
+        api.subscribe({ from: 'start', until: 'now' }),
+      )
+      t.same(
+        events.flatMap(({ type, aggregate }) => (type === 'Added' ? aggregate.id : [])),
+        ['left'],
+      )
+    }),
+  )
 }
 
-t.test(
-  'a deletion that takes long asks again, and waits for the backup that has begun meanwhile',
-  async t => {
-    const { deletion } = await copyInGap(t, 'b', api => api.backup(), { gapMs: 2100 })
+t.test('a deletion that takes long asks again, and waits for the backup that has begun meanwhile', t =>
+  onVirtualTime(t, async world => {
+    const { deletion } = await copyInGap(world, 'b', api => api.backup(), { gapMs: 2100 })
     t.match(deletion, { isDeleted: false, waitsFor: [{ text: 'a backup is being made', nodes: ['b'] }] })
-  },
+  }),
 )
 
-t.test('a backup that the deletion has not waited for fails instead of losing events', async t => {
-  await t.rejects(
-    copyInGap(t, 'b', api => api.backup(), { isUnnoticed: true }),
-    {
-      code: 'UNAVAILABLE',
-      message: /^counter\/gone was deleted during the backup.*Run the backup again/,
-    },
-  )
-})
+t.test('a backup that the deletion has not waited for fails instead of losing events', t =>
+  onVirtualTime(t, async world => {
+    await t.rejects(
+      copyInGap(world, 'b', api => api.backup(), { isUnnoticed: true }),
+      {
+        code: 'UNAVAILABLE',
+        message: /^counter\/gone was deleted during the backup.*Run the backup again/,
+      },
+    )
+  }),
+)
 
-t.test(
-  'an export that the deletion has not waited for fails instead of ending with half an aggregate',
-  async t => {
+t.test('an export that the deletion has not waited for fails instead of ending with half an aggregate', t =>
+  onVirtualTime(t, async world => {
     const exportOf = (api: LogApi) => api.subscribe({ from: 'start', until: 'now' })
-    await t.rejects(copyInGap(t, 'a', exportOf, { isUnnoticed: true }), {
+    await t.rejects(copyInGap(world, 'a', exportOf, { isUnnoticed: true }), {
       code: 'UNAVAILABLE',
       message: /^counter\/gone was deleted during the export/,
     })
-  },
+  }),
 )
 
 t.test('a copy begins with a warning when who has asked is gone, and asks nobody after a while', async t => {
@@ -174,34 +187,34 @@ t.test('a copy begins with a warning when who has asked is gone, and asks nobody
 })
 
 for (const what of ['backup', 'export'] as const)
-  t.test(`an aborted ${what} waits for no deletion`, async t => {
-    const cluster = createMemoryCluster({ partitions: 1, replicas: 1 })
-    t.teardown(() => cluster.stop())
-    const { parts } = await cluster.start('a', { aggregates: [counter] })
-    const aborting = new AbortController()
-    const copies = createCopies({
-      ...{ self: 'a', rpc: parts.rpc, checkMember() {} },
-      log: { ...silentLog, warn: () => void t.fail('nobody gets this copy') },
-      clock: {
-        ...systemClock,
-        after(ms, action) {
-          setImmediate(() => aborting.abort(new Error('not wanted any more')))
-          return systemClock.after(ms, () => {
-            t.fail('it has waited to the end')
-            action()
-          })
+  t.test(`an aborted ${what} waits for no deletion`, t =>
+    onVirtualTime(t, async world => {
+      const { parts } = await startMember(world, 'a', { partitions: 1, replicas: 1 })
+      const aborting = new AbortController()
+      const copies = createCopies({
+        ...{ self: 'a', rpc: rpcOf(parts), checkMember() {} },
+        log: { ...silentLog, warn: () => void t.fail('nobody gets this copy') },
+        clock: {
+          ...world.clock,
+          after(ms, action) {
+            world.clock.soon(() => aborting.abort(new Error('not wanted any more')))
+            return world.clock.after(ms, () => {
+              t.fail('it has waited to the end')
+              action()
+            })
+          },
         },
-      },
-    })
-    copies.list('a')
-    void copies.deleting(() => new Promise(() => {}))
-    const closed = new AbortController().signal
-    const api = createLogApi({
-      ...{ parts, clock: systemClock, closed, copies, settings },
-      ...{ elsewhere: null, followed: new Set() },
-    })
-    const { signal } = aborting
-    if (what === 'backup') await t.rejects(gather(api.backup({ signal })))
-    else t.same(await gather(api.subscribe({ from: 'start', until: 'now', signal })), [])
-    t.same(copies.list(), [])
-  })
+      })
+      copies.list('a')
+      void copies.deleting(() => new Promise(() => {}))
+      const closed = new AbortController().signal
+      const api = createLogApi({
+        ...{ parts, clock: world.clock, closed, copies, settings },
+        ...{ elsewhere: null, followed: new Set() },
+      })
+      const { signal } = aborting
+      if (what === 'backup') await t.rejects(gather(api.backup({ signal })))
+      else t.same(await gather(api.subscribe({ from: 'start', until: 'now', signal })), [])
+      t.same(copies.list(), [])
+    }),
+  )

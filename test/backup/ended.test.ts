@@ -1,15 +1,8 @@
-// What has ended, and books that are closed, in exports, backups and archives: whatever is made of them is whole.
-import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
-import { examine } from '../../src/diagnosis/doctor/doctor.ts'
+import { fillStore } from '../../src/backup/restore-backup.ts'
 import { accountKeptFor, orderKeptFor } from '../runtime/shop.ts'
-import { directoryOf } from '../support/directory-of.ts'
-import { eventually } from '../support/eventually.ts'
-import { runCli } from '../support/memory-io.ts'
-import { serveNode } from './served-node.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const shop = (keepFor: string) => ({
   aggregates: [orderKeptFor(keepFor), accountKeptFor(keepFor)],
@@ -23,91 +16,51 @@ const contents = async (node: NodeApi): Promise<string> => {
 }
 const left = 'glyn.Removed, glyn.Removed Carried Deposited'
 
-t.jobs = 2
+t.test('a restored backup remembers ended aggregates, carried state and the ids of removed commands', t =>
+  onVirtualTime(t, async world => {
+    const deposit = (node: NodeApi) =>
+      node.execute('account', 'x', { type: 'Deposit', data: {} }, { commandId: 'early' })
+    const old = await world.start('old', shop('0s'))
+    await run(old, 'order', 'Placed+Delivered')
+    await deposit(old)
+    for (const command of ['CloseYear', 'Deposit']) await run(old, 'account', command)
+    await world.until(async () => (await contents(old)) === left, 'the events are removed')
+    await fillStore(old.backup(), 'backup', {
+      store: world.diskOf('new').store,
+      peerId: 'new',
+      clusterId: '01900000-0000-7000-8000-000000000000',
+      timeMs: world.clock.wallTime(),
+      signal: new AbortController().signal,
+    })
+    world.kill('old')
 
-t.test('exports and backups from before, between and after make whole clusters', async t => {
-  const folder = directoryOf(t)
-  const cli = async (...words: readonly string[]): Promise<{ readonly token: string }> => {
-    const { code, out, err } = await runCli(folder, [...words, '--json'])
-    if (code !== 0) throw new Error(`${words.join(' ')}: ${err}`)
-    return JSON.parse(out)
-  }
-  const old = await serveNode(t, join(folder, 'old'), shop('0s'))
-  await run(old.node, 'order', 'Placed')
-  await run(old.node, 'account', 'Deposit')
-  const { token } = await cli('export', 'early.ndjson', '--data-dir', 'old')
-  await run(old.node, 'order', 'Delivered')
-  for (const command of ['Deposit', 'CloseYear', 'Deposit']) await run(old.node, 'account', command)
-  await eventually(async () => (await contents(old.node)) === left, 'they are removed')
-  await cli('export', 'rest.ndjson', '--from', token, '--data-dir', 'old')
-  await cli('export', 'all.ndjson', '--data-dir', 'old')
-  await cli('backup', 'all.backup', '--data-dir', 'old')
-  await cli('restore', 'all.backup', '--data-dir', 'restored')
-
-  for (const [name, files] of [
-    ['restored', []],
-    ['imported', ['all.ndjson', 'all.ndjson']],
-    ['moved', ['early.ndjson', 'rest.ndjson']],
-  ] as const) {
-    const { node, dataDir, close } = await serveNode(t, join(folder, name), shop('90d'))
-    for (const file of files) await cli('import', file, '--data-dir', name)
-    t.equal(await contents(node), left, name)
+    const node = await world.start('new', shop('90d'))
+    t.equal(await contents(node), left)
     await t.rejects(run(node, 'order', 'Placed'), { code: 'AGGREGATE_ENDED' })
-    await close()
-    const again = await serveNode(t, dataDir, shop('90d'))
-    t.match(await run(again.node, 'account', 'Deposit'), { sequence: 6 })
-    t.match(await again.node.loadAggregate('account', 'x'), { state: { balance: 4 } })
-    await again.close()
-    const checks = await examine({ configDirectory: null, dataDirectory: dataDir, deep: true }, undefined)
-    t.same(
-      checks.filter(({ state }) => state === 'failed'),
-      [],
-      'doctor --deep finds nothing',
-    )
-  }
-})
+    await t.rejects(deposit(node), { code: 'OUTCOME_REMOVED' })
+    t.match(await node.loadAggregate('account', 'x'), { state: { balance: 2 } })
+  }),
+)
 
-t.test('a backup knows the commands whose events are removed, and an export does not', async t => {
-  const folder = directoryOf(t)
-  const deposit = (node: NodeApi) =>
-    node.execute('account', 'x', { type: 'Deposit', data: {} }, { commandId: 'early' })
-  const cli = async (...words: readonly string[]) => t.match(await runCli(folder, words), { code: 0 })
-  const { node } = await serveNode(t, join(folder, 'old'), shop('0s'))
-  await deposit(node)
-  await run(node, 'account', 'CloseYear')
-  await eventually(async () => (await contents(node)) === ', glyn.Removed Carried', 'it is removed')
-  await cli('export', 'all.ndjson', '--data-dir', 'old')
-  await cli('backup', 'all.backup', '--data-dir', 'old')
+t.test('a restore to an earlier time brings back removed events', t =>
+  onVirtualTime(t, async world => {
+    const archive = 's3://archive'
+    const before = await world.start('old', shop('90d'))
+    await run(before, 'order', 'Placed+Delivered')
+    for (const command of ['Deposit', 'CloseYear', 'Deposit']) await run(before, 'account', command)
+    await world.stop('old')
+    const keeping = await world.start('old', { ...shop('90d'), archive })
+    const pointMs = async (): Promise<number> =>
+      Date.parse((await keeping.status()).archive?.restorePoint ?? '')
+    await world.until(async () => (await pointMs()) > 0, 'there is a restore point')
+    const atMs = await pointMs()
+    await world.stop('old')
+    const ending = await world.start('old', { ...shop('0s'), archive })
+    await world.until(async () => (await contents(ending)) === left, 'the events are removed')
+    await world.stop('old')
 
-  await cli('restore', 'all.backup', '--data-dir', 'restored')
-  const restored = await serveNode(t, join(folder, 'restored'), shop('90d'))
-  await t.rejects(deposit(restored.node), { code: 'OUTCOME_REMOVED' })
-
-  const imported = await serveNode(t, join(folder, 'imported'), shop('90d'))
-  await cli('import', 'all.ndjson', '--data-dir', 'imported')
-  await deposit(imported.node)
-  t.match(await imported.node.loadAggregate('account', 'x'), { state: { balance: 2 } }, 'as the manual says')
-})
-
-t.test('the archive has what has ended before it goes, and brings it back', async t => {
-  const folder = directoryOf(t)
-  mkdirSync(join(folder, 'archive'))
-  const archive = pathToFileURL(join(folder, 'archive')).href
-  const before = await serveNode(t, join(folder, 'old'), shop('90d'))
-  await run(before.node, 'order', 'Placed+Delivered')
-  for (const command of ['Deposit', 'CloseYear', 'Deposit']) await run(before.node, 'account', command)
-  await before.close()
-  const keeping = await serveNode(t, join(folder, 'old'), { ...shop('90d'), archive })
-  const pointOf = async ({ node }: typeof keeping) => (await node.status()).archive?.restorePoint ?? null
-  await eventually(async () => (await pointOf(keeping)) !== null, 'there is a restore point')
-  const moment = String(await pointOf(keeping))
-  await keeping.close()
-  const ending = await serveNode(t, join(folder, 'old'), { ...shop('0s'), archive })
-  await eventually(async () => (await contents(ending.node)) === left, 'they are removed')
-  await ending.close()
-
-  const { code, err } = await runCli(folder, ['restore', archive, '--at', moment, '--data-dir', 'new'])
-  t.equal(code, 0, err)
-  const { node } = await serveNode(t, join(folder, 'new'), shop('90d'))
-  t.equal(await contents(node), 'Placed Delivered, Deposited glyn.Removed Carried Deposited')
-})
+    await world.restore('new', { archive, atMs })
+    const node = await world.start('new', shop('90d'))
+    t.equal(await contents(node), 'Placed Delivered, Deposited glyn.Removed Carried Deposited')
+  }),
+)

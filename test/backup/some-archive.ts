@@ -10,7 +10,6 @@ import { silentLog } from '../../src/core/log.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import type { LogCopy } from '../../src/runtime/parts/log-copy.ts'
-import type { NodeParts } from '../../src/runtime/parts/node-parts.ts'
 import { added, logOf } from './some-log.ts'
 
 export const clusterId = '0199f0c1-7b7e-7c4c-9d5e-2b1f6a3c8d01'
@@ -125,26 +124,12 @@ export function startArchiver(
   })
 }
 
-/** That of a node in this process, which works when it is told to. */
-export function archiverOf(place: ObjectStore, parts: NodeParts): Archiver {
-  const known = parts.state().settings
-  if (known === undefined) throw new Error('it belongs to no cluster yet')
-  return startArchiver(place, growingLog(), {
-    copy: parts.logCopy,
-    restorePoints: parts.restorePoints,
-    isLeader: () => parts.controller.isLeader(),
-    heads: () => parts.feed.heads(),
-    partitions: parts.dataPartitions,
-    settings: () => known,
-  })
-}
-
 /** As `restore` reads it: everything is proven. */
 export async function restored(
   place: ObjectStore,
   { atMs = null, cluster }: { readonly atMs?: number | null; readonly cluster?: string } = {},
 ): Promise<BackupSummary> {
-  const signal = AbortSignal.timeout(60_000)
+  const { signal } = new AbortController()
   return await readToEnd(archiveAsBackup(place, { atMs, cluster, signal }), 'the archive', {})
 }
 

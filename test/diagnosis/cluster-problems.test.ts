@@ -1,5 +1,3 @@
-// Whichever node is asked, it knows what is wrong with the others, and who does not say so.
-import { join } from 'node:path'
 import t from 'tap'
 import { problemWords } from '../../src/api/problem-words.ts'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
@@ -8,12 +6,9 @@ import { silentLog } from '../../src/core/log.ts'
 import { createOthers, type Told, tellOnce } from '../../src/diagnosis/cluster-problems.ts'
 import { createProblemWatch } from '../../src/diagnosis/problem-watch.ts'
 import type { RpcHandler } from '../../src/mesh/rpc.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'
-import { directoryOf } from '../support/directory-of.ts'
-import { eventually } from '../support/eventually.ts'
-import { testTiming } from '../support/test-timing.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 import { archiving, query, sources, stateOf, node as storedNode } from './some-sources.ts'
 
 const peers = ['a', 'b', 'c', 'd', 'e']
@@ -169,46 +164,45 @@ t.test('a node answers members only, from one look a second', async t => {
   t.throws(() => answer('peer-x', new Uint8Array()), { code: 'UNAVAILABLE' })
 })
 
-t.test('two nodes: what fails on one of them is told on both', async t => {
-  const folder = directoryOf(t)
-  const options = { topic: 'test', partitions: 2, aggregates: [counter], timing: testTiming }
-  const first = await createNode({ ...options, name: 'one', dataDirectory: join(folder, 'one') })
-  t.teardown(() => first.close())
-  const second = await createNode({
-    ...options,
-    name: 'two',
-    dataDirectory: join(folder, 'two'),
-    bootstrap: first.addresses(),
-    handlers: [{ name: 'mails', handle() {} }],
-    queries: [
-      {
-        name: 'sum',
-        handle() {
-          throw new Error('no such table')
+t.test('both nodes report a failure on one of them', t =>
+  onVirtualTime(t, async world => {
+    const first = await world.start('one', { aggregates: [counter] })
+    const second = await world.start('two', {
+      aggregates: [counter],
+      handlers: [{ name: 'mails', handle() {} }],
+      queries: [
+        {
+          name: 'sum',
+          handle() {
+            throw new Error('no such table')
+          },
         },
-      },
-    ],
-  })
-  t.teardown(() => second.close())
-  await first.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
-  const isTold = async (node: typeof first, pattern: RegExp): Promise<boolean> =>
-    (await node.status()).problems.some(problem => pattern.test(problem))
-  await eventually(() => isTold(second, /^query sum .*no such table/), 'the one that has it')
-  await eventually(() => isTold(first, /^on two: query sum .*no such table/), 'the other one')
-  await eventually(
-    () => isTold(first, /^node one does not have handler mails, which others run: /),
-    'a file is missing',
-  )
-  const status = await first.status()
-  const [details] = status.problemDetails.filter(({ promise }) => promise === 'queries')
-  t.match(details, { nodes: [{ peerId: second.peerId, name: 'two' }], severity: 'warning', isPassing: false })
-  t.match(
-    problemWords(status, Date.now()).find(({ what }) => /^query sum/.test(what)),
-    { who: ['two'], todo: /./ },
-  )
-  t.notMatch((await first.status({ own: true })).problems, [/query sum/], 'what it sees itself')
-  t.match((await second.status({ own: true })).promises, [{}], 'with each promise')
-})
+      ],
+    })
+    await first.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
+    const isTold = async (node: typeof first, pattern: RegExp): Promise<boolean> =>
+      (await node.status()).problems.some(problem => pattern.test(problem))
+    await world.until(() => isTold(second, /^query sum .*no such table/), 'the one that has it')
+    await world.until(() => isTold(first, /^on two: query sum .*no such table/), 'the other one')
+    await world.until(
+      () => isTold(first, /^node one does not have handler mails, which others run: /),
+      'a file is missing',
+    )
+    const status = await first.status()
+    const [details] = status.problemDetails.filter(({ promise }) => promise === 'queries')
+    t.match(details, {
+      nodes: [{ peerId: second.peerId, name: 'two' }],
+      severity: 'warning',
+      isPassing: false,
+    })
+    t.match(
+      problemWords(status, world.clock.wallTime()).find(({ what }) => /^query sum/.test(what)),
+      { who: ['two'], todo: /./ },
+    )
+    t.notMatch((await first.status({ own: true })).problems, [/query sum/], 'what it sees itself')
+    t.match((await second.status({ own: true })).promises, [{}], 'with each promise')
+  }),
+)
 
 t.test('an archive that fails is told at once, as a loss after a minute', async t => {
   const clock = createManualClock()

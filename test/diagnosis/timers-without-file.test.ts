@@ -2,8 +2,8 @@
 import t from 'tap'
 import { after, send } from '../../src/reaction/actions.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { createPlace } from '../reaction/on-a-node.ts'
-import { eventually } from '../support/eventually.ts'
+import { deploy } from '../reaction/counter-node.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const reminders = (name: string) =>
   defineProcess({
@@ -15,36 +15,34 @@ const reminders = (name: string) =>
       aggregate.id === 'a' ? [after('1h', [send('counter', 'b', { type: 'Add', data: { by: 1 } })])] : [],
   })
 
-t.test('timers of a process that was renamed or deleted are told until it is back', async t => {
-  const place = createPlace(t)
-  const first = await place.start({ processes: [reminders('reminders')] })
-  await first.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
-  await eventually(async () => (await first.status()).reactions[0]?.timers === 1, 'the timer is set')
-  await first.close()
-  for (const processes of [[reminders('letters')], []]) {
-    const node = await place.start({ processes })
-    const pattern =
-      /^a timer of process reminders cannot fire: .*no file here defines that process: bring its file/
-    await eventually(
-      async () => (await node.status()).problems.some(text => pattern.test(text)),
-      'it is told',
-    )
-    await node.close()
-  }
-  const back = await place.start({ processes: [reminders('reminders')] })
-  await eventually(async () => (await back.status()).reactions[0]?.timers === 1, 'it is known again')
-  t.same((await back.status()).problems, [])
-  await back.close()
+t.test('status reports the timers of a renamed or deleted process until they have an owner', t =>
+  onVirtualTime(t, async world => {
+    const first = await deploy(world, { processes: [reminders('reminders')] })
+    await first.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
+    await world.until(async () => (await first.status()).reactions[0]?.timers === 1, 'the timer is set')
+    for (const processes of [[reminders('letters')], []]) {
+      const node = await deploy(world, { processes })
+      const pattern =
+        /^a timer of process reminders cannot fire: .*no file here defines that process: bring its file/
+      await world.until(
+        async () => (await node.status()).problems.some(text => pattern.test(text)),
+        'it is told',
+      )
+    }
+    const back = await deploy(world, { processes: [reminders('reminders')] })
+    await world.until(async () => (await back.status()).reactions[0]?.timers === 1, 'it is known again')
+    t.same((await back.status()).problems, [])
 
-  const node = await place.start({ processes: [reminders('letters')] })
-  const left = { kind: 'process', name: 'reminders', timers: 1, parked: 0 } as const
-  t.same(await node.leftBehind.list(), [left])
-  await t.rejects(node.leftBehind.drop('process', 'letters'), {
-    code: 'ENTITY_NOT_FOUND',
-    message: /left behind: process reminders$/,
-  })
-  t.same(await node.leftBehind.handOver('process', 'reminders', { to: 'letters' }), left)
-  await eventually(async () => (await node.status()).reactions[0]?.timers === 1, 'it has the timer now')
-  t.same((await node.status()).problems, [])
-  t.same(await node.leftBehind.list(), [])
-})
+    const node = await deploy(world, { processes: [reminders('letters')] })
+    const left = { kind: 'process', name: 'reminders', timers: 1, parked: 0 } as const
+    t.same(await node.leftBehind.list(), [left])
+    await t.rejects(node.leftBehind.drop('process', 'letters'), {
+      code: 'ENTITY_NOT_FOUND',
+      message: /left behind: process reminders$/,
+    })
+    t.same(await node.leftBehind.handOver('process', 'reminders', { to: 'letters' }), left)
+    await world.until(async () => (await node.status()).reactions[0]?.timers === 1, 'it has the timer now')
+    t.same((await node.status()).problems, [])
+    t.same(await node.leftBehind.list(), [])
+  }),
+)

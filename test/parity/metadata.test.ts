@@ -1,12 +1,12 @@
 // Metadata travel with a command into each of its events.
 import t from 'tap'
-import { bankAccount, deposit, eventually, open, startBank } from './bank-node.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { bankAccount, deposit, open, startBank } from './bank-node.ts'
 
-t.test(
-  'metadata of the command are those of its events, in the response, in history and for queries',
-  async t => {
+t.test('the metadata of a command appears in the response, the history and queries', t =>
+  onVirtualTime(t, async world => {
     const seen: unknown[] = []
-    const node = await startBank(t, {
+    const node = await startBank(world, {
       queries: [
         function audit(_id, events) {
           for (const { metadata } of events) seen.push(metadata)
@@ -23,16 +23,18 @@ t.test(
       events.map(event => event.metadata),
       [metadata, {}],
     )
-    await eventually(() => seen.length === 2, 'the query has seen both')
+    await world.until(() => seen.length === 2, 'the query has seen both')
     t.strictSame(seen, [metadata, {}])
-  },
+  }),
 )
 
-t.test('metadata that are no texts by name are refused', async t => {
-  const node = await startBank(t)
-  const metadata = { attempt: 1 } as unknown as Record<string, string>
-  await t.rejects(node.execute(bankAccount, 'acc-1', open, { metadata }), {
-    code: 'INVALID_ARGUMENT',
-    message: /metadata attempt is 1/,
-  })
-})
+t.test('metadata values must be strings', t =>
+  onVirtualTime(t, async world => {
+    const node = await startBank(world)
+    const metadata = { attempt: 1 } as unknown as Record<string, string>
+    await t.rejects(node.execute(bankAccount, 'acc-1', open, { metadata }), {
+      code: 'INVALID_ARGUMENT',
+      message: /metadata attempt is 1/,
+    })
+  }),
+)

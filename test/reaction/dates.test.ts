@@ -2,18 +2,16 @@
 import t from 'tap'
 import { after, at, cancel, send } from '../../src/reaction/actions.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { eventually } from '../support/eventually.ts'
-import { add, createPlace, reactionOf } from './on-a-node.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { deploy } from './counter-node.ts'
+import { add, reactionOf } from './on-a-node.ts'
 
-t.test(
-  'a new process sends what was due meanwhile, and nothing that a later event has cancelled',
-  async t => {
-    const place = createPlace(t)
-    const node = await place.start()
+t.test('a new process sends overdue commands, except those that a later event has cancelled', t =>
+  onVirtualTime(t, async world => {
+    const node = await deploy(world)
     for (const id of ['paid', 'unpaid', 'over']) await add(node, id)
     await Promise.all(Array.from({ length: 200 }, () => add(node, 'paid', 3)))
     await add(node, 'paid', 2)
-    await node.close()
     const deadline = defineProcess<object, { type: string; data: { by: number } }>({
       name: 'deadline',
       startFrom: 'beginning',
@@ -27,17 +25,17 @@ t.test(
         return [after('1ms', late, { since: event, late: '1h', name: 'pay' })]
       },
     })
-    const later = await place.start({ processes: [deadline] })
-    await eventually(
+    const later = await deploy(world, { processes: [deadline] })
+    await world.until(
       async () => (await later.loadAggregate('counter', 'late-unpaid')).sequence === 1,
       'it is sent',
     )
-    await eventually(async () => (await reactionOf(later, 'deadline'))?.timers === 0, 'no timer is left')
+    await world.until(async () => (await reactionOf(later, 'deadline'))?.timers === 0, 'no timer is left')
     for (const id of ['late-paid', 'late-over'])
       t.equal((await later.loadAggregate('counter', id)).sequence, 0, id)
     t.match(
-      place.lines.map(({ message }) => message).join('\n'),
+      world.logs.join('\n'),
       /process\/deadline: \S+Z was over when over heard of it, and nothing is sent/,
     )
-  },
+  }),
 )

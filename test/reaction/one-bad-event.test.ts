@@ -1,19 +1,21 @@
 // One event that nobody had thought of stops one thing: an instance of a process, or what a handler does about one aggregate.
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import t, { type Test } from 'tap'
+import t from 'tap'
+import type { GlynNode } from '../../src/api/glyn-node.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { systemClock } from '../../src/platform/system-clock.ts'
 import { after, cancel, send } from '../../src/reaction/actions.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
+import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { eventually } from '../support/eventually.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 import { testTiming } from '../support/test-timing.ts'
-import { createPlace } from './on-a-node.ts'
+import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
+import { deploy } from './counter-node.ts'
 
 type Command = { readonly type: string; readonly data: object }
 
@@ -25,12 +27,11 @@ const order = defineAggregate({
   apply: ({ seen }, { type }) => ({ seen: [...seen, type] }),
 })
 
-async function start(t: Test, reactions: Pick<Parameters<typeof createNode>[0], 'handlers' | 'processes'>) {
-  const node = await createNode({
-    ...{ topic: 'test', dataDirectory: null, partitions: 2, timing: testTiming, aggregates: [order] },
-    ...reactions,
-  })
-  t.teardown(() => node.close())
+async function start(world: World, reactions: Pick<NodeOptions, 'handlers' | 'processes'>) {
+  return driverOf(await deploy(world, { aggregates: [order], ...reactions }))
+}
+
+function driverOf(node: GlynNode) {
   return {
     node,
     say: (id: string, type: string, data: object = {}) => node.execute('order', id, { type, data }),
@@ -40,172 +41,182 @@ async function start(t: Test, reactions: Pick<Parameters<typeof createNode>[0], 
   }
 }
 
-t.test('an instance waits with its timers while the others go on, and is told in order', async t => {
-  let aheadMs = 0
-  t.intercept(systemClock, 'wallTime', { value: () => Date.now() + aheadMs })
-  let isCorrect = false
-  const payment = defineProcess<{ paid: boolean }>({
-    name: 'payment',
-    attempts: 1,
-    filter: { aggregateTypes: ['order'] },
-    correlate: ({ aggregate }) => aggregate.id,
-    emptyState: { paid: false },
-    react(_, { type, aggregate: { id }, data }) {
-      if (type === 'Placed')
-        return [after('2m', send('order', id, { type: 'Cancelled' }), { name: 'unpaid' })]
-      if (type !== 'Paid') return
-      const { method } = data as { method?: { name: string } }
-      if (!isCorrect && method === undefined) throw new Error('no method')
-      return { state: { paid: true }, do: [cancel('unpaid'), send('order', id, { type: 'Confirmed' })] }
-    },
-  })
-  const { node, say, seen, problems } = await start(t, { processes: [payment] })
-  await say('bad', 'Placed')
-  await say('bad', 'Paid')
-  for (const id of ['a', 'b', 'c']) await say(id, 'Paid', { method: { name: 'card' } })
-  for (const id of ['a', 'b', 'c'])
-    await eventually(async () => (await seen(id)) === 'Paid Confirmed', `${id} is confirmed`)
-  await eventually(async () => (await node.processes.refused('payment')).length === 1, 'it is listed')
-  t.match(await node.processes.refused('payment'), [
-    { instance: 'bad', aggregate: { type: 'order', id: 'bad' }, command: 'Paid', code: 'AGGREGATE_FAILED' },
-  ])
-  t.match(await problems(), [
-    /a command or an event of process payment was refused: .*processes refused payment/,
-  ])
-  aheadMs = 120_000
-  await eventually(async () => {
-    const { state } = await node.loadAggregate('glyn.process.payment', 'bad')
-    return (state as { waiting: unknown[] }).waiting.length === 2
-  }, 'the timer is due, and waits behind the payment')
-  t.match(await node.processes.retryRefused('payment', { all: true }), {
-    sent: 0,
-    refused: [{ instance: 'bad' }],
-  })
-  isCorrect = true
-  t.match(await node.processes.retryRefused('payment', { of: 'bad' }), { sent: 1, refused: [], left: 0 })
-  await eventually(async () => (await seen('bad')) === 'Placed Paid Confirmed', 'it goes on')
-  await eventually(async () => {
-    const { state } = await node.loadAggregate('glyn.process.payment', 'bad')
-    return !('waiting' in (state as object))
-  }, 'nothing waits')
-  t.equal(await seen('bad'), 'Placed Paid Confirmed', 'an order that was paid is not cancelled')
-  t.strictSame(await problems(), [])
-})
-
-t.test('what waits behind an event that is dropped is told, and may fail itself', async t => {
-  const echo = defineProcess({
-    name: 'echo',
-    attempts: 1,
-    filter: { aggregateTypes: ['order'], eventTypes: ['Placed', 'Broken'] },
-    correlate: ({ aggregate }) => aggregate.id,
-    emptyState: {},
-    react(_, { type, aggregate: { id } }) {
-      if (type === 'Broken') throw new Error('broken')
-      return [send('order', id, { type: 'Confirmed' })]
-    },
-  })
-  const { node, say, seen } = await start(t, { processes: [echo] })
-  for (const type of ['Broken', 'Placed', 'Broken', 'Placed']) await say('a', type)
-  const refused = async () => (await node.processes.refused('echo')).map(({ entry }) => entry).join(' ')
-  await eventually(async () => (await refused()) === '1.0/a', 'the first is listed')
-  await eventually(async () => {
-    const { state } = await node.loadAggregate('glyn.process.echo', 'a')
-    return (state as { waiting: unknown[] }).waiting.length === 4
-  }, 'the others wait behind it')
-  t.match(await node.processes.dropRefused('echo', { of: '1.0/a' }), { dropped: 1, left: 0 })
-  await eventually(async () => (await refused()) === '3.0/a', 'the second one is next')
-  t.match(await seen('a'), /^Broken Placed Broken Placed Confirmed$/, 'what lay between was told')
-  await node.processes.dropRefused('echo', { all: true })
-  await eventually(async () => /Confirmed Confirmed$/.test(await seen('a')), 'all is told')
-  t.equal(await refused(), '')
-})
-
-t.test('where correlate throws, the aggregate waits', async t => {
-  let isCorrect = false
-  const byCity = defineProcess({
-    name: 'by-city',
-    attempts: 1,
-    filter: { aggregateTypes: ['order'], eventTypes: ['Placed', 'Paid'] },
-    correlate({ data }) {
-      const { city } = data as { city?: string }
-      if (city === undefined && !isCorrect) throw new Error('no city')
-      return city ?? 'nowhere'
-    },
-    emptyState: {},
-    react: (_, { type, aggregate: { id } }) => [send('order', id, { type: `${type}Too` as 'Confirmed' })],
-  })
-  const { node, say, seen } = await start(t, { processes: [byCity] })
-  await say('a', 'Placed')
-  await say('a', 'Paid', { city: 'Bern' })
-  await say('b', 'Placed', { city: 'Bern' })
-  await eventually(async () => (await seen('b')) === 'Placed PlacedToo', 'another one goes on')
-  await eventually(async () => (await node.processes.refused('by-city')).length === 1, 'it is listed')
-  t.match(await node.processes.refused('by-city'), [{ entry: 'order/a/1', instance: '', command: 'Placed' }])
-  t.equal(await seen('a'), 'Placed Paid')
-  isCorrect = true
-  await node.processes.retryRefused('by-city', { of: 'a' })
-  await eventually(async () => /PlacedToo PaidToo$/.test(await seen('a')), 'both are told, in order')
-  await eventually(async () => (await node.processes.refused('by-city')).length === 0, 'it leaves the list')
-})
-
-t.test('a process goes on by itself when a node has its corrected code', async t => {
-  const place = createPlace(t)
-  const startWith = (isCorrect: boolean) => {
-    const cities = defineProcess({
-      ...{ name: 'cities', attempts: 1, emptyState: {}, filter: { eventTypes: ['Placed'] } },
+t.test('a failed instance and its timers wait while other instances continue', t =>
+  onVirtualTime(t, async world => {
+    let isCorrect = false
+    const payment = defineProcess<{ paid: boolean }>({
+      name: 'payment',
+      attempts: 1,
+      filter: { aggregateTypes: ['order'] },
       correlate: ({ aggregate }) => aggregate.id,
-      react(_, { aggregate: { id } }) {
-        if (!isCorrect) throw new Error('nobody had thought of it')
+      emptyState: { paid: false },
+      react(_, { type, aggregate: { id }, data }) {
+        if (type === 'Placed')
+          return [after('2m', send('order', id, { type: 'Cancelled' }), { name: 'unpaid' })]
+        if (type !== 'Paid') return
+        const { method } = data as { method?: { name: string } }
+        if (!isCorrect && method === undefined) throw new Error('no method')
+        return { state: { paid: true }, do: [cancel('unpaid'), send('order', id, { type: 'Confirmed' })] }
+      },
+    })
+    const { node, say, seen, problems } = await start(world, { processes: [payment] })
+    await say('bad', 'Placed')
+    await say('bad', 'Paid')
+    for (const id of ['a', 'b', 'c']) await say(id, 'Paid', { method: { name: 'card' } })
+    for (const id of ['a', 'b', 'c'])
+      await world.until(async () => (await seen(id)) === 'Paid Confirmed', `${id} is confirmed`)
+    await world.until(async () => (await node.processes.refused('payment')).length === 1, 'it is listed')
+    t.match(await node.processes.refused('payment'), [
+      { instance: 'bad', aggregate: { type: 'order', id: 'bad' }, command: 'Paid', code: 'AGGREGATE_FAILED' },
+    ])
+    t.match(await problems(), [
+      /a command or an event of process payment was refused: .*processes refused payment/,
+    ])
+    world.turnCalendar(120_000)
+    await world.until(async () => {
+      const { state } = await node.loadAggregate('glyn.process.payment', 'bad')
+      return (state as { waiting: unknown[] }).waiting.length === 2
+    }, 'the timer is due, and waits behind the payment')
+    t.match(await node.processes.retryRefused('payment', { all: true }), {
+      sent: 0,
+      refused: [{ instance: 'bad' }],
+    })
+    isCorrect = true
+    t.match(await node.processes.retryRefused('payment', { of: 'bad' }), { sent: 1, refused: [], left: 0 })
+    await world.until(async () => (await seen('bad')) === 'Placed Paid Confirmed', 'it goes on')
+    await world.until(async () => {
+      const { state } = await node.loadAggregate('glyn.process.payment', 'bad')
+      return !('waiting' in (state as object))
+    }, 'nothing waits')
+    t.equal(await seen('bad'), 'Placed Paid Confirmed', 'an order that was paid is not cancelled')
+    t.strictSame(await problems(), [])
+  }),
+)
+
+t.test('events behind a dropped event are delivered, and may fail too', t =>
+  onVirtualTime(t, async world => {
+    const echo = defineProcess({
+      name: 'echo',
+      attempts: 1,
+      filter: { aggregateTypes: ['order'], eventTypes: ['Placed', 'Broken'] },
+      correlate: ({ aggregate }) => aggregate.id,
+      emptyState: {},
+      react(_, { type, aggregate: { id } }) {
+        if (type === 'Broken') throw new Error('broken')
         return [send('order', id, { type: 'Confirmed' })]
       },
     })
-    return place.start({ aggregates: [order], processes: [cities] })
-  }
-  const first = await startWith(false)
-  await first.execute('order', 'a', { type: 'Placed', data: {} })
-  await eventually(async () => (await first.processes.refused('cities')).length === 1, 'it is listed')
-  t.match(await first.processes.refused('cities'), [{ event: 'order/a/1', entry: '1.0/a' }])
-  await first.close()
-  const second = await startWith(true)
-  await eventually(async () => (await second.loadAggregate('order', 'a')).sequence === 2, 'it is confirmed')
-  await eventually(
-    async () => (await second.processes.refused('cities')).length === 0,
-    'nobody had to decide',
-  )
-})
+    const { node, say, seen } = await start(world, { processes: [echo] })
+    for (const type of ['Broken', 'Placed', 'Broken', 'Placed']) await say('a', type)
+    const refused = async () => (await node.processes.refused('echo')).map(({ entry }) => entry).join(' ')
+    await world.until(async () => (await refused()) === '1.0/a', 'the first is listed')
+    await world.until(async () => {
+      const { state } = await node.loadAggregate('glyn.process.echo', 'a')
+      return (state as { waiting: unknown[] }).waiting.length === 4
+    }, 'the others wait behind it')
+    t.match(await node.processes.dropRefused('echo', { of: '1.0/a' }), { dropped: 1, left: 0 })
+    await world.until(async () => (await refused()) === '3.0/a', 'the second one is next')
+    t.match(await seen('a'), /^Broken Placed Broken Placed Confirmed$/, 'what lay between was told')
+    await node.processes.dropRefused('echo', { all: true })
+    await world.until(async () => /Confirmed Confirmed$/.test(await seen('a')), 'all is told')
+    t.equal(await refused(), '')
+  }),
+)
 
-t.test('a target that throws holds up nobody else', async t => {
-  const broken = defineAggregate({
-    type: 'stock',
-    emptyState: {},
-    events: ['Taken'],
-    handle() {
-      throw new Error('the shelf is broken')
-    },
-    apply: state => state,
-  })
-  const take = defineProcess({
-    name: 'take',
-    filter: { aggregateTypes: ['order'], eventTypes: ['Placed'] },
-    correlate: ({ aggregate }) => aggregate.id,
-    emptyState: {},
-    react: (_, { aggregate: { id } }) => [
-      id.startsWith('x')
-        ? send(broken, 's', { type: 'Take' } as never)
-        : send('order', id, { type: 'Confirmed' }),
-    ],
-  })
-  const node = await createNode({
-    ...{ topic: 'test', dataDirectory: null, partitions: 1, timing: testTiming },
-    ...{ aggregates: [order, broken], processes: [take] },
-  })
-  t.teardown(() => node.close())
-  // More than a page, and more than are told at the same time.
-  const ids = Array.from({ length: 250 }, (_, place) => `x${place}`)
-  await Promise.all([...ids, 'a'].map(id => node.execute('order', id, { type: 'Placed', data: {} })))
-  const isDone = async (): Promise<boolean> => (await node.loadAggregate('order', 'a')).sequence === 2
-  await eventually(isDone, 'the one behind them is confirmed')
-})
+t.test('an aggregate waits when correlate throws', t =>
+  onVirtualTime(t, async world => {
+    let isCorrect = false
+    const byCity = defineProcess({
+      name: 'by-city',
+      attempts: 1,
+      filter: { aggregateTypes: ['order'], eventTypes: ['Placed', 'Paid'] },
+      correlate({ data }) {
+        const { city } = data as { city?: string }
+        if (city === undefined && !isCorrect) throw new Error('no city')
+        return city ?? 'nowhere'
+      },
+      emptyState: {},
+      react: (_, { type, aggregate: { id } }) => [send('order', id, { type: `${type}Too` as 'Confirmed' })],
+    })
+    const { node, say, seen } = await start(world, { processes: [byCity] })
+    await say('a', 'Placed')
+    await say('a', 'Paid', { city: 'Bern' })
+    await say('b', 'Placed', { city: 'Bern' })
+    await world.until(async () => (await seen('b')) === 'Placed PlacedToo', 'another one goes on')
+    await world.until(async () => (await node.processes.refused('by-city')).length === 1, 'it is listed')
+    t.match(await node.processes.refused('by-city'), [
+      { entry: 'order/a/1', instance: '', command: 'Placed' },
+    ])
+    t.equal(await seen('a'), 'Placed Paid')
+    isCorrect = true
+    await node.processes.retryRefused('by-city', { of: 'a' })
+    await world.until(async () => /PlacedToo PaidToo$/.test(await seen('a')), 'both are told, in order')
+    await world.until(
+      async () => (await node.processes.refused('by-city')).length === 0,
+      'it leaves the list',
+    )
+  }),
+)
+
+t.test('a process resumes automatically when its code is fixed', t =>
+  onVirtualTime(t, async world => {
+    const startWith = (isCorrect: boolean) => {
+      const cities = defineProcess({
+        ...{ name: 'cities', attempts: 1, emptyState: {}, filter: { eventTypes: ['Placed'] } },
+        correlate: ({ aggregate }) => aggregate.id,
+        react(_, { aggregate: { id } }) {
+          if (!isCorrect) throw new Error('nobody had thought of it')
+          return [send('order', id, { type: 'Confirmed' })]
+        },
+      })
+      return deploy(world, { aggregates: [order], processes: [cities] })
+    }
+    const first = await startWith(false)
+    await first.execute('order', 'a', { type: 'Placed', data: {} })
+    await world.until(async () => (await first.processes.refused('cities')).length === 1, 'it is listed')
+    t.match(await first.processes.refused('cities'), [{ event: 'order/a/1', entry: '1.0/a' }])
+    const second = await startWith(true)
+    await world.until(
+      async () => (await second.loadAggregate('order', 'a')).sequence === 2,
+      'it is confirmed',
+    )
+    await world.until(
+      async () => (await second.processes.refused('cities')).length === 0,
+      'nobody had to decide',
+    )
+  }),
+)
+
+t.test('a target that throws does not block other instances', t =>
+  onVirtualTime(t, async world => {
+    const broken = defineAggregate({
+      type: 'stock',
+      emptyState: {},
+      events: ['Taken'],
+      handle() {
+        throw new Error('the shelf is broken')
+      },
+      apply: state => state,
+    })
+    const take = defineProcess({
+      name: 'take',
+      filter: { aggregateTypes: ['order'], eventTypes: ['Placed'] },
+      correlate: ({ aggregate }) => aggregate.id,
+      emptyState: {},
+      react: (_, { aggregate: { id } }) => [
+        id.startsWith('x')
+          ? send(broken, 's', { type: 'Take' } as never)
+          : send('order', id, { type: 'Confirmed' }),
+      ],
+    })
+    const node = await deploy(world, { partitions: 1, aggregates: [order, broken], processes: [take] })
+    // More than a page, and more than are told at the same time.
+    const ids = Array.from({ length: 250 }, (_, place) => `x${place}`)
+    await Promise.all([...ids, 'a'].map(id => node.execute('order', id, { type: 'Placed', data: {} })))
+    const isDone = async (): Promise<boolean> => (await node.loadAggregate('order', 'a')).sequence === 2
+    await t.resolves(world.until(isDone, 'the last order is confirmed'))
+  }),
+)
 
 t.test('a handler with one bad address sends all other mail', async t => {
   const sent: string[] = []
@@ -219,7 +230,17 @@ t.test('a handler with one bad address sends all other mail', async t => {
       sent.push(id)
     },
   })
-  const { node, say, problems } = await start(t, { handlers: [mail] })
+  // The command line needs a real socket, so this node runs on the real clock.
+  const node = await createNode({
+    topic: 'test',
+    dataDirectory: null,
+    partitions: 2,
+    timing: testTiming,
+    aggregates: [order],
+    handlers: [mail],
+  })
+  t.teardown(() => node.close())
+  const { say, problems } = driverOf(node)
   await say('bad', 'Placed')
   await say('bad', 'Paid')
   for (const id of ['a', 'b', 'c']) await say(id, 'Placed')

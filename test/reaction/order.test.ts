@@ -2,10 +2,9 @@
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { eventually } from '../support/eventually.ts'
-import { add, createPlace, reactionOf } from './on-a-node.ts'
-
-t.setTimeout(120_000)
+import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { deploy } from './counter-node.ts'
+import { add, reactionOf } from './on-a-node.ts'
 
 /** Remembers what it was told. `correlate` throws for an event that adds `bad`. */
 const listing = (bad: number | null) =>
@@ -21,26 +20,22 @@ const listing = (bad: number | null) =>
     react: (state, event) => ({ state: [...state, (event.data as { by: number }).by] }),
   })
 
-t.test(
-  'what correlate throws at comes before later events of its aggregate, when that is corrected',
-  async t => {
-    const place = createPlace(t)
-    const first = await place.start({ partitions: 1 })
+t.test('an event that correlate threw on is delivered before later events once the code is fixed', t =>
+  onVirtualTime(t, async world => {
+    const first = await deploy(world, { partitions: 1 })
     for (const by of [1, 2, 3]) await add(first, 'a', by)
     await add(first, 'b', 1)
-    await first.close()
 
     const told = async (node: NodeApi, id: string) => {
       const { state } = await node.loadAggregate('glyn.process.listing', id)
       return (state as { readonly state: readonly number[] }).state
     }
-    const second = await place.start({ partitions: 1, processes: [listing(2)] })
-    await eventually(async () => (await told(second, 'b')).length === 1, 'others go on')
+    const second = await deploy(world, { partitions: 1, processes: [listing(2)] })
+    await world.until(async () => (await told(second, 'b')).length === 1, 'others go on')
     t.match(await reactionOf(second, 'listing'), { lastError: { message: '2 is not known' } })
-    await second.close()
 
-    const third = await place.start({ partitions: 1, processes: [listing(null)] })
-    await eventually(async () => (await told(third, 'a')).length === 3, 'all is told')
+    const third = await deploy(world, { partitions: 1, processes: [listing(null)] })
+    await world.until(async () => (await told(third, 'a')).length === 3, 'all is told')
     t.strictSame(await told(third, 'a'), [1, 2, 3])
-  },
+  }),
 )

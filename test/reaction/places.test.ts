@@ -5,15 +5,13 @@ import { silentLog } from '../../src/core/log.ts'
 import type { Outcome } from '../../src/core/outcome.ts'
 import { checkpointKey, emptyCheckpoint } from '../../src/reaction/checkpoint-aggregate.ts'
 import { createCheckpointer } from '../../src/reaction/checkpointer.ts'
-import type { Pulled } from '../../src/reaction/consumer-partition.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import type { ReactionEnvironment, ReactionPlaces } from '../../src/reaction/reaction.ts'
 import { createReactionPlaces } from '../../src/runtime/parts/reaction-places.ts'
 import type { StoreBatch } from '../../src/store/store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster } from '../runtime/memory-cluster.ts'
-import { settle } from '../runtime/settle.ts'
-import { eventually } from '../support/eventually.ts'
+import { add, leaderOf, required, startCluster } from '../support/steering.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 type Served = (from: string, body: Uint8Array) => Promise<Uint8Array> | Uint8Array
 
@@ -122,53 +120,42 @@ t.test('a voter that is busy may have the only note, and is asked again', async 
   t.strictSame(await b.places.kept(1), {}, 'but not for ever: what the log has is repeated')
 })
 
-t.test('a new leader does not do again what was done', async t => {
-  const cluster = createMemoryCluster({ partitions: 1 })
-  t.teardown(() => cluster.stop())
-  const handled: string[] = []
-  const mail = defineHandler({
-    name: 'mail',
-    startFrom: 'beginning',
-    handle: event => void handled.push(event.id),
-  })
-  for (const name of ['a', 'b', 'c']) await cluster.start(name, { handlers: [mail] })
-  await settle(cluster)
-  const leader = () => cluster.nodes.find(({ parts }) => parts.engine.status(1)?.canServe === true)
-  await eventually(() => leader()?.parts.engine.status(1)?.configuration.voters.length === 3, 'three voters')
-  await leader()?.execute('one', { type: 'Add', data: { by: 1 } })
-  await eventually(
-    () => cluster.nodes.every(({ store }) => /"handler\/mail"/.test(store.settings().get('places/1') ?? '')),
-    'every voter has the place',
-  )
-  // A program outside has the same promise, and at once.
-  const consumer = {
-    ...{ name: 'invoices', generation: 1, from: 'start', start: '', filter: {}, maxAttempts: 3, created: '' },
-  }
-  const pull = async (): Promise<Pulled | undefined> => {
-    let pulled: Pulled | undefined
-    await eventually(async () => {
-      pulled = await leader()?.parts.reactions.consumers.pull(consumer, { max: 10, leaseMs: 60_000 })
-      return pulled !== undefined
-    }, 'the consumer gets an event')
-    return pulled
-  }
-  const first = await pull()
-  const lease = first?.lease ?? ''
-  await leader()?.parts.reactions.consumers.settle(1, {
-    ...{ name: 'invoices', lease, settlement: { type: 'ack' } },
-  })
-  const log = leader()?.store.readPartition(1, { afterIndex: 0, throughIndex: 100, limit: 100 })
-  t.equal(log?.events.length, 1, 'and the log has nothing but the event')
-  leader()?.crash()
-  await cluster.nodes[0]?.execute('two', { type: 'Add', data: { by: 1 } })
-  await eventually(() => handled.includes('counter/two/1'), 'the next one is handled')
-  t.strictSame(handled, ['counter/one/1', 'counter/two/1'])
-  t.match(
-    (await pull())?.rows,
-    [{ aggregateId: 'two', sequence: 1 }],
-    'nor does what was acknowledged come again',
-  )
-})
+t.test('a new leader does not repeat finished work', t =>
+  onVirtualTime(t, async world => {
+    const handled: string[] = []
+    const mail = defineHandler({
+      name: 'mail',
+      startFrom: 'beginning',
+      handle: event => void handled.push(event.id),
+    })
+    const nodes = await startCluster(world, 3, { partitions: 1, handlers: [mail] })
+    const leader = required(leaderOf(world, 1))
+    await leader.consumers.create('invoices', { from: 'start' })
+    const countEvents = (): number =>
+      leader.store.readPartition(1, { afterIndex: 0, throughIndex: 100, limit: 100 }).events.length
+    const before = countEvents()
+    await leader.execute('counter', 'one', add(1))
+    await world.until(
+      () => nodes.every(({ store }) => /"handler\/mail"/.test(store.settings().get('places/1') ?? '')),
+      'every voter has the checkpoint',
+    )
+    // The acknowledgement of a consumer is replicated before it returns.
+    const { lease } = await leader.consumers.pull('invoices')
+    await leader.consumers.ack('invoices', lease ?? '')
+    t.equal(countEvents(), before + 1, 'the log has grown by the event only')
+    world.kill(leader.peerId)
+    const survivor = required(world.nodes()[0])
+    await survivor.execute('counter', 'two', add(1))
+    await world.until(() => handled.includes('counter/two/1'), 'the next event is handled')
+    t.strictSame(handled, ['counter/one/1', 'counter/two/1'])
+    const { events } = await survivor.consumers.pull('invoices')
+    t.strictSame(
+      events.map(({ id }) => id),
+      ['counter/two/1'],
+      'an acknowledged event is not redelivered',
+    )
+  }),
+)
 
 t.test('what cannot be kept beside the log goes into it', async t => {
   const clock = createManualClock()

@@ -15,6 +15,8 @@ import type { ReactionEnvironment } from '../../src/reaction/reaction.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { eventually } from '../support/eventually.ts'
 import { runCli } from '../support/memory-io.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { deploy } from './counter-node.ts'
 import { createPlace, reactionOf } from './on-a-node.ts'
 
 /** Takes only what is known, and no more than ten. */
@@ -52,7 +54,111 @@ const happen = (node: NodeApi, id: string, type: string) => node.execute('order'
 const sequenceOf = async (node: NodeApi, id: string): Promise<number> =>
   (await node.loadAggregate('box', id)).sequence
 
-t.test('a command that is refused waits for somebody, also after a restart', async t => {
+t.test('a rejection is listed only if it is a programming error that the process does not act on', t =>
+  onVirtualTime(t, async world => {
+    const strict = defineAggregate({
+      type: 'box',
+      emptyState: 0,
+      commands: { Put: undefined },
+      handle: () => reject('full', 'it is full'),
+      apply: (state: number) => state,
+    })
+    const told: string[] = []
+    const node = await deploy(world, {
+      aggregates: [order, strict],
+      processes: [
+        {
+          ...packing,
+          rejected(_state, { code, aggregate }) {
+            told.push(code)
+            return aggregate.id === 'acts' ? { state: { code } } : []
+          },
+        },
+      ],
+    })
+    await happen(node, 'quiet', 'Put')
+    await happen(node, 'acts', 'Ptu')
+    await happen(node, 'quiet', 'Ptu')
+    await world.until(async () => (await reactionOf(node, 'packing'))?.refused === 1, 'one is left')
+    await world.until(() => told.length === 3, 'all are told')
+    t.match(await node.processes.refused('packing'), [{ instance: 'quiet', code: 'UNKNOWN_COMMAND' }])
+  }),
+)
+
+t.test('an event for an instance that has ended is skipped and logged', t =>
+  onVirtualTime(t, async world => {
+    const node = await deploy(world, { aggregates: [order, box(['Put'])], processes: [packing] })
+    await happen(node, 'o-1', 'Closed')
+    await happen(node, 'o-1', 'Put')
+    await world.until(async () => (await reactionOf(node, 'packing'))?.passedOver === 1, 'it is counted')
+    t.equal(await sequenceOf(node, 'o-1'), 0)
+    t.match(
+      world.logs.filter(line => line.includes('restartOn')),
+      [/ info .*packing: instance o-1 has ended, and Put \(order\/o-1\/2\) is passed over/],
+    )
+  }),
+)
+
+t.test('restartOn selects the events that restart an instance', t =>
+  onVirtualTime(t, async world => {
+    const restarting = { ...packing, restartOn: ({ type }: { readonly type: string }) => type === 'Put' }
+    const node = await deploy(world, { aggregates: [order, box(['Put', 'More'])], processes: [restarting] })
+    for (const type of ['Put', 'Closed', 'More', 'Put', 'More']) await happen(node, 'o-1', type)
+    await world.until(async () => (await sequenceOf(node, 'o-1')) === 3, 'its second life has its commands')
+    t.equal((await reactionOf(node, 'packing'))?.passedOver, 0)
+  }),
+)
+
+t.test(
+  'a command that its target cannot take is tried ten times, and then listed; later ones at once',
+  async t => {
+    const sent: CommandEnvelope[] = []
+    const known = new Set<string>()
+    let nowMs = 0
+    let level = 3
+    const environment = {
+      level: () => level,
+      clock: { wallTime: () => 0, now: () => nowMs },
+      log: silentLog,
+      async send(command: CommandEnvelope) {
+        sent.push(command)
+        const { type } = command.aggregate
+        if (!known.has(type)) throw new GlynError('UNKNOWN_AGGREGATE_TYPE', `no ${type}`)
+        return { type: 'accepted', events: [] }
+      },
+    } as unknown as ReactionEnvironment
+    const [, , out] = processReactions({ process: packing, environment, onPassedOver() {} }, {} as never)
+    const sends = [send('bxo', 'o-1', { type: 'Lost' })]
+    const row = {
+      ...{ partition: 1, index: 7, offset: 0, aggregateType: 'glyn.process.packing', aggregateId: 'o-1' },
+      ...{ sequence: 4, type: 'Reacted', version: 1, data: JSON.stringify({ sends }), metadata: '{}' },
+      ...{ commandId: 'c', timeMs: 0 },
+    }
+    const context = { partition: 1, signal: new AbortController().signal, attempt: 1, restore: undefined }
+    for (let attempt = 1; attempt < 10; attempt += 1)
+      await t.rejects(async () => out?.perform(row, context), { code: 'UNKNOWN_AGGREGATE_TYPE' })
+    t.ok(sent.every(({ aggregate }) => aggregate.type === 'bxo'))
+    await t.rejects(
+      async () => out?.perform(row, context),
+      { message: /no bxo/ },
+      'tried on while an earlier release leads the list',
+    )
+    known.add('glyn.refused')
+    level = 4
+    await out?.perform(row, context)
+    t.match(sent.at(-1), {
+      aggregate: { type: 'glyn.refused', id: 'packing' },
+      command: { type: 'Refuse', data: { entry: '4.0/o-1', code: 'UNKNOWN_AGGREGATE_TYPE', attempt: 1 } },
+    })
+    await t.rejects(async () => out?.perform({ ...row, sequence: 5 }, context), { message: 'no bxo' })
+    nowMs = 50_000
+    await out?.perform({ ...row, sequence: 6 }, context)
+    t.match(sent.at(-1), { command: { data: { entry: '6.0/o-1' } } }, 'nothing of this type works for long')
+  },
+)
+
+// The command line needs a real socket. This test is last, because libp2p still starts timers shortly after its node has closed.
+t.test('a refused command stays listed across a restart until an operator retries or drops it', async t => {
   const place = createPlace(t)
   const start = (known: readonly string[]) =>
     place.start({ aggregates: [order, box(known)], processes: [packing] })
@@ -123,106 +229,3 @@ t.test('a command that is refused waits for somebody, also after a restart', asy
   })
   await t.rejects(second.processes.retryRefused('packing', {} as never), { code: 'INVALID_ARGUMENT' })
 })
-
-t.test(
-  'what a process deals with itself is not listed; a mistake in its code is, unless it acts',
-  async t => {
-    const place = createPlace(t)
-    const strict = defineAggregate({
-      type: 'box',
-      emptyState: 0,
-      commands: { Put: undefined },
-      handle: () => reject('full', 'it is full'),
-      apply: (state: number) => state,
-    })
-    const told: string[] = []
-    const node = await place.start({
-      aggregates: [order, strict],
-      processes: [
-        {
-          ...packing,
-          rejected(_state, { code, aggregate }) {
-            told.push(code)
-            return aggregate.id === 'acts' ? { state: { code } } : []
-          },
-        },
-      ],
-    })
-    await happen(node, 'quiet', 'Put')
-    await happen(node, 'acts', 'Ptu')
-    await happen(node, 'quiet', 'Ptu')
-    await eventually(async () => (await reactionOf(node, 'packing'))?.refused === 1, 'one is left')
-    await eventually(() => told.length === 3, 'all are told')
-    t.match(await node.processes.refused('packing'), [{ instance: 'quiet', code: 'UNKNOWN_COMMAND' }])
-  },
-)
-
-t.test('an event for an instance that has ended is passed over, and it is said', async t => {
-  const place = createPlace(t)
-  const node = await place.start({ aggregates: [order, box(['Put'])], processes: [packing] })
-  await happen(node, 'o-1', 'Closed')
-  await happen(node, 'o-1', 'Put')
-  await eventually(async () => (await reactionOf(node, 'packing'))?.passedOver === 1, 'it is counted')
-  t.equal(await sequenceOf(node, 'o-1'), 0)
-  t.match(
-    place.lines.filter(({ message }) => message.includes('restartOn')),
-    [{ level: 'info', message: /packing: instance o-1 has ended, and Put \(order\/o-1\/2\) is passed over/ }],
-  )
-})
-
-t.test('restartOn says which event starts it again', async t => {
-  const place = createPlace(t)
-  const restarting = { ...packing, restartOn: ({ type }: { readonly type: string }) => type === 'Put' }
-  const node = await place.start({ aggregates: [order, box(['Put', 'More'])], processes: [restarting] })
-  for (const type of ['Put', 'Closed', 'More', 'Put', 'More']) await happen(node, 'o-1', type)
-  await eventually(async () => (await sequenceOf(node, 'o-1')) === 3, 'its second life has its commands')
-  t.equal((await reactionOf(node, 'packing'))?.passedOver, 0)
-})
-
-t.test(
-  'a command that its target cannot take is tried ten times, and then listed; later ones at once',
-  async t => {
-    const sent: CommandEnvelope[] = []
-    const known = new Set<string>()
-    let nowMs = 0
-    let level = 3
-    const environment = {
-      level: () => level,
-      clock: { wallTime: () => 0, now: () => nowMs },
-      log: silentLog,
-      async send(command: CommandEnvelope) {
-        sent.push(command)
-        const { type } = command.aggregate
-        if (!known.has(type)) throw new GlynError('UNKNOWN_AGGREGATE_TYPE', `no ${type}`)
-        return { type: 'accepted', events: [] }
-      },
-    } as unknown as ReactionEnvironment
-    const [, , out] = processReactions({ process: packing, environment, onPassedOver() {} }, {} as never)
-    const sends = [send('bxo', 'o-1', { type: 'Lost' })]
-    const row = {
-      ...{ partition: 1, index: 7, offset: 0, aggregateType: 'glyn.process.packing', aggregateId: 'o-1' },
-      ...{ sequence: 4, type: 'Reacted', version: 1, data: JSON.stringify({ sends }), metadata: '{}' },
-      ...{ commandId: 'c', timeMs: 0 },
-    }
-    const context = { partition: 1, signal: new AbortController().signal, attempt: 1, restore: undefined }
-    for (let attempt = 1; attempt < 10; attempt += 1)
-      await t.rejects(async () => out?.perform(row, context), { code: 'UNKNOWN_AGGREGATE_TYPE' })
-    t.ok(sent.every(({ aggregate }) => aggregate.type === 'bxo'))
-    await t.rejects(
-      async () => out?.perform(row, context),
-      { message: /no bxo/ },
-      'tried on while an earlier release leads the list',
-    )
-    known.add('glyn.refused')
-    level = 4
-    await out?.perform(row, context)
-    t.match(sent.at(-1), {
-      aggregate: { type: 'glyn.refused', id: 'packing' },
-      command: { type: 'Refuse', data: { entry: '4.0/o-1', code: 'UNKNOWN_AGGREGATE_TYPE', attempt: 1 } },
-    })
-    await t.rejects(async () => out?.perform({ ...row, sequence: 5 }, context), { message: 'no bxo' })
-    nowMs = 50_000
-    await out?.perform({ ...row, sequence: 6 }, context)
-    t.match(sent.at(-1), { command: { data: { entry: '6.0/o-1' } } }, 'nothing of this type works for long')
-  },
-)
