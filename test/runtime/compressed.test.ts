@@ -1,10 +1,12 @@
 // A node that compresses its old events answers as before, also after it was started without that.
+
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { examine } from '../../src/diagnosis/doctor/doctor.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
+import { eventually } from '../support/eventually.ts'
 
 const account = defineAggregate({
   type: 'account',
@@ -38,8 +40,7 @@ t.test('events that were compressed count as before', async t => {
     return node.execute('account', `a-${number % accounts}`, { type: 'Deposit', data }, options)
   }
   await Promise.all(Array.from({ length: events }, (_, number) => deposit(first, number)))
-  for (let attempt = 0; attempt < 300 && blocks() < 3; attempt += 1)
-    await new Promise(resolve => setTimeout(resolve, 100))
+  await eventually(() => blocks() >= 3, 'three blocks are written')
   t.ok(blocks() >= 3, `${blocks()} blocks`)
   await first.close()
 

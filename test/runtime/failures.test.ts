@@ -1,4 +1,5 @@
-// What fails anywhere in the cluster has one list, and is tried again, put aside or given up wherever it rests.
+// One list shows the failures of all readers in the cluster. Each can be retried, parked or dropped from any node.
+
 import t from 'tap'
 import { deadLetterOwners, deadLettersIn } from '../../src/api/dead-letters.ts'
 import type { Failure, FailureKind } from '../../src/api/failures-api.ts'
@@ -9,10 +10,8 @@ import { systemClock } from '../../src/platform/system-clock.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
 import { createFailuresApi, mergeOwners } from '../../src/runtime/failures.ts'
-import { eventually } from '../support/eventually.ts'
-import { testTiming } from '../support/test-timing.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const order = defineAggregate({
   type: 'order',
@@ -30,104 +29,109 @@ const failuresOf = async (node: GlynNode, kind: FailureKind, name: string): Prom
   return owners.find(one => one.kind === kind && one.name === name)?.failures ?? []
 }
 
-t.test('what stops a query, a handler, a process and a consumer is named, and put aside alike', async t => {
-  const wrong = (id: string): void => {
-    if (id === 'typo') throw new Error('no such article')
-  }
-  const seen: string[] = []
-  const reacted: string[] = []
-  const node = await createNode({
-    ...{ topic: 'test', dataDirectory: null, partitions: 1, timing: testTiming, aggregates: [order] },
-    queries: [
-      defineQuery({
-        name: 'list',
-        init: db => db.exec('create table if not exists seen (id text)'),
-        handle(id, _, { db }) {
+t.test(
+  'failures of queries, handlers, processes and consumers are listed, retried, parked and dropped alike',
+  t =>
+    onVirtualTime(t, async world => {
+      const wrong = (id: string): void => {
+        if (id === 'typo') throw new Error('no such article')
+      }
+      const seen: string[] = []
+      const reacted: string[] = []
+      const node = await world.start('a', {
+        partitions: 1,
+        aggregates: [order],
+        queries: [
+          defineQuery({
+            name: 'list',
+            init: db => db.exec('create table if not exists seen (id text)'),
+            handle(id, _, { db }) {
+              wrong(id)
+              db.prepare('insert into seen values (?)').run(id)
+            },
+            answer: { all: db => db.prepare('select id from seen order by id').pluck().all() },
+          }),
+        ],
+        handlers: [
+          defineHandler({
+            name: 'mail',
+            startFrom: 'beginning',
+            onError: 'retry',
+            async handle({ aggregate: { id } }) {
+              wrong(id)
+              seen.push(id)
+            },
+          }),
+        ],
+        processes: [
+          defineProcess({
+            name: 'ship',
+            startFrom: 'beginning',
+            onError: 'retry',
+            correlate: ({ aggregate: { id } }) => id,
+            emptyState: {},
+            react(_, { aggregate: { id } }) {
+              wrong(id)
+              reacted.push(id)
+            },
+          }),
+        ],
+      })
+      await node.consumers.create('billing', { from: 'start' })
+      for (const id of ['typo', 'a', 'b', 'c']) await node.execute(order, id, { type: 'Place', data: {} })
+      const billed: string[] = []
+      const ending = new AbortController()
+      const consuming = node.consume(
+        'billing',
+        async ({ aggregate: { id } }) => {
           wrong(id)
-          db.prepare('insert into seen values (?)').run(id)
+          billed.push(id)
         },
-        answer: { all: db => db.prepare('select id from seen order by id').pluck().all() },
-      }),
-    ],
-    handlers: [
-      defineHandler({
-        name: 'mail',
-        startFrom: 'beginning',
-        onError: 'retry',
-        async handle({ aggregate: { id } }) {
-          wrong(id)
-          seen.push(id)
-        },
-      }),
-    ],
-    processes: [
-      defineProcess({
-        name: 'ship',
-        startFrom: 'beginning',
-        onError: 'retry',
-        correlate: ({ aggregate: { id } }) => id,
-        emptyState: {},
-        react(_, { aggregate: { id } }) {
-          wrong(id)
-          reacted.push(id)
-        },
-      }),
-    ],
-  })
-  t.teardown(() => node.close())
-  await node.consumers.create('billing', { from: 'start' })
-  for (const id of ['typo', 'a', 'b', 'c']) await node.execute(order, id, { type: 'Place', data: {} })
-  const billed: string[] = []
-  const ending = new AbortController()
-  const consuming = node.consume(
-    'billing',
-    async ({ aggregate: { id } }) => {
-      wrong(id)
-      billed.push(id)
-    },
-    { signal: ending.signal },
-  )
-  t.teardown(async () => {
-    ending.abort()
-    await consuming
-  })
+        { signal: ending.signal },
+      )
 
-  for (const [kind, name, done] of [
-    ['query', 'list', async () => (await node.query('list', 'all', {})) as readonly string[]],
-    ['handler', 'mail', async () => seen],
-    ['process', 'ship', async () => reacted],
-    ['consumer', 'billing', async () => billed],
-  ] as const) {
-    const isFailing = async (): Promise<boolean> => (await failuresOf(node, kind, name)).length > 0
-    await eventually(isFailing, `${kind} fails`)
-    const [failure] = await failuresOf(node, kind, name)
-    t.match(failure, {
-      ...{ state: 'failing', event: 'order/typo/1', what: 'Placed', message: /no such article/ },
-      aggregate: { type: 'order', id: 'typo' },
-      behind: kind === 'process' ? [] : [{ type: 'order', aggregates: 3 }],
-    })
-    const entry = failure?.entry ?? ''
-    t.match(await node.failures.retry({ kind, name, of: entry }), { handled: 1, failed: [], silent: [] })
-    await eventually(isFailing, `${kind} fails again`)
-    await eventually(
-      async () => (await node.failures.park({ kind, name, of: 'typo' }).catch(() => null)) !== null,
-      `${kind}: it is put aside`,
-    )
-    await eventually(async () => (await done()).toSorted().join(' ') === 'a b c', `${kind} goes on`)
-    const isAside = async (): Promise<boolean> =>
-      (await failuresOf(node, kind, name)).map(({ state, event }) => `${state} ${event}`).join() ===
-      'failed order/typo/1'
-    await eventually(isAside, `${kind}: it is on the list`)
-    t.match(await node.failures.drop({ kind, name, of: 'typo' }), { dropped: 1 })
-    await eventually(async () => (await failuresOf(node, kind, name)).length === 0, `${kind}: it is gone`)
-  }
-  await t.rejects(node.failures.retry({ kind: 'query', name: 'list', of: 'typo' }), {
-    code: 'ENTITY_NOT_FOUND',
-  })
-  await t.rejects(node.failures.retry({ kind: 'sql' as never, name: 'list', of: 'typo' }), {
-    message: 'kind is "sql"; allowed: query, handler, process, consumer',
-  })
-})
+      for (const [kind, name, done] of [
+        ['query', 'list', async () => (await node.query('list', 'all', {})) as readonly string[]],
+        ['handler', 'mail', async () => seen],
+        ['process', 'ship', async () => reacted],
+        ['consumer', 'billing', async () => billed],
+      ] as const) {
+        const isFailing = async (): Promise<boolean> => (await failuresOf(node, kind, name)).length > 0
+        await world.until(isFailing, `${kind} fails`)
+        const [failure] = await failuresOf(node, kind, name)
+        t.match(failure, {
+          ...{ state: 'failing', event: 'order/typo/1', what: 'Placed', message: /no such article/ },
+          aggregate: { type: 'order', id: 'typo' },
+          behind: kind === 'process' ? [] : [{ type: 'order', aggregates: 3 }],
+        })
+        const entry = failure?.entry ?? ''
+        t.match(await node.failures.retry({ kind, name, of: entry }), { handled: 1, failed: [], silent: [] })
+        await world.until(isFailing, `${kind} fails again`)
+        await world.until(
+          async () => (await node.failures.park({ kind, name, of: 'typo' }).catch(() => null)) !== null,
+          `${kind}: it is put aside`,
+        )
+        await world.until(async () => (await done()).toSorted().join(' ') === 'a b c', `${kind} goes on`)
+        const isAside = async (): Promise<boolean> =>
+          (await failuresOf(node, kind, name)).map(({ state, event }) => `${state} ${event}`).join() ===
+          'failed order/typo/1'
+        await world.until(isAside, `${kind}: it is on the list`)
+        t.match(await node.failures.drop({ kind, name, of: 'typo' }), { dropped: 1 })
+        await world.until(
+          async () => (await failuresOf(node, kind, name)).length === 0,
+          `${kind}: it is gone`,
+        )
+      }
+      await t.rejects(node.failures.retry({ kind: 'query', name: 'list', of: 'typo' }), {
+        code: 'ENTITY_NOT_FOUND',
+      })
+      await t.rejects(node.failures.retry({ kind: 'sql' as never, name: 'list', of: 'typo' }), {
+        message: 'kind is "sql"; allowed: query, handler, process, consumer',
+      })
+      ending.abort()
+      await consuming
+    }),
+)
 
 t.test('each node has read models of its own: an entry that failed on several of them is one', t => {
   const failure = (entry: string, state: Failure['state'], time: string): Omit<Failure, 'nodes'> => ({
@@ -195,24 +199,23 @@ t.test('the list of a query says which nodes have put aside what, and who did no
   t.same(await query.waiting(node), { names: ['list'], silent: ['c'] })
 })
 
-t.test('why a command was refused is known after a restart', async t => {
-  const picky = defineAggregate({
-    type: 'picky',
-    emptyState: {},
-    events: ['Done'],
-    handle: () => reject('never', 'it does nothing'),
-    apply: state => state,
-  })
-  const dataDirectory = t.testdir()
-  const start = () =>
-    createNode({ topic: 'test', dataDirectory, partitions: 1, timing: testTiming, aggregates: [picky] })
-  const before = await start()
-  await before.execute('picky', 'a', { type: 'Do', data: {} })
-  await before.close()
-  const node = await start()
-  t.teardown(() => node.close())
-  t.match((await node.explain('picky', 'a')).refusals, [{ command: 'Do', message: 'it does nothing' }])
-})
+t.test('the reason for a rejection survives a restart', t =>
+  onVirtualTime(t, async world => {
+    const picky = defineAggregate({
+      type: 'picky',
+      emptyState: {},
+      events: ['Done'],
+      handle: () => reject('never', 'it does nothing'),
+      apply: state => state,
+    })
+    const start = () => world.start('a', { partitions: 1, aggregates: [picky] })
+    const before = await start()
+    await before.execute('picky', 'a', { type: 'Do', data: {} })
+    await world.stop('a')
+    const node = await start()
+    t.match((await node.explain('picky', 'a')).refusals, [{ command: 'Do', message: 'it does nothing' }])
+  }),
+)
 
 t.test('commands have their turn while a long history is looked through for what waits', async t => {
   const head = 4_000_000

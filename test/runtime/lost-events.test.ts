@@ -1,4 +1,5 @@
-// The shared store loses its newest events, as after a failover to a standby that lagged: whoever has seen them notices it.
+// A shared store loses its newest events, as after a failover to a lagging standby. Every reader that has seen them must notice.
+
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
@@ -12,6 +13,7 @@ import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
 import { loseEntries } from '../support/lose-entries.ts'
 import { testTiming } from '../support/test-timing.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const total = defineQuery({
   name: 'total',
@@ -28,6 +30,7 @@ const total = defineQuery({
 const add = (node: NodeApi, id: string, by: number) =>
   node.execute('counter', id, { type: 'Add', data: { by } }, { timeoutMs: 30_000 })
 
+// The read model must survive a restart, so this test needs a real data directory.
 t.test('queries are built again, subscriptions end, and aggregates go on from what is there', async t => {
   const memory = createSharedMemory()
   const dataDirectory = directoryOf(t)
@@ -79,75 +82,76 @@ t.test('queries are built again, subscriptions end, and aggregates go on from wh
   )
 })
 
-t.test('handlers and processes stop until somebody resumes them, also after a restart', async t => {
-  const memory = createSharedMemory()
-  const dataDirectory = directoryOf(t)
-  const handled: number[] = []
-  const mails = defineHandler({
-    name: 'mails',
-    filter: { aggregateTypes: ['counter'] },
-    handle: event => void (event.aggregate.id === 'a' && handled.push((event.data as { by: number }).by)),
-  })
-  const mirror = defineProcess<object>({
-    name: 'mirror',
-    emptyState: {},
-    correlate: ({ aggregate }) => (aggregate.id === 'a' ? 'a' : null),
-    react: (_, event) => [send('counter', 'mirrored', { type: 'Add', data: event.data })],
-  })
-  const start = async (): Promise<NodeApi> => {
-    const node = await createNode({
-      topic: 'test',
-      dataDirectory,
-      partitions: 1,
-      aggregates: [counter],
-      handlers: [mails],
-      processes: [mirror],
-      timing: testTiming,
-      store: createMemorySharedStore({ memory }),
+t.test('handlers and processes stop until an operator resumes them, also after a restart', t =>
+  onVirtualTime(t, async world => {
+    const memory = createSharedMemory()
+    const handled: number[] = []
+    const mails = defineHandler({
+      name: 'mails',
+      filter: { aggregateTypes: ['counter'] },
+      handle: event => void (event.aggregate.id === 'a' && handled.push((event.data as { by: number }).by)),
     })
-    t.teardown(() => node.close())
-    return node
-  }
-  const areAll = async (node: NodeApi, state: string): Promise<boolean> =>
-    (await node.status()).reactions.every(reaction => reaction.state === state)
-  const mirrored = async (node: NodeApi): Promise<number> =>
-    ((await node.loadAggregate('counter', 'mirrored')).state as { total: number }).total
-  const head = (): number => memory.logs.get(1)?.length ?? 0
+    const mirror = defineProcess<object>({
+      name: 'mirror',
+      emptyState: {},
+      correlate: ({ aggregate }) => (aggregate.id === 'a' ? 'a' : null),
+      react: (_, event) => [send('counter', 'mirrored', { type: 'Add', data: event.data })],
+    })
+    const start = () =>
+      world.start('a', {
+        partitions: 1,
+        aggregates: [counter],
+        handlers: [mails],
+        processes: [mirror],
+        store: createMemorySharedStore({ memory }),
+      })
+    const areAll = async (node: NodeApi, state: string): Promise<boolean> =>
+      (await node.status()).reactions.every(reaction => reaction.state === state)
+    const mirrored = async (node: NodeApi): Promise<number> =>
+      ((await node.loadAggregate('counter', 'mirrored')).state as { total: number }).total
+    const head = (): number => memory.logs.get(1)?.length ?? 0
 
-  const node = await start()
-  await eventually(() => areAll(node, 'running'), 'they run')
-  await add(node, 'a', 1)
-  await eventually(async () => (await mirrored(node)) === 1 && handled.length === 1, 'the first is handled')
-  const isNoted = () => JSON.stringify(memory.logs.get(1)?.slice(-2)).includes('process/mirror/out')
-  await eventually(isNoted, 'and noted')
-  const kept = head()
-  await add(node, 'a', 2)
-  await eventually(async () => (await mirrored(node)) === 3 && handled.length === 2, 'the second is handled')
+    const node = await start()
+    await world.until(() => areAll(node, 'running'), 'they run')
+    await add(node, 'a', 1)
+    await world.until(
+      async () => (await mirrored(node)) === 1 && handled.length === 1,
+      'the first is handled',
+    )
+    const isNoted = () => JSON.stringify(memory.logs.get(1)?.slice(-2)).includes('process/mirror/out')
+    await world.until(isNoted, 'and noted')
+    const kept = head()
+    await add(node, 'a', 2)
+    await world.until(
+      async () => (await mirrored(node)) === 3 && handled.length === 2,
+      'the second is handled',
+    )
 
-  loseEntries(memory, 1, kept)
-  await eventually(() => areAll(node, 'stopped'), 'they are stopped')
-  await add(node, 'a', 4)
-  t.match((await node.status()).problems, [
-    /^the store lost entries \d+ to \d+ of partition 1, with counter\/a\/2, /,
-    /^stopped on partition 1, because .* acted on: handler mails, process mirror\. glyn-node resume-reactions /,
-  ])
-  t.same(handled, [1, 2], 'they do nothing by themselves')
-  t.equal(await mirrored(node), 1)
-  await node.close()
+    loseEntries(memory, 1, kept)
+    await world.until(() => areAll(node, 'stopped'), 'they are stopped')
+    await add(node, 'a', 4)
+    t.match((await node.status()).problems, [
+      /^the store lost entries \d+ to \d+ of partition 1, with counter\/a\/2, /,
+      /^stopped on partition 1, because .* acted on: handler mails, process mirror\. glyn-node resume-reactions /,
+    ])
+    t.same(handled, [1, 2], 'they do nothing by themselves')
+    t.equal(await mirrored(node), 1)
+    await world.stop('a')
 
-  const again = await start()
-  await eventually(() => areAll(again, 'stopped'), 'the next leader finds it')
-  await again.resumeReactions()
-  await eventually(async () => (await mirrored(again)) === 5 && handled.at(-1) === 4, 'with what is new')
-  t.same([...new Set(handled)], [1, 2, 4])
-  t.match((await again.status()).reactions, [{ state: 'running', lost: [] }, { state: 'running' }])
-  await eventually(isNoted, 'and noted')
-  const before = head()
-  await add(again, 'a', 8)
-  await eventually(() => handled.at(-1) === 8, 'it goes on')
-  await again.close()
+    const again = await start()
+    await world.until(() => areAll(again, 'stopped'), 'the next leader finds it')
+    await again.resumeReactions()
+    await world.until(async () => (await mirrored(again)) === 5 && handled.at(-1) === 4, 'with what is new')
+    t.same([...new Set(handled)], [1, 2, 4])
+    t.match((await again.status()).reactions, [{ state: 'running', lost: [] }, { state: 'running' }])
+    await world.until(isNoted, 'and noted')
+    const before = head()
+    await add(again, 'a', 8)
+    await world.until(() => handled.at(-1) === 8, 'it goes on')
+    await world.stop('a')
 
-  loseEntries(memory, 1, before)
-  const third = await start()
-  await eventually(() => areAll(third, 'stopped'), 'what was lost while the node was stopped is noticed')
-})
+    loseEntries(memory, 1, before)
+    const third = await start()
+    await world.until(() => areAll(third, 'stopped'), 'what was lost while the node was stopped is noticed')
+  }),
+)

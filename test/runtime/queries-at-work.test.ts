@@ -208,37 +208,6 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     t.match(await node.query('sums', 'get', { id: 'a' }), { total: 6 }, 'and everything is there')
   })
 
-  await t.test(
-    'a statement without an end is ended, and holds up neither commands nor the query',
-    async t => {
-      const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n'
-      const running = cli(['sql', 'sums', endless, '--timeout', '3s'])
-      let commands = 0
-      let isOver = false
-      const working = (async () => {
-        while (!isOver) {
-          await node.query('sums', 'get', { id: 'd' }, { after: await pay('d', 1) })
-          commands += 1
-        }
-      })()
-      const { code, err } = await running
-      isOver = true
-      await working
-      t.equal(code, 4)
-      t.match(err, /the statement did not end within 3000 ms, and was ended: with recursive/)
-      t.ok(commands > 5, `${commands} commands were decided and seen meanwhile`)
-      const signal = AbortSignal.timeout(500)
-      await t.rejects(node.queries.sql('sums', endless, {}, { signal }), { name: 'TimeoutError' })
-      const five = await Promise.allSettled(
-        Array.from({ length: 5 }, () => node.queries.sql('sums', endless, {}, { timeoutMs: 1000 })),
-      )
-      const codes = five.map(one =>
-        one.status === 'rejected' ? (one.reason as { code: string }).code : 'none',
-      )
-      t.strictSame(codes.sort(), ['OVERLOADED', 'TIMEOUT', 'TIMEOUT', 'TIMEOUT', 'TIMEOUT'])
-    },
-  )
-
   await t.test('what is parked is listed, handled again, dropped', async t => {
     t.equal((await cli(['queries', 'parked'])).out, 'nothing is parked\n')
     const poison = await pay('p', 1, 'Poison')

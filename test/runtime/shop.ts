@@ -17,6 +17,14 @@ export const orderKeptFor = (keepFor: string) =>
     ends: { events: ['Delivered'], keepFor },
   })
 
+/** Accepts every command, and emits `Paid` with its data. */
+export const till = defineAggregate({
+  type: 'till',
+  emptyState: {},
+  handle: (_state, { data }: Command<string, object>) => ({ type: 'Paid', data }),
+  apply: state => state,
+})
+
 export const accountKeptFor = (keepFor: string, snapshotEvery?: number) =>
   defineAggregate({
     type: 'account',
