@@ -437,7 +437,7 @@ export const testedPromises: readonly TestedPromise[] = [
     name: 'isolation',
     holds: 'A query that fails, loops or needs too much memory affects nobody else',
     promisedIn: ['G6'],
-    tests: ['test/query/query-isolation.long.ts', 'test/runtime/poisonous-queries.test.ts'],
+    tests: ['test/query/query-isolation.long.ts', 'test/runtime/poisonous-queries.system.ts'],
   },
   {
     name: 'closed',
