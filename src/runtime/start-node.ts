@@ -331,7 +331,7 @@ export async function startNode(
     })
     if (wrapper !== undefined) {
       const { append } = api
-      const node = { clusterId, partitions, parts, append, store, gate, aggregates }
+      const node = { clusterId, partitions, parts, append, store, gate, aggregates, clock }
       ending.onClose(attachStore(wrapper, node))
     }
     ending.started(async () => {
@@ -456,6 +456,7 @@ function attachStore(
     readonly clusterId: string
     readonly partitions: number
     readonly parts: NodeParts
+    readonly clock: Clock
     readonly append: NodeApi['append']
     readonly store: LocalStore
     /** Undefined: the events rest on the nodes. */
@@ -472,6 +473,7 @@ function attachStore(
       ? sharedStoreOfNode({ ...facts, store: gate.store, feed: sharedFeed })
       : replicatedStoreOfNode({
           ...facts,
+          clock: init.clock,
           store,
           engine,
           logCopy,

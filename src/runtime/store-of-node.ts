@@ -3,6 +3,7 @@
 import type { NodeApi } from '../api/node-api.ts'
 import { readHeads } from '../backup/write-backup.ts'
 import { collectPages, type RemoteAggregates, readPage } from '../client/remote-aggregates.ts'
+import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { isSystemType } from '../core/system-types.ts'
@@ -15,6 +16,7 @@ import { readElsewhere } from '../store/read-elsewhere.ts'
 import type { Append, AppendResult, SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
+import { withDeadline } from '../time/waiting.ts'
 import { prepareAppend } from './appender.ts'
 import type { StoreOfNode } from './glyn-store.ts'
 import type { LogCopy } from './parts/log-copy.ts'
@@ -109,12 +111,13 @@ export function replicatedStoreOfNode(
     readonly feed: Feed
     readonly logCopy: LogCopy
     readonly engine: RaftEngine
+    readonly clock: Clock
     readonly cipher: Pick<SubjectCipher, 'openState'>
     /** Its states may be about subjects. */
     readonly hasSubjects: (type: string) => boolean
   },
 ): StoreOfNode {
-  const { store, feed, logCopy, engine, partitions, partitionOf, router, host, remote } = init
+  const { clock, store, feed, logCopy, engine, partitions, partitionOf, router, host, remote } = init
   const commitIndexOf = (partition: number): number => engine.status(partition)?.commitIndex ?? 0
   const append = throughLeaders(init)
   const readStream: StoreOfNode['readStream'] = async (aggregate, range) => {
@@ -175,29 +178,29 @@ export function replicatedStoreOfNode(
           remote.readCommand(peerId, partition, { aggregate, commandId }, attempt.timeoutMs),
       })
     },
-    async readLog(partition, { afterIndex, limit }) {
-      const signal = AbortSignal.timeout(timeoutMs)
-      let after = Math.max(0, afterIndex)
-      let head = feed.heads().get(partition) ?? 0
-      let isAsked = false
-      for (;;) {
-        if (after < head) {
-          const page = await feed.read(partition, { afterIndex: after, limit }, { signal })
-          if (page.events.length > 0) return page.events
-          if (page.throughIndex <= after) await advance(feed, signal)
-          else after = page.throughIndex
-        } else if (isAsked) {
-          return []
-        } else {
-          // What another node has acknowledged just now, this one may not have heard of.
-          head = await logCopy.head(partition, signal)
-          isAsked = true
+    readLog: (partition, { afterIndex, limit }) =>
+      withDeadline(clock, timeoutMs, async signal => {
+        let after = Math.max(0, afterIndex)
+        let head = feed.heads().get(partition) ?? 0
+        let isAsked = false
+        for (;;) {
+          if (after < head) {
+            const page = await feed.read(partition, { afterIndex: after, limit }, { signal })
+            if (page.events.length > 0) return page.events
+            if (page.throughIndex <= after) await advance(feed, signal)
+            else after = page.throughIndex
+          } else if (isAsked) {
+            return []
+          } else {
+            // What another node has acknowledged just now, this one may not have heard of.
+            head = await logCopy.head(partition, signal)
+            isAsked = true
+          }
         }
-      }
-    },
+      }),
     async heads() {
       const all = Array.from({ length: partitions }, (_, place) => place + 1)
-      const heads = await readHeads(logCopy, all, AbortSignal.timeout(timeoutMs))
+      const heads = await withDeadline(clock, timeoutMs, signal => readHeads(logCopy, all, signal))
       return new Map([...heads].filter(([, index]) => index > 0))
     },
     latestSnapshot(aggregate) {
