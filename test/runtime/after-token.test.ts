@@ -1,19 +1,14 @@
-// Read-your-writes: an answer after the token of a command includes what the command did, on whichever node it is asked.
-import t from 'tap'
-import { hasCode } from '../../src/core/errors.ts'
-import { parseToken } from '../../src/core/token.ts'
-import { systemClock } from '../../src/platform/system-clock.ts'
-import { defineQuery } from '../../src/query/define-query.ts'
-import { createQueryHost, type QueryHost } from '../../src/query/query-host.ts'
-import { createRandom } from '../store/random.ts'
-import { eventually } from '../support/eventually.ts'
-import { createMemoryCluster, type MemoryNode } from './memory-cluster.ts'
+// Read-your-writes: an answer after the token of a command includes that command, on any node.
 
-const nodes = 3
+import t from 'tap'
+import type { GlynNode } from '../../src/api/glyn-node.ts'
+import { defineQuery } from '../../src/query/define-query.ts'
+import { add, required, startMember } from '../support/steering.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
+
 const clients = 6
 const steps = 60
 const ids = ['a', 'b', 'c', 'd', 'e']
-const seed = Number(process.env['GLYN_SEED'] ?? Math.floor(Math.random() * 1_000_000))
 
 const counts = defineQuery<{ type: 'Added'; data: { by: number } }>({
   name: 'counts',
@@ -35,85 +30,47 @@ interface Answer {
   readonly events: number
 }
 
-t.test(`an answer after a token is never stale, on any node (GLYN_SEED=${seed})`, async t => {
-  const cluster = createMemoryCluster({ partitions: 4, replicas: 3 })
-  const hosts = new Map<MemoryNode, QueryHost>()
-  t.teardown(async () => {
-    await Promise.all([...hosts.values()].map(host => host.close()))
-    await cluster.stop()
-  })
-  // The last node holds no replicas: its queries live from what gossip and others bring.
-  for (let place = 0; place < nodes; place += 1) {
-    const node = await cluster.start(`n${place}`, { role: place === nodes - 1 ? 'query' : 'full' })
-    const { feed } = node.parts
-    const host = createQueryHost({
-      queries: [counts],
-      dataDirectory: null,
-      source: { heads: feed.heads, onAdvance: feed.onAdvance, read: feed.read, localLog: null },
-      clock: systemClock,
-      log: { debug() {}, info() {}, warn() {}, error() {} },
-    })
-    await host.start()
-    hosts.set(node, host)
-  }
-  const random = createRandom(seed)
-  const pick = <Value>(values: readonly Value[]): Value => {
-    const found = values[Math.floor(random() * values.length)]
-    if (found === undefined) throw new Error('nothing to pick from')
-    return found
-  }
-  let asked = 0
-  let lagging = 0
-  let staleWithoutToken = 0
+t.test('an answer after a token is never stale, on any node', t =>
+  onVirtualTime(t, async world => {
+    const options = { partitions: 4, queries: [counts] }
+    await startMember(world, 'a', options)
+    await startMember(world, 'b', options)
+    // This node has no replicas, so its query depends on the events that others send.
+    await startMember(world, 'reader', { ...options, role: 'query' })
+    const pick = <Value>(values: readonly Value[]): Value =>
+      required(values[Math.floor(world.random() * values.length)])
+    const eventsOf = async (node: GlynNode, id: string, options = {}): Promise<number> =>
+      ((await node.query('counts', 'get', { id }, options)) as Answer).events
+    const stale: string[] = []
+    let asked = 0
 
-  const ask = async (id: string, after?: ReadonlyMap<number, number>): Promise<Answer> => {
-    const host = pick([...hosts.values()])
-    return (await host.ask('counts', 'get', { id }, { timeoutMs: 60_000, after })) as Answer
-  }
-
-  /** Each client does one thing after the other, on any node, and asks on any other. */
-  const client = async (): Promise<void> => {
-    for (let step = 0; step < steps; step += 1) {
-      const id = pick(ids)
-      const outcome = await pick(cluster.nodes).execute(id, { type: 'Add', data: { by: 1 } })
-      if (outcome.type !== 'accepted') throw new Error(`rejected: ${outcome.message}`)
-      if (random() < 0.3 && (await ask(id)).events < outcome.sequence) staleWithoutToken += 1
-      const after = parseToken(outcome.token)
-      const { events } = await ask(id, after)
-      asked += 1
-      if (events < outcome.sequence) {
-        t.fail(
-          `asked after ${outcome.token}: ${events} events of ${id}, though the command was event ${outcome.sequence}`,
-        )
-      }
-      if (random() < 0.05) {
-        const [[partition, index] = [0, 0]] = after
-        const ahead = new Map([[partition, index + 1_000_000]])
-        const host = pick([...hosts.values()])
-        await host.ask('counts', 'get', { id }, { timeoutMs: 5, after: ahead }).then(
-          () => t.fail('an answer to a token that nothing has reached'),
-          error => {
-            if (!hasCode(error, 'QUERY_LAGGING')) throw error
-            lagging += 1
-          },
+    /** Sends each command to one random node, and asks another for its effect. */
+    async function client(): Promise<void> {
+      for (let step = 0; step < steps; step += 1) {
+        const id = pick(ids)
+        const outcome = await pick(world.nodes()).execute('counter', id, add(1))
+        if (outcome.type !== 'accepted') throw new Error(`rejected: ${outcome.message}`)
+        const events = await eventsOf(pick(world.nodes()), id, { after: outcome.token })
+        asked += 1
+        if (events < outcome.sequence)
+          stale.push(`${id} after ${outcome.token}: ${events} of ${outcome.sequence} events`)
+        if (step % 20 !== 0) continue
+        const { partition, index } = outcome.position
+        const ahead = { after: `${partition}:${index + 1_000_000}`, timeoutMs: 5 }
+        await t.rejects(
+          eventsOf(pick(world.nodes()), id, ahead),
+          { code: 'QUERY_LAGGING' },
+          'a token ahead of the log gets no answer',
         )
       }
     }
-  }
-  await Promise.all(Array.from({ length: clients }, client))
-  t.equal(asked, clients * steps)
-  t.comment(
-    `${staleWithoutToken} answers without a token were stale, ${lagging} tokens from the future timed out`,
-  )
-  await eventually(async () => {
-    const totals = await Promise.all(
-      [...hosts.values()].map(async host => {
-        const answers = await Promise.all(
-          ids.map(id => host.ask('counts', 'get', { id }, { timeoutMs: 60_000 }) as Promise<Answer>),
-        )
-        return answers.reduce((sum, { events }) => sum + events, 0)
-      }),
-    )
-    return totals.every(total => total === asked)
-  }, 'every node counted every event once')
-})
+    await Promise.all(Array.from({ length: clients }, client))
+    t.same(stale, [])
+    t.equal(asked, clients * steps)
+    for (const node of world.nodes())
+      await world.until(async () => {
+        const counted = await Promise.all(ids.map(id => eventsOf(node, id)))
+        return counted.reduce((sum, events) => sum + events) === asked
+      }, `${node.peerId} has counted every event once`)
+  }),
+)

@@ -1,61 +1,11 @@
 // After its books are closed, an aggregate no longer begins at sequence 1. Every way of reading it must handle that.
 
-import { join } from 'node:path'
 import t from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import type { AnyAggregate } from '../../src/core/aggregate.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
-import { directoryOf } from '../support/directory-of.ts'
-import { eventually } from '../support/eventually.ts'
-import { startQueryNode } from '../support/query-node.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
-import { accountKeptFor, orderKeptFor } from './shop.ts'
-
-/** `Many`: so many deposits of 1. */
-function accountOf(keepFor: string): AnyAggregate {
-  const account: AnyAggregate = accountKeptFor(keepFor)
-  return {
-    ...account,
-    handle: (state, command, context) =>
-      command.type === 'Many'
-        ? Array.from({ length: (command.data as { amount: number }).amount }, () => ({
-            type: 'Deposited',
-            data: { amount: 1 },
-          }))
-        : account.handle(state, command, context),
-  }
-}
-
-const isClosed = async (node: NodeApi): Promise<boolean> =>
-  (await node.loadEvents('account', 'a'))[0]?.sequence !== 1
-
-t.test('the library, HTTP and the command line return each remaining event once', async t => {
-  const { node, cli, url } = await startQueryNode(t, {}, { aggregates: [accountOf('0s')], partitions: 1 })
-  const run = (type: string, amount = 0) => node.execute('account', 'a', { type, data: { amount } })
-  await run('Many', 10)
-  await run('CloseYear')
-  for (const amount of [600, 600]) await run('Many', amount)
-  await eventually(() => isClosed(node), 'the earlier events are removed')
-
-  const left = Array.from({ length: 1202 }, (_, place) => 11 + place).join()
-  const inLines = (text: string): string =>
-    text
-      .trim()
-      .split('\n')
-      .map(line => (JSON.parse(line) as { sequence: number }).sequence)
-      .join()
-  const loaded = await node.loadEvents('account', 'a', { limit: 5000 })
-  t.ok(loaded.map(({ sequence }) => sequence).join() === left, 'loadEvents')
-  const response = await fetch(`${url}/v1/aggregates/account/a/events?limit=5000`)
-  t.ok(inLines(await response.text()) === left, 'HTTP')
-  t.ok(inLines((await cli(['events', 'account', 'a', '--json'])).out) === left, 'the command line')
-  const bytes = loaded.reduce(
-    (sum, { data, metadata }) => sum + JSON.stringify([data, metadata]).length - 3,
-    0,
-  )
-  t.match(await node.aggregateStats('account', 'a'), { sequence: 1212, events: 1202, bytes })
-  await t.rejects(node.story('account/a/2'), { code: 'ENTITY_NOT_FOUND' }, 'none stands in for another one')
-})
+import { accountOf, isClosed } from './closed-books.ts'
+import { orderKeptFor } from './shop.ts'
 
 t.test('an earlier state can be read only from the remaining events', t =>
   onVirtualTime(t, async world => {
@@ -79,26 +29,6 @@ t.test('an earlier state can be read only from the remaining events', t =>
     t.match(await at(5), { sequence: 5, state: { balance: 3 } })
   }),
 )
-
-t.test('its values are claimed when its type gains unique values', async t => {
-  const dataDirectory = join(directoryOf(t), 'data')
-  const claiming: AnyAggregate = { ...accountOf('0s'), claims: ({ balance }) => [`balance:${balance}`] }
-  const before = await createNode({
-    topic: 'test',
-    dataDirectory,
-    aggregates: [accountOf('0s')],
-    partitions: 1,
-  })
-  await before.execute('account', 'a', { type: 'Deposit', data: { amount: 7 } })
-  await before.execute('account', 'a', { type: 'CloseYear', data: {} })
-  await eventually(() => isClosed(before), 'the earlier events are removed')
-  await before.close()
-
-  const options = { dataDirectory, aggregates: [claiming], partitions: 1 }
-  const { node, cli } = await startQueryNode(t, {}, options)
-  t.match(await node.execute('account', 'b', { type: 'Deposit', data: { amount: 7 } }), { code: 'claimed' })
-  t.match(JSON.parse((await cli(['claims', 'account', '--json'])).out), { aggregates: 1 })
-})
 
 t.test('a deleted aggregate claims nothing, whatever `claims` returns for an empty state', t =>
   onVirtualTime(t, async world => {

@@ -1,42 +1,41 @@
-// The first cut sorts all that was there before it, also where its writer has heard of none of that yet. Later ones come as often as they are read.
+// The first cut orders all earlier events, even those that its writer has not seen yet. Later cuts are written more often while a reader waits.
+
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import type { Outcome } from '../../src/core/outcome.ts'
 import type { StoredEvent } from '../../src/core/record.ts'
-import { systemClock } from '../../src/platform/system-clock.ts'
 import type { RaftStatus } from '../../src/raft/raft.ts'
 import { createCutWriter } from '../../src/runtime/parts/cut-writer.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster } from './memory-cluster.ts'
-import { settle } from './settle.ts'
+import { add, startMember } from '../support/steering.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
-t.test('a node that has just started asks the leaders how far the old history goes', async t => {
-  const cluster = createMemoryCluster({ partitions: 3, replicas: 1 })
-  t.teardown(() => cluster.stop())
-  const node = await cluster.start('a')
-  await settle(cluster)
-  for (const id of 'bgjl') await node.execute(id, { type: 'Add', data: { by: 1 } })
-  const { feed, engine, logCopy, host } = node.parts
-  const ends = feed.heads()
-  const heard = new Map([...ends].map(([partition, index]) => [partition, partition === 1 ? index : 0]))
-  const written = Promise.withResolvers<unknown>()
-  const writer = createCutWriter({
-    ...{ clock: systemClock, log: silentLog, engine, store: node.store, headOf: logCopy.head },
-    feed: { read: feed.read, heads: () => heard, updateHead: (...head) => void heard.set(...head) },
-    host: () => ({
-      execute(partition, envelope) {
-        written.resolve(envelope.command.data)
-        return host.execute(partition, envelope)
-      },
-    }),
-    list: () => 'list',
-    isOn: () => true,
-  })
-  t.teardown(writer.stop)
-  writer.look()
-  const { reaches } = (await written.promise) as { readonly reaches: readonly [number, number][] }
-  t.same([...new Map(reaches)].sort(), [...ends])
-})
+t.test('a node that has just started asks the leaders how far the old history goes', t =>
+  onVirtualTime(t, async world => {
+    const node = await startMember(world, 'a', { partitions: 3 })
+    for (const id of 'bgjl') await node.execute('counter', id, add(1))
+    const { feed, engine, logCopy, host } = node.parts
+    const ends = feed.heads()
+    const heard = new Map([...ends].map(([partition, index]) => [partition, partition === 1 ? index : 0]))
+    const written = Promise.withResolvers<unknown>()
+    const writer = createCutWriter({
+      ...{ clock: world.clock, log: silentLog, engine, store: node.store, headOf: logCopy.head },
+      feed: { read: feed.read, heads: () => heard, updateHead: (...head) => void heard.set(...head) },
+      host: () => ({
+        execute(partition, envelope) {
+          written.resolve(envelope.command.data)
+          return host.execute(partition, envelope)
+        },
+      }),
+      list: () => 'list',
+      isOn: () => true,
+    })
+    writer.look()
+    const { reaches } = (await written.promise) as { readonly reaches: readonly [number, number][] }
+    t.same([...new Map(reaches)].sort(), [...ends])
+    writer.stop()
+  }),
+)
 
 t.test('there is a cut each second, and twenty while somebody waits for them', async t => {
   const clock = createManualClock()

@@ -1,156 +1,109 @@
-// Ends on several nodes: no new leader takes what it does not know for done, and no clock makes anything old.
-import t, { type Test } from 'tap'
-import { sendCommand } from '../../src/client/remote-aggregates.ts'
+// Retention on several nodes: a new leader never assumes that readers are done, and a wrong wall clock makes no event old.
+
+import t from 'tap'
 import type { AnyAggregate } from '../../src/core/aggregate.ts'
-import type { Clock } from '../../src/core/clock.ts'
-import { hasCode } from '../../src/core/errors.ts'
-import { silentLog } from '../../src/core/log.ts'
-import { peerIdOf } from '../../src/core/replica-id.ts'
-import { systemClock } from '../../src/platform/system-clock.ts'
+import type { Sleeper, TimeSkips } from '../../src/core/clock.ts'
+import { defineQuery } from '../../src/query/define-query.ts'
 import { end, send } from '../../src/reaction/actions.ts'
-import { type AnyHandler, defineHandler } from '../../src/reaction/define-handler.ts'
-import { type AnyProcess, defineProcess } from '../../src/reaction/define-process.ts'
-import { createCopies } from '../../src/runtime/removal/copies.ts'
+import { defineHandler } from '../../src/reaction/define-handler.ts'
+import { defineProcess } from '../../src/reaction/define-process.ts'
+import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { remove } from '../../src/runtime/removal/delete-aggregate.ts'
-import type { QueryPlace } from '../../src/runtime/removal/holders.ts'
 import { type RetentionState, retentionKey } from '../../src/runtime/removal/retention-aggregate.ts'
-import { type Removals, startRemovals } from '../../src/runtime/removal/start-removals.ts'
-import { eventually } from '../support/eventually.ts'
-import { createMemoryCluster, type MemoryNode } from './memory-cluster.ts'
-import { settle } from './settle.ts'
+import {
+  leaderOf,
+  type Member,
+  membersOf,
+  moveLeader,
+  required,
+  settle,
+  startMember,
+} from '../support/steering.ts'
+import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
-t.jobs = 5
+const dayMs = 86_400_000
 
-/** The sweepers of these tests live so many times as fast as their nodes. */
-const haste = 100
-const roundMsMin = 1000
-const yearMs = 365 * 86_400_000
+type Order = ReturnType<typeof orderKeptFor>
 
+/** Changes `ends` under the running nodes, as a reload of the aggregate's file does. */
+const changeEnds = (order: Order, ends: Order['ends']): void => void Object.assign(order, { ends })
+
+const sales = (needsEnded: boolean) => defineQuery({ name: 'sales', needsEnded, handle() {} })
+
+/** Starts three nodes with one partition. The test can add running time and trigger retention rounds without simulating the time between them. */
 async function startShop(
-  t: Test,
+  world: World,
   aggregates: readonly AnyAggregate[],
-  {
-    handlers = [],
-    processes = [],
-    compresses = false,
-  }: { handlers?: readonly AnyHandler[]; processes?: readonly AnyProcess[]; compresses?: boolean } = {},
+  options: Partial<NodeOptions> = {},
 ) {
-  const cluster = createMemoryCluster({ partitions: 1, replicas: 3 })
-  const closed = new AbortController()
-  t.teardown(() => {
-    closed.abort()
-    return cluster.stop()
-  })
-  const world = {
-    wallOffMs: 0,
-    skippedMs: 0,
-    rounds: 0,
-    files: new Map(aggregates.map(definition => [definition.type, { definition }])),
-    queries: new Map<string, readonly QueryPlace[]>(),
-    archive: null as { readonly token: string } | null,
-  }
-  const wallTime = (): number => systemClock.wallTime() + world.wallOffMs
-  const removals = new Map<string, Removals>()
-
-  async function start(name: string): Promise<MemoryNode> {
-    const node = await cluster.start(name, {
-      ...{ aggregates, handlers, releaseLevel: 4, clock: { ...systemClock, wallTime } },
-      processes: processes.map(definition => ({ definition, file: null })),
-    })
-    const { parts, store } = node
-    const clock: Clock = {
-      ...{ ...systemClock, wallTime },
-      now: () => systemClock.now() * haste + world.skippedMs,
-      after(delayMs, action) {
-        if (delayMs >= roundMsMin && parts.engine.status(1)?.canServe === true) world.rounds += 1
-        return systemClock.after(Math.min(20, delayMs / haste), action)
-      },
-    }
-    // What is left of a deadline by this clock is no measure for the router, which has that of the node.
-    const route: typeof parts.router.route = given => parts.router.route({ ...given, timeoutMs: 30_000 })
-    const started = startRemovals({
-      ...{ self: name, rpc: parts.rpc, clock, log: silentLog, closed: closed.signal },
-      parts: { ...parts, router: { ...parts.router, route } },
-      store: { ...store, compresses },
-      aggregates: world.files,
-      consumers: async () => [],
-      consumersApi: { list: async () => [], parked: async () => [] },
-      copies: createCopies({ self: name, rpc: parts.rpc, clock, log: silentLog, checkMember() {} }),
-      here: {
-        queries: async () => world.queries.get(name) ?? [],
-        archive: () => world.archive,
-      },
-    })
-    removals.set(name, started)
-    return node
-  }
-  for (const name of ['a', 'b', 'c']) await start(name)
-  await settle(cluster)
-  // Books that are closed before that keep their events.
-  await eventually(() => cluster.nodes.every(({ parts }) => parts.state().level >= 4), 'the level has risen')
-
-  const leader = (): MemoryNode | undefined =>
-    cluster.nodes.find(({ parts }) => parts.engine.status(1)?.canServe)
-  const some = (): MemoryNode => cluster.nodes[0] as MemoryNode
-  const shop = {
-    ...{ cluster, world, start, leader, removals },
-    send(type: string, id: string, command: string, commandId = command) {
-      const { router, host, remote, partitionOf } = some().parts
-      const envelope = {
-        aggregate: { type, id },
-        command: { type: command, data: {} },
-        commandId,
-        metadata: {},
-      }
-      const options = { timeoutMs: 30_000, signal: undefined }
-      return sendCommand({ router, host: () => host, remote, partitionOf }, envelope, options)
+  const sleepers = new Set<Sleeper>()
+  let skippedMs = 0
+  const skips: TimeSkips = {
+    totalMs: () => skippedMs,
+    register(sleeper) {
+      sleepers.add(sleeper)
+      return () => void sleepers.delete(sleeper)
     },
-    /** What each node has of it. */
+  }
+  const start = (name: string, own: Partial<NodeOptions> = {}) =>
+    startMember(world, name, { aggregates, partitions: 1, ...options, ...own }, {}, ({ clock }) => ({
+      clock: { ...clock, skips },
+    }))
+  for (const name of ['a', 'b', 'c']) await start(name)
+  await settle(world)
+
+  const leader = (): Member => required(leaderOf(world, 1))
+  const anyNode = (): Member => required(membersOf(world)[0])
+  const shop = {
+    start,
+    leader,
+    follower: (): Member => required(membersOf(world).find(node => node !== leader())),
+    send: (type: string, id: string, command: string, commandId = command) =>
+      anyNode().execute(type, id, { type: command, data: {} }, { commandId }),
+    /** The stored event types of an aggregate, as one string for each distinct result among the replicas. */
     typesOf(type: string, id: string): readonly string[] {
       const range = { partition: 1, fromSequence: 1, throughIndex: Number.MAX_SAFE_INTEGER, limit: 100 }
-      const all = cluster.nodes.map(({ store }) => store.readAggregate({ type, id }, range))
+      const all = membersOf(world).map(({ store }) => store.readAggregate({ type, id }, range))
       return [...new Set(all.map(events => events.map(event => event.type).join(' ')))]
     },
-    holders: (): string => JSON.stringify(removals.get(leader()?.peerId ?? '')?.heldUp() ?? []),
-    /** Whatever would go has gone by then. */
+    /** Waits until the leader's status names a blocker of retention. */
+    untilBlockedBy: (pattern: RegExp) =>
+      world.until(
+        async () => {
+          const { problems = [], notes = [] } = (await leaderOf(world, 1)?.status()) ?? {}
+          return [...problems, ...notes].some(text => text.includes(' stay') && pattern.test(text))
+        },
+        `the status matches ${pattern}`,
+        { withinMs: 900_000, everyMs: 2000 },
+      ),
+    /** After these rounds, retention has done whatever is due. */
     async someRounds(): Promise<void> {
-      const until = world.rounds + 5
-      await eventually(() => world.rounds >= until, 'the leader has looked a few times')
+      for (let round = 0; round < 5; round += 1) {
+        for (const { wake } of sleepers) wake()
+        await world.advance(300)
+      }
     },
     async changeLeader(): Promise<void> {
-      const before = leader()?.parts.engine.status(1)?.term ?? 0
-      await eventually(() => {
-        const { engine } = (leader() ?? some()).parts
-        const { term = 0, canServe = false, id, configuration } = engine.status(1) ?? {}
-        if (canServe && term > before) return true
-        const other = configuration?.voters.find(voter => voter !== id && removals.has(peerIdOf(voter)))
-        if (canServe && other !== undefined) engine.group(1)?.transferLeadership(other)
-        return false
-      }, 'another node leads')
+      await moveLeader(world, 1)
     },
-    async retention(): Promise<RetentionState> {
-      let state: unknown
-      await eventually(async () => {
-        try {
-          state = (await leader()?.parts.host.load(1, retentionKey(1)))?.state
-        } catch (error) {
-          // After `changeLeader`, the leadership goes back to its preferred place at any moment.
-          if (!hasCode(error, 'NOT_LEADER')) throw error
-        }
-        return state !== undefined
-      }, 'a leader answers')
-      return state as RetentionState
+    retention: async (): Promise<RetentionState> => {
+      const { type, id } = retentionKey(1)
+      return (await anyNode().loadAggregate(type, id)).state as RetentionState
+    },
+    skip(days: number): void {
+      skippedMs += days * dayMs
     },
     async pass(days: number): Promise<void> {
-      // Days that a leader has not written down are lost when the leadership goes back to its preferred place.
-      await settle(cluster)
-      const before = (await shop.retention()).ageMs
+      // Days that a leader has not recorded are lost when the leadership returns to the preferred node.
+      await settle(world)
       await shop.someRounds()
-      world.skippedMs += days * 86_400_000
-      await eventually(
-        async () => (await shop.retention()).ageMs >= before + days * 86_400_000,
-        'it is older',
+      const before = (await shop.retention()).ageMs
+      shop.skip(days)
+      await shop.someRounds()
+      await world.until(
+        async () => (await shop.retention()).ageMs >= before + days * dayMs,
+        'the leader has recorded the days',
       )
       await shop.someRounds()
     },
@@ -160,183 +113,204 @@ async function startShop(
 
 const gone = 'glyn.Removed'
 
-t.test('with a new leader at each end, nothing goes that a handler has not handled', async t => {
-  const free = Promise.withResolvers<void>()
-  const handled = new Set<string>()
-  const mail = defineHandler({
-    ...({ name: 'mail', startFrom: 'beginning' } as const),
-    async handle({ id }) {
-      await free.promise
-      handled.add(id)
-    },
-  })
-  const shop = await startShop(t, [orderKeptFor('0s')], { handlers: [mail] })
-  t.teardown(() => free.resolve())
-  const ids = ['o1', 'o2', 'o3', 'o4']
-  for (const id of ids) {
-    await shop.send('order', id, 'Placed')
-    await shop.send('order', id, 'Delivered')
+t.test('no event is removed before a handler has handled it, although the leader changes after each end', t =>
+  onVirtualTime(t, async world => {
+    const free = Promise.withResolvers<void>()
+    const handled = new Set<string>()
+    const mail = defineHandler({
+      ...({ name: 'mail', startFrom: 'beginning' } as const),
+      async handle({ id }) {
+        await free.promise
+        handled.add(id)
+      },
+    })
+    const shop = await startShop(world, [orderKeptFor('0s')], { handlers: [mail] })
+    const ids = ['o1', 'o2', 'o3', 'o4']
+    for (const id of ids) {
+      await shop.send('order', id, 'Placed')
+      await shop.send('order', id, 'Delivered')
+      await shop.changeLeader()
+      await shop.someRounds()
+    }
+    await shop.untilBlockedBy(/o1.*handler mail/)
+    for (const id of ids) t.same(shop.typesOf('order', id), ['Placed Delivered'])
+    free.resolve()
+    await world.until(
+      () => ids.every(id => shop.typesOf('order', id).join() === gone),
+      'they have left all nodes',
+    )
+    t.equal(handled.size, 3 * ids.length, 'it got all of them, and the word that they are gone')
+
+    await shop.changeLeader()
+    await t.rejects(shop.send('order', 'o1', 'Placed'), { code: 'OUTCOME_REMOVED' }, 'a late retry')
+  }),
+)
+
+t.test('a paused query, the archive and a member that is down each block the removal', t =>
+  onVirtualTime(t, async world => {
+    const archive = 's3://archive'
+    // The status reports these blockers only after minutes, so slower heartbeats save most of the work.
+    const timing = { tickMs: 1000, electionTicks: 8, heartbeatTicks: 1 }
+    const shop = await startShop(world, [orderKeptFor('0s')], { archive, queries: [sales(false)], timing })
+    const follower = shop.follower()
+    await follower.queries.pause('sales')
+    world.bucket(archive).fault = () => 'hang'
+    await shop.send('order', 'o1', 'Delivered')
+    await shop.untilBlockedBy(/query sales has not handled.*paused/)
+    await follower.queries.resume('sales')
+    await shop.untilBlockedBy(/the archive does not have entry/)
+    world.kill(follower.peerId)
+    world.bucket(archive).fault = () => undefined
+    await shop.untilBlockedBy(/how far its queries are is not known/)
+    await world.advance(120_000)
+    await shop.someRounds()
+    t.same(shop.typesOf('order', 'o1'), [`Delivered ${gone}`])
+  }),
+)
+
+t.test('wall clocks that jump a year expire nothing, because only the running time of leaders counts', t =>
+  onVirtualTime(t, async world => {
+    const shop = await startShop(world, [orderKeptFor('90d'), accountKeptFor('90d')])
+    await shop.send('order', 'o1', 'Delivered')
+    for (const command of ['Deposit', 'CloseYear']) await shop.send('account', 'a', command)
+    await shop.someRounds()
+    await world.until(async () => Object.keys((await shop.retention()).rules).length === 2, 'both are seen')
+    world.turnCalendar(365 * dayMs)
+    await shop.someRounds()
     await shop.changeLeader()
     await shop.someRounds()
-  }
-  await eventually(() => /o1.*handler mail/.test(shop.holders()), 'the handler is named')
-  for (const id of ids) t.same(shop.typesOf('order', id), ['Placed Delivered'])
-  free.resolve()
-  await eventually(
-    () => ids.every(id => shop.typesOf('order', id).join() === gone),
-    'they have left all nodes',
-  )
-  t.equal(handled.size, 3 * ids.length, 'it got all of them, and the word that they are gone')
+    const kept = [['Delivered'], [`Deposited ${gone} Carried`]]
+    const both = () => [shop.typesOf('order', 'o1'), shop.typesOf('account', 'a')]
+    t.same(both(), kept)
 
-  await shop.changeLeader()
-  await t.rejects(shop.send('order', 'o1', 'Placed'), { code: 'OUTCOME_REMOVED' }, 'a late retry')
-})
+    await shop.pass(60)
+    await shop.send('order', 'later', 'Delivered')
+    await shop.changeLeader()
+    await shop.pass(29)
+    t.same(both(), kept, 'after 89 days')
+    await shop.pass(2)
+    await world.until(() => both().join() === `${gone},${gone} Carried`, 'after 91 days')
+    t.same(shop.typesOf('order', 'later'), ['Delivered'], 'what has ended later stays')
 
-t.test('a member that is behind or away holds it up, and so does the archive', async t => {
-  const shop = await startShop(t, [orderKeptFor('0s')])
-  const { world, cluster } = shop
-  const follower = cluster.nodes.find(node => node !== shop.leader()) as MemoryNode
-  const query = { name: 'sales', form: 'definition', filter: {}, needsEnded: false, parked: [] } as const
-  world.queries.set(follower.peerId, [{ ...query, index: 0, standing: 'it is paused' }])
-  world.archive = { token: '1:1' }
-  await shop.send('order', 'o1', 'Delivered')
-  await eventually(() => /query sales has not handled.*paused/.test(shop.holders()), 'the query is named')
-  world.queries.set(follower.peerId, [{ ...query, index: 1e9, standing: '' }])
-  await eventually(() => /the archive does not have entry/.test(shop.holders()), 'the archive is named')
-  follower.crash()
-  world.archive = { token: '1:1000000' }
-  await eventually(() => /how far its queries are is not known/.test(shop.holders()), 'the member is named')
-  await shop.someRounds()
-  t.same(shop.typesOf('order', 'o1'), [`Delivered ${gone}`])
-})
+    const { parts } = await shop.start('d')
+    await shop.start('e')
+    await parts.controller.submit(
+      { type: 'change-settings', settings: { replicas: 5 } },
+      { timeoutMs: 30_000 },
+    )
+    await settle(world)
+    // By themselves they look once a minute.
+    await parts.removalMarks.tell(1, shop.leader().parts.engine.status(1)?.commitIndex ?? 0)
+    t.same(both(), [[gone], [`${gone} Carried`]], 'new replicas have what is left')
+    t.match(await shop.send('account', 'a', 'Deposit', 'next'), { sequence: 4 })
+  }),
+)
 
-t.test('clocks that are a year ahead end nothing; the time that leaders have led does', async t => {
-  const shop = await startShop(t, [orderKeptFor('90d'), accountKeptFor('90d')])
-  const { world } = shop
-  await shop.send('order', 'o1', 'Delivered')
-  for (const command of ['Deposit', 'CloseYear']) await shop.send('account', 'a', command)
-  await eventually(async () => Object.keys((await shop.retention()).rules).length === 2, 'both are seen')
-  world.wallOffMs = yearMs
-  await shop.someRounds()
-  await shop.changeLeader()
-  await shop.someRounds()
-  const kept = [['Delivered'], [`Deposited ${gone} Carried`]]
-  const both = () => [shop.typesOf('order', 'o1'), shop.typesOf('account', 'a')]
-  t.same(both(), kept)
+t.test('the leader names a query of another node that needs the events', t =>
+  onVirtualTime(t, async world => {
+    const shop = await startShop(world, [orderKeptFor('0s')])
+    const { peerId } = shop.follower()
+    await world.stop(peerId)
+    await shop.start(peerId, { queries: [sales(true)] })
+    await settle(world)
+    await shop.send('order', 'o1', 'Delivered')
+    await shop.someRounds()
+    await shop.untilBlockedBy(/query sales needs them.*needsEnded: false/)
+    t.same(shop.typesOf('order', 'o1'), ['Delivered'])
+  }),
+)
 
-  await shop.pass(60)
-  await shop.send('order', 'later', 'Delivered')
-  await shop.changeLeader()
-  await shop.pass(29)
-  t.same(both(), kept, 'after 89 days')
-  await shop.pass(2)
-  await eventually(() => both().join() === `${gone},${gone} Carried`, 'after 91 days')
-  t.same(shop.typesOf('order', 'later'), ['Delivered'], 'what has ended later stays')
+t.test('with compression, finished process instances are removed after 30 days', t =>
+  onVirtualTime(t, async world => {
+    const paying = defineProcess({
+      ...({ name: 'paying', startFrom: 'beginning', emptyState: {} } as const),
+      correlate: ({ aggregate }) => aggregate.id,
+      react: () => [end()],
+    })
+    // Retention only asks whether the store compresses, so the memory store can say that it does.
+    for (const name of ['a', 'b', 'c']) Object.assign(world.diskOf(name).store, { compresses: true })
+    const shop = await startShop(world, [orderKeptFor('90d')], { processes: [paying] })
+    const steps = (): string => shop.typesOf('glyn.process.paying', 'o1').join()
+    await shop.send('order', 'o1', 'Delivered')
+    await world.until(() => steps() === 'Reacted', 'it has ended')
+    await shop.someRounds()
+    await shop.pass(29)
+    t.equal(steps(), 'Reacted')
+    await shop.pass(2)
+    await shop.someRounds()
+    t.equal(steps(), gone)
+  }),
+)
 
-  const { parts } = await shop.start('d')
-  await shop.start('e')
-  await parts.controller.submit({ type: 'change-settings', settings: { replicas: 5 } }, { timeoutMs: 30_000 })
-  await settle(shop.cluster)
-  // By themselves they look once a minute.
-  await parts.removalMarks.tell(1, shop.leader()?.parts.engine.status(1)?.commitIndex ?? 0)
-  t.same(both(), [[gone], [`${gone} Carried`]], 'new replicas have what is left')
-  t.match(await shop.send('account', 'a', 'Deposit', 'next'), { sequence: 4 })
-})
+t.test('an event that waits in a process instance stays, even before it is listed as failed', t =>
+  onVirtualTime(t, async world => {
+    const billing = defineProcess({
+      ...({ name: 'billing', startFrom: 'beginning', emptyState: {}, attempts: 1 } as const),
+      correlate: () => 'all',
+      react(_, { type }) {
+        if (type === 'Delivered') throw new Error('no price')
+        // Tried again for most of a minute: only then it is the turn of the list.
+        return [send('unknown', 'u', { type: 'Bill', data: {} })]
+      },
+    })
+    const shop = await startShop(world, [orderKeptFor('0s')], { processes: [billing] })
+    await shop.send('order', 'other', 'Placed')
+    await shop.send('order', 'o1', 'Delivered')
+    await world.until(
+      () => shop.typesOf('glyn.process.billing', 'all').join() === 'Reacted Reacted',
+      'it waits',
+    )
+    await shop.someRounds()
+    t.same(shop.typesOf('order', 'o1'), ['Delivered'])
+    await shop.untilBlockedBy(/process billing has not handled all events of order\/o1: they wait in all/)
+    const deletion = await shop.follower().deleteAggregate('order', 'o1', { timeoutMs: 5000 })
+    t.match(deletion, { isDeleted: false })
+  }),
+)
 
-t.test('a query of another node that needs the events is named by the leader', async t => {
-  const shop = await startShop(t, [orderKeptFor('0s')])
-  const follower = shop.cluster.nodes.find(node => node !== shop.leader()) as MemoryNode
-  const query = {
-    name: 'sales',
-    form: 'definition',
-    filter: {},
-    index: 1e9,
-    standing: '',
-    parked: [],
-  } as const
-  shop.world.queries.set(follower.peerId, [{ ...query, needsEnded: true }])
-  await shop.send('order', 'o1', 'Delivered')
-  await shop.someRounds()
-  t.match(shop.holders(), /query sales needs them.*needsEnded: false/)
-  t.same(shop.typesOf('order', 'o1'), ['Delivered'])
-})
+t.test('an earlier end is not mistaken for the outcome of a deletion', t =>
+  onVirtualTime(t, async world => {
+    const shop = await startShop(world, [orderKeptFor('90d')])
+    await shop.send('order', 'o1', 'Delivered')
+    const { host } = shop.leader().parts
+    const last = { aggregate: { type: 'order', id: 'o1' }, partition: 1, sequence: 1 }
+    t.equal(await remove(host, last, { reason: 'ended' }), true)
+    t.equal(await remove(host, last, {}), false)
+  }),
+)
 
-t.test('where old events are compressed, finished instances go after 30 days', async t => {
-  const paying = defineProcess({
-    ...({ name: 'paying', startFrom: 'beginning', emptyState: {} } as const),
-    correlate: ({ aggregate }) => aggregate.id,
-    react: () => [end()],
-  })
-  const shop = await startShop(t, [orderKeptFor('90d')], { processes: [paying], compresses: true })
-  const steps = (): string => shop.typesOf('glyn.process.paying', 'o1').join()
-  await shop.send('order', 'o1', 'Delivered')
-  await eventually(() => steps() === 'Reacted', 'it has ended')
-  await shop.someRounds()
-  await shop.pass(29)
-  t.equal(steps(), 'Reacted')
-  await shop.pass(2)
-  await shop.someRounds()
-  t.equal(steps(), gone)
-})
+t.test('a rule that is removed and restored within one term applies at once', t =>
+  onVirtualTime(t, async world => {
+    const order = { ...orderKeptFor('90d') }
+    const { ends } = order
+    const shop = await startShop(world, [order])
+    await shop.send('order', 'o1', 'Delivered')
+    await shop.someRounds()
+    for (let day = 0; day < 10; day += 1) await shop.pass(1)
+    changeEnds(order, undefined)
+    await shop.someRounds()
+    changeEnds(order, ends)
+    await shop.someRounds()
+    const { ageMs } = await shop.retention()
+    shop.skip(1)
+    await shop.someRounds()
+    t.ok((await shop.retention()).ageMs >= ageMs + dayMs, 'the age of the partition is written down')
+  }),
+)
 
-t.test('an event that waits in an instance stays, also before people are told of it', async t => {
-  const billing = defineProcess({
-    ...({ name: 'billing', startFrom: 'beginning', emptyState: {}, attempts: 1 } as const),
-    correlate: () => 'all',
-    react(_, { type }) {
-      if (type === 'Delivered') throw new Error('no price')
-      // Tried again for most of a minute: only then it is the turn of the list.
-      return [send('unknown', 'u', { type: 'Bill', data: {} })]
-    },
-  })
-  const shop = await startShop(t, [orderKeptFor('0s')], { processes: [billing] })
-  await shop.send('order', 'other', 'Placed')
-  await shop.send('order', 'o1', 'Delivered')
-  await eventually(() => shop.typesOf('glyn.process.billing', 'all').join() === 'Reacted Reacted', 'it waits')
-  await shop.someRounds()
-  t.same(shop.typesOf('order', 'o1'), ['Delivered'])
-  t.match(shop.holders(), /process billing has not handled all events of order\/o1: they wait in all/)
-  const [follower] = [...shop.removals].filter(([name]) => name !== shop.leader()?.peerId)
-  const deletion = await follower?.[1]?.deleteAggregate({ type: 'order', id: 'o1' }, { timeoutMs: 5000 })
-  t.match(deletion, { isDeleted: false })
-})
-
-t.test('an end that comes first is not taken for the deletion', async t => {
-  const shop = await startShop(t, [orderKeptFor('90d')])
-  await shop.send('order', 'o1', 'Delivered')
-  const { host } = (shop.leader() as MemoryNode).parts
-  const last = { aggregate: { type: 'order', id: 'o1' }, partition: 1, sequence: 1 }
-  t.equal(await remove(host, last, { reason: 'ended' }), true)
-  t.equal(await remove(host, last, {}), false)
-})
-
-t.test('rules that went and came back within one term are followed at once', async t => {
-  const definition = orderKeptFor('90d')
-  const shop = await startShop(t, [definition])
-  await shop.send('order', 'o1', 'Delivered')
-  await shop.someRounds()
-  for (let day = 0; day < 10; day += 1) await shop.pass(1)
-  shop.world.files.clear()
-  await shop.someRounds()
-  shop.world.files.set('order', { definition })
-  await shop.someRounds()
-  const { ageMs } = await shop.retention()
-  shop.world.skippedMs += 86_400_000
-  await shop.someRounds()
-  t.ok((await shop.retention()).ageMs >= ageMs + 86_400_000, 'the age of the partition is written down')
-})
-
-t.test('what was held up when keepFor grew from nothing goes after the new time', async t => {
-  const shop = await startShop(t, [orderKeptFor('0s')])
-  const query = { name: 'sales', form: 'definition', filter: {}, needsEnded: false, parked: [] } as const
-  shop.world.queries.set('a', [{ ...query, index: 0, standing: 'it is paused' }])
-  await shop.send('order', 'o1', 'Delivered')
-  await eventually(() => /query sales/.test(shop.holders()), 'the query is named')
-  shop.world.files.set('order', { definition: orderKeptFor('1d') })
-  await shop.someRounds()
-  shop.world.queries.clear()
-  await shop.someRounds()
-  t.same(shop.typesOf('order', 'o1'), ['Delivered'])
-  shop.world.skippedMs += 86_400_000
-  await eventually(() => shop.typesOf('order', 'o1').join() === gone, 'it has gone')
-})
+t.test('an event that was blocked while keepFor grew from zero is removed after the new period', t =>
+  onVirtualTime(t, async world => {
+    const order = { ...orderKeptFor('0s') }
+    const shop = await startShop(world, [order], { queries: [sales(false)] })
+    await shop.follower().queries.pause('sales')
+    await shop.send('order', 'o1', 'Delivered')
+    await shop.untilBlockedBy(/query sales/)
+    changeEnds(order, orderKeptFor('1d').ends)
+    await shop.someRounds()
+    await shop.follower().queries.resume('sales')
+    await shop.someRounds()
+    t.same(shop.typesOf('order', 'o1'), ['Delivered'])
+    shop.skip(1)
+    await world.until(() => shop.typesOf('order', 'o1').join() === gone, 'it has gone')
+  }),
+)

@@ -42,8 +42,10 @@ function setUp() {
   const rows: object[] = []
   let isThere = true
   let read = 0
+  let aheadMs = 0
+  const wallTime = (): number => systemClock.wallTime() + aheadMs
   const finder = createEventFinder({
-    clock: systemClock,
+    clock: { ...systemClock, wallTime },
     closed: new AbortController().signal,
     feed: {
       heads: () => new Map([[1, rows.length]]),
@@ -62,11 +64,16 @@ function setUp() {
         sequence: 1,
         commandId: `c${rows.length}`,
         metadata: JSON.stringify(metadata),
-        timeMs: Date.now(),
+        timeMs: wallTime(),
       },
     })
   return {
-    ...{ finder, happen },
+    finder,
+    happen,
+    wallTime,
+    advance(ms: number) {
+      aheadMs += ms
+    },
     leave() {
       isThere = false
     },
@@ -90,14 +97,14 @@ t.test('what comes with a correlation after somebody looked for it is found, too
 })
 
 t.test('after a long time, nobody waits until all that has come since was read', async t => {
-  const { finder, happen, takeRead } = setUp()
+  const { finder, happen, takeRead, wallTime, advance } = setUp()
   happen()
   await finder.effects(0)
   for (let place = 0; place < 30_000; place += 1) happen()
-  await new Promise(resolve => void setTimeout(resolve, 5))
+  advance(5)
   takeRead()
-  const sinceMs = Date.now()
-  await new Promise(resolve => void setTimeout(resolve, 5))
+  const sinceMs = wallTime()
+  advance(5)
   happen({ [causationName]: 'order/5/1' })
   const { of } = await finder.effects(sinceMs)
   t.same(of('order/5/1'), ['order/30002/1'])

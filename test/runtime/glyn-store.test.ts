@@ -1,4 +1,5 @@
 // glynStore: any store, distributed – and an event store itself, as the conformance kit sees it through a running node.
+
 import t from 'tap'
 import { defineQuery } from '../../src/query/define-query.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
@@ -6,6 +7,7 @@ import { glynStore } from '../../src/runtime/glyn-store.ts'
 import { type InnerStore, memoryStore, sqliteStore } from '../../src/runtime/inner-store.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
 import { counter } from '../support/counter.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const counts = defineQuery<{ type: 'Added'; data: { by: number } }>({
   name: 'counts',
@@ -164,34 +166,35 @@ t.test('what does not go together is refused', async t => {
   t.throws(() => sqliteStore({} as never), { message: /path is undefined; allowed: a folder/ })
 })
 
-t.test('over three nodes: what one has acknowledged, the log of each other one has', async t => {
-  const start = async (bootstrap: readonly string[]) => {
-    const store = glynStore({ topic: 'events', scope: 'kit' }, memoryStore())
-    const node = await createNode({ store, aggregates: [counter], timing, partitions: 1, bootstrap })
-    t.teardown(() => node.close())
-    return { store, node }
-  }
-  const first = await start([])
-  const all = [first, await start(first.node.addresses()), await start(first.node.addresses())]
-  let before = 0
-  for (let n = 0; n < 9; n += 1) {
-    const writer = all[n % 3]?.store ?? first.store
-    const [result] = await writer.append([given('a', 1, n, `c-${n}`)])
-    if (result?.type !== 'appended') throw new Error(JSON.stringify(result))
-    const logs = all.map(async ({ store }) => ({
-      log: await store.readLog(1, { afterIndex: before, limit: 10 }),
-      head: (await store.heads()).get(1) ?? 0,
-    }))
-    for (const { log, head } of await Promise.all(logs)) {
-      t.same(
-        log.map(({ commandId }) => commandId),
-        [`c-${n}`],
-      )
-      t.ok(head >= result.index)
+t.test('over three nodes: what one has acknowledged, the log of each other one has', t =>
+  onVirtualTime(t, async world => {
+    const start = async (name: string) => {
+      const store = glynStore({ topic: 'test', scope: 'kit' }, memoryStore())
+      await world.start(name, { store, dataDirectory: null, aggregates: [counter], partitions: 1 })
+      return { store }
     }
-    before = result.index
-  }
-})
+    const first = await start('a')
+    const all = [first, await start('b'), await start('c')]
+    let before = 0
+    for (let n = 0; n < 9; n += 1) {
+      const writer = all[n % 3]?.store ?? first.store
+      const [result] = await writer.append([given('a', 1, n, `c-${n}`)])
+      if (result?.type !== 'appended') throw new Error(JSON.stringify(result))
+      const logs = all.map(async ({ store }) => ({
+        log: await store.readLog(1, { afterIndex: before, limit: 10 }),
+        head: (await store.heads()).get(1) ?? 0,
+      }))
+      for (const { log, head } of await Promise.all(logs)) {
+        t.same(
+          log.map(({ commandId }) => commandId),
+          [`c-${n}`],
+        )
+        t.ok(head >= result.index)
+      }
+      before = result.index
+    }
+  }),
+)
 
 t.test('a cluster keeps its kind of store', async t => {
   const path = t.testdir({})

@@ -6,14 +6,11 @@ import { defineQuery } from '../../src/query/define-query.ts'
 import { send } from '../../src/reaction/actions.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../src/store/memory/memory-shared-store.ts'
 import { counter } from '../support/counter.ts'
-import { directoryOf } from '../support/directory-of.ts'
-import { eventually } from '../support/eventually.ts'
 import { loseEntries } from '../support/lose-entries.ts'
-import { testTiming } from '../support/test-timing.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { readModelsOnDisk } from './read-models-on-disk.ts'
 
 const total = defineQuery({
   name: 'total',
@@ -30,57 +27,64 @@ const total = defineQuery({
 const add = (node: NodeApi, id: string, by: number) =>
   node.execute('counter', id, { type: 'Add', data: { by } }, { timeoutMs: 30_000 })
 
-// The read model must survive a restart, so this test needs a real data directory.
-t.test('queries are built again, subscriptions end, and aggregates go on from what is there', async t => {
-  const memory = createSharedMemory()
-  const dataDirectory = directoryOf(t)
-  const start = async (): Promise<NodeApi> => {
-    const node = await createNode({
-      topic: 'test',
-      dataDirectory,
-      partitions: 1,
-      aggregates: [counter],
-      queries: [total],
-      timing: testTiming,
-      store: createMemorySharedStore({ memory }),
+t.test('queries are rebuilt, subscriptions end, and aggregates continue from the remaining events', t =>
+  onVirtualTime(t, async world => {
+    const memory = createSharedMemory()
+    const ports = readModelsOnDisk(t)
+    const start = () =>
+      world.start(
+        'a',
+        {
+          partitions: 1,
+          aggregates: [counter],
+          queries: [total],
+          store: createMemorySharedStore({ memory }),
+        },
+        {},
+        ports,
+      )
+    const node = await start()
+    const sum = (id: string) => node.query('total', 'of', { id })
+    const subscription = node.subscribe({ from: 'now' })
+    let read = 0
+    const ended = (async () => {
+      for await (const { sequence } of subscription) read = sequence
+    })()
+    for (const by of [1, 2, 4, 8]) await add(node, 'a', by)
+    await world.until(async () => (await sum('a')) === 15, 'the query has seen them')
+    await world.until(() => read === 4, 'and so has the subscription')
+
+    loseEntries(memory, 1, 2)
+    await t.rejects(ended, { code: 'HISTORY_TRUNCATED', details: { keptIndex: 2, lostIndex: 4 } })
+    t.match(await add(node, 'a', 16), { type: 'accepted', sequence: 3 })
+    await world.until(async () => (await sum('a')) === 19, 'the query has seen what is there')
+    t.match(await node.status(), {
+      queries: [{ state: 'running', building: null }],
+      problems: [
+        /^the store lost entries 3 to 4 of partition 1, with counter\/a\/3, counter\/a\/4, noticed /,
+      ],
     })
-    t.teardown(() => node.close())
-    return node
-  }
-  const node = await start()
-  const sum = (id: string) => node.query('total', 'of', { id })
-  const subscription = node.subscribe({ from: 'now' })
-  let read = 0
-  const ended = (async () => {
-    for await (const { sequence } of subscription) read = sequence
-  })()
-  for (const by of [1, 2, 4, 8]) await add(node, 'a', by)
-  await eventually(async () => (await sum('a')) === 15, 'the query has seen them')
-  await eventually(() => read === 4, 'and so has the subscription')
+    await world.stop('a')
 
-  loseEntries(memory, 1, 2)
-  await t.rejects(ended, { code: 'HISTORY_TRUNCATED', details: { keptIndex: 2, lostIndex: 4 } })
-  t.match(await add(node, 'a', 16), { type: 'accepted', sequence: 3 })
-  await eventually(async () => (await sum('a')) === 19, 'the query has seen what is there')
-  t.match(await node.status(), {
-    queries: [{ state: 'running', building: null }],
-    problems: [/^the store lost entries 3 to 4 of partition 1, with counter\/a\/3, counter\/a\/4, noticed /],
-  })
-  await node.close()
-
-  loseEntries(memory, 1, 1)
-  const store = createMemorySharedStore({ memory })
-  await store.open({ scope: 'default', partitions: 1 })
-  const added = { type: 'Added', version: 1, data: '{"by":32}' }
-  const place = { partition: 1, aggregate: { type: 'counter', id: 'a' }, metadata: '{}', timeMs: Date.now() }
-  for (const expectedSequence of [1, 2, 3])
-    await store.append([{ ...place, expectedSequence, commandId: `${expectedSequence}`, events: [added] }])
-  const again = await start()
-  await eventually(
-    async () => (await again.query('total', 'of', { id: 'a' })) === 97,
-    'what was lost while it was stopped is noticed, too',
-  )
-})
+    loseEntries(memory, 1, 1)
+    const store = createMemorySharedStore({ memory })
+    await store.open({ scope: 'default', partitions: 1 })
+    const added = { type: 'Added', version: 1, data: '{"by":32}' }
+    const place = {
+      partition: 1,
+      aggregate: { type: 'counter', id: 'a' },
+      metadata: '{}',
+      timeMs: world.clock.wallTime(),
+    }
+    for (const expectedSequence of [1, 2, 3])
+      await store.append([{ ...place, expectedSequence, commandId: `${expectedSequence}`, events: [added] }])
+    const again = await start()
+    await world.until(
+      async () => (await again.query('total', 'of', { id: 'a' })) === 97,
+      'what was lost while it was stopped is noticed, too',
+    )
+  }),
+)
 
 t.test('handlers and processes stop until an operator resumes them, also after a restart', t =>
   onVirtualTime(t, async world => {

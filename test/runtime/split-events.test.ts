@@ -14,6 +14,7 @@ import { defineProcess } from '../../src/reaction/define-process.ts'
 import { createPlace, reactionOf } from '../reaction/on-a-node.ts'
 import { eventually } from '../support/eventually.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { readModelsOnDisk } from './read-models-on-disk.ts'
 
 /** Yields the events that the command names. */
 const definition = {
@@ -101,7 +102,8 @@ t.test('each reader gets each part once, across a restart between the parts', t 
     for (const id of ['a', 'b']) await act(first, id, events)
     await world.stop('a')
 
-    const second = await world.start('a', { ...readers(handled, ['order/a/2#2']), partitions: 1 })
+    const ports = readModelsOnDisk(t)
+    const second = await world.start('a', { ...readers(handled, ['order/a/2#2']), partitions: 1 }, {}, ports)
     await second.consumers.create('mail', { from: 'start', filter })
     await world.until(async () => (await linesOf(second)).length === 8, 'the query has all')
     t.same(await linesOf(second), [...partsOf('a', [2, 4]), ...partsOf('b', [2, 4])])
@@ -136,7 +138,7 @@ t.test('each reader gets each part once, across a restart between the parts', t 
     await second.consumers.ack('mail', last.lease ?? '')
     await world.stop('a')
 
-    const third = await world.start('a', { ...readers(handled), partitions: 1 })
+    const third = await world.start('a', { ...readers(handled), partitions: 1 }, {}, ports)
     await act(third, 'b', ['Paid'])
     t.match(await third.handlers.retryParked('post', { of: 'order/a/2#2' }), { handled: 1 })
     await world.until(() => handled.length === 9, 'the parked part, and what was held back')
