@@ -1,6 +1,6 @@
 // The environment of complete nodes on virtual time: a clock, a network and disks in memory, and randomness from one seed.
 // `createTestCluster` and this project's own tests both start their nodes here, through `startNode`.
-import { v4 as uuidv4, v7 as uuidv7 } from 'uuid'
+import { v4 as uuidv4 } from 'uuid'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import type { ObjectStore } from '../../backup/archive/object-store.ts'
 import type { Clock, Random, Sleeper, TimeSkips } from '../../core/clock.ts'
@@ -18,6 +18,7 @@ import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../store/memory/memory-store.ts'
 import type { PackingOptions } from '../../store/sqlite/packer.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { bytesOf, createSeededPorts } from '../simulator/seeded-ports.ts'
 import { seededRandom } from '../simulator/seeded-random.ts'
 import { createSimulatedProcess, type SimulatedProcess } from '../simulator/simulated-process.ts'
 import { createVirtualTime, type VirtualTime } from '../simulator/virtual-time.ts'
@@ -94,8 +95,6 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
   const time = createVirtualTime()
   const driver = createTimeDriver(time)
   const random = seededRandom(seed)
-  // Ids have their own sequence, so that one more generated id does not change the timing of a run.
-  const idRandom = seededRandom(seed + 1)
   const disks = new Map<string, Disk>()
   const machines = new Map<string, Machine>()
   const logs: string[] = []
@@ -106,9 +105,8 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
     createSimulatedProcess({ time, rate: 1, wallTimeMs: () => startTimeMs, onUncaught: driver.fail })
   const { clock } = spawn()
   const elapsedMs = (): number => time.now() + skippedMs
-  const createId = (source: Random): string =>
-    uuidv7({ msecs: clock.wallTime(), random: bytesOf(source, 16) })
-  const createClusterId = (): string => createId(random)
+  const seeded = createSeededPorts({ clock, random, idRandom: seededRandom(seed + 1) })
+  const { createClusterId } = seeded
   const nodes = (): GlynNode[] => [...machines.values()].flatMap(({ node }) => node ?? [])
   const network = createMemoryNetwork({
     clock,
@@ -140,16 +138,8 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
     }
     return {
       clock: { ...machine.process.clock, skips },
-      random,
-      createClusterId,
-      createCommandId: () => createId(idRandom),
+      ...seeded,
       claimSecret: `seed ${seed}`,
-      createSubjectKey: (subject, aggregate) => ({
-        id: Buffer.from(bytesOf(random, 16)).toString('base64url'),
-        subject,
-        aggregate,
-        key: bytesOf(random, 32),
-      }),
       async openDirectory({ packing }) {
         // Only the libp2p mesh needs the private key.
         const identity = { peerId: name } as DataDirectory['identity']
@@ -157,7 +147,6 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
         const files = { path: null, databasePath: null, keep: nothing, close: nothing }
         return { ...diskOf(name, packing), ...files, identity }
       },
-      parseContactAddress: address => address,
       async startMesh({ options }) {
         const mesh = network.createMesh({ peerId: name, scope: options.scope })
         await mesh.start()
@@ -167,12 +156,6 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
         if (init.openObjectStore !== undefined)
           return init.openObjectStore(location, name, machine.process.clock)
         throw new GlynError('INVALID_ARGUMENT', `cannot open ${location}: a test cluster has no object store`)
-      },
-      startThread({ plugin }) {
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          `${plugin.file} needs a thread, and threads cannot run on virtual time. Pass its definition in code.`,
-        )
       },
       onStarted(internals) {
         machine.internals = internals
@@ -238,6 +221,3 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
     },
   }
 }
-
-const bytesOf = (random: Random, count: number): Uint8Array =>
-  Uint8Array.from({ length: count }, () => Math.floor(256 * random()))
