@@ -2,9 +2,9 @@
 import t from 'tap'
 import { objectName } from '../../src/backup/archive/archive-names.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import { nextMillisecond } from './next-millisecond.ts'
 import { clusterId, growingLog, memoryPlace, restored, startArchiver, tokenOf } from './some-archive.ts'
 
-const pause = (ms: number) => new Promise(resolve => setTimeout(resolve, ms))
 const nameOf = (first: number, last = first) => objectName({ cluster: clusterId, series: 1 }, { first, last })
 
 t.test('a part that comes back after it was joined hides nothing', async t => {
@@ -126,7 +126,7 @@ t.test('a clock that was a year ahead for a moment: nobody gets an old state wit
   const first = startArchiver(place, log)
   await first.work()
   const good = { token: tokenOf(log), atMs: Date.parse(first.state().restorePoint ?? '') }
-  await pause(2)
+  await nextMillisecond()
   const early = Date.now()
   log.grow(1, 2)
   await startArchiver(place, log, { clock: ahead }).work()
@@ -202,10 +202,10 @@ t.test('a damaged object keeps nobody from the moments before it and after it', 
   for (let n = 0; n < 4; n += 1) {
     log.grow(1, 10)
     await archiver.work()
-    await pause(2)
+    await nextMillisecond()
     const atMs = Date.parse(archiver.state().restorePoint ?? '')
     points.push({ token: tokenOf(log), atMs, afterMs: Date.now() })
-    await pause(2)
+    await nextMillisecond()
   }
   place.objects.set(nameOf(3), Buffer.alloc(100))
   const [first, second, third] = points

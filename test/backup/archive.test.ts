@@ -6,9 +6,8 @@ import t from 'tap'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { nextMillisecond } from './next-millisecond.ts'
 import { growingLog, memoryPlace, restored, startArchiver, tokenOf } from './some-archive.ts'
-
-const pause = (ms: number) => new Promise(resolve => setTimeout(resolve, ms))
 
 t.test('each restore point can be restored, also after objects were joined', async t => {
   const place = memoryPlace()
@@ -39,7 +38,7 @@ t.test('nothing is written while nothing happens', async t => {
   await archiver.work()
   const before = [...place.objects.keys()]
   const { completeUntil } = archiver.state()
-  await pause(5)
+  await nextMillisecond()
   for (let n = 0; n < 20; n += 1) await archiver.work()
   t.strictSame([...place.objects.keys()], before)
   t.ok((archiver.state().completeUntil ?? '') > (completeUntil ?? ''), 'and it is as good as new')
@@ -163,10 +162,10 @@ t.test('a history that lost its end goes on beside what it was, and both can be 
   for (let n = 0; n < 5; n += 1) {
     log.grow(2, 10)
     await archiver.work()
-    await pause(2)
+    await nextMillisecond()
   }
   const [old, atMs] = [tokenOf(log), Date.now()]
-  await pause(2)
+  await nextMillisecond()
   log.lose(2, 25)
   log.grow(2, 100)
   const next = startArchiver(place, log)
@@ -239,7 +238,7 @@ t.test('a place that hangs gets one call, and is told as late', async t => {
   t.match(archiver.state().problem, /has not answered a call for/)
   t.equal(calls, 1)
   resolve()
-  await pause(1)
+  await new Promise(setImmediate)
   await archiver.work()
   t.match(archiver.state(), { problem: null, restorePoint: String })
 })

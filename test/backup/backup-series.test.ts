@@ -6,6 +6,7 @@ import t from 'tap'
 import { isSeq, parseAllDocuments } from 'yaml'
 import { nameBackup } from '../../src/backup/backup-series.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { eventually } from '../support/eventually.ts'
 import { runCli } from '../support/memory-io.ts'
 import { serveNode } from './served-node.ts'
 
@@ -61,9 +62,8 @@ t.test('every night', { timeout: 120_000 }, async t => {
   await other.close()
 
   // Two backups of one second would have one name.
-  while (new Date().toISOString().slice(11, 19).replaceAll(':', '') === made.slice(-13, -7)) {
-    await new Promise(resolve => setTimeout(resolve, 20))
-  }
+  const timeOfDay = (): string => new Date().toISOString().slice(11, 19).replaceAll(':', '')
+  await eventually(() => timeOfDay() !== made.slice(-13, -7), 'the next second has begun')
   const second = await run('backups/bank-{time}.backup', '--keep', '1')
   t.equal(second.code, 0, second.err)
   const left = readdirSync(backups).sort()

@@ -15,6 +15,7 @@ import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { encodeRecord } from '../../src/store/record-codec.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { gather } from '../support/gather.ts'
+import { nextMillisecond } from './next-millisecond.ts'
 import { memoryPlace, startArchiver } from './some-archive.ts'
 import { added, type Draft, logOf, noop } from './some-log.ts'
 
@@ -105,7 +106,7 @@ t.test('who was deleted after a moment does not come back with it from an archiv
     }),
   })
   entries.set(1, logOf([...drafts, removal(gone, 'glyn.Removed'), removal(carried, 'glyn.Removed', 'Added')]))
-  await new Promise(resolve => setTimeout(resolve, 5))
+  await nextMillisecond()
   await archiver.work()
   t.equal(archiver.state().problem, null)
 

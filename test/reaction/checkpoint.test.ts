@@ -137,7 +137,7 @@ t.test('an instance that ends with very many timers does not stop the checkpoint
   for (const one of all) checkpointer.gone(timerKey(one))
   checkpointer.set(timer(1))
   checkpointer.note('process/p/timers', 6, done)
-  await Promise.race([checkpointer.flush(), new Promise(resolve => setTimeout(resolve, 5000).unref())])
+  await checkpointer.flush()
   const last = world.parts.get(checkpointKey(partition, await world.last()).id)
   t.strictSame(last?.state.positions, { 'process/p/timers': 6 })
   t.strictSame(last?.state.timers, timersOf(timer(1)))
