@@ -1,7 +1,6 @@
 // Complete nodes, built by `startNode`, on virtual time: a memory mesh, memory or SQLite disks, and buckets in memory.
 // The same seed gives the same run. Definitions must be given in code, and the test body must not wait for real I/O outside of `world.outside`.
 import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
@@ -13,6 +12,7 @@ import { createVirtualWorld } from '../../src/testing/cluster/virtual-world.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { openPackedStore } from '../store/packed-store.ts'
 import { forbidRealTimers } from './real-timers.ts'
+import { scratchRoot } from './scratch-root.ts'
 import { seed as defaultSeed } from './seed.ts'
 import { createVirtualBucket, type VirtualBucket } from './virtual-bucket.ts'
 
@@ -45,7 +45,7 @@ function createWorld(seed: number) {
   const base = createVirtualWorld({
     seed,
     createPackedStore(storageId, packing) {
-      folder ??= mkdtempSync(join(tmpdir(), 'glyn-virtual-'))
+      folder ??= mkdtempSync(join(scratchRoot(), 'glyn-virtual-'))
       return { ...openPackedStore(join(folder, `${storageId}.db`), { packing }), storageId }
     },
     openObjectStore: (location, node, clock) => bucket(location).open(node, clock),
