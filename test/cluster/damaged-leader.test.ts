@@ -1,21 +1,26 @@
-// A leader that cannot read some of its old history, which others lack: its node works on.
-import t, { type Test } from 'tap'
+// A leader cannot read old entries that other replicas need. Its node keeps running.
+import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
-import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
-import { createMemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
-import { settle } from '../runtime/settle.ts'
-import { add, healAll, isolate, leaderOf, required } from '../runtime/steering.ts'
-import { eventually } from '../support/eventually.ts'
+import { counter } from '../support/counter.ts'
+import {
+  add,
+  healAll,
+  isolate,
+  leaderOf,
+  type Member,
+  membersOf,
+  required,
+  settle,
+  startMember,
+} from '../support/steering.ts'
+import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 
-/** Two or three nodes, whose leader is damaged once it has more events than it keeps in memory. */
-async function clusterOf(t: Test, count: number) {
-  const cluster = createMemoryCluster({ partitions: 1, replicas: 3 })
-  t.teardown(() => cluster.stop())
+/** Starts a cluster. `fill` commits more events than the leader keeps in memory, and then damages its disk. */
+async function clusterOf(world: World, count: number) {
   let damaged: LocalStore | undefined
   let refusals = 0
-  const storeOf = (): LocalStore => {
-    const store = createMemoryStore()
+  const damageable = (store: LocalStore): LocalStore => {
     const own: LocalStore = {
       ...store,
       log(partition) {
@@ -34,16 +39,21 @@ async function clusterOf(t: Test, count: number) {
     }
     return own
   }
-  for (let number = 1; number <= count; number += 1)
-    await cluster.start(`node-${number}`, { store: storeOf() })
-  await settle(cluster)
-  const leader = required(leaderOf(cluster, 1))
+  for (let number = 1; number <= count; number += 1) {
+    const name = `node-${number}`
+    const disk = world.diskOf(name)
+    world.setDisk(name, { ...disk, store: damageable(disk.store) })
+    await startMember(world, name, { partitions: 1 })
+  }
+  await settle(world)
+  const leader = required(leaderOf(world, 1))
   return {
-    cluster,
     leader,
     async fill() {
       for (let round = 0; round < 40; round += 1)
-        await Promise.all(Array.from({ length: 50 }, (_, id) => leader.execute(`counter-${id}`, add(1))))
+        await Promise.all(
+          Array.from({ length: 50 }, (_, id) => leader.execute(counter, `counter-${id}`, add(1))),
+        )
       damaged = leader.store
     },
     /** Reads that failed because of the damage. */
@@ -54,27 +64,31 @@ async function clusterOf(t: Test, count: number) {
   }
 }
 
-const has = (node: MemoryNode | undefined, events: number): boolean =>
+const has = (node: Member | undefined, events: number): boolean =>
   (node?.parts.engine.status(1)?.commitIndex ?? 0) > events
 
-t.test('another replica leads, and a new one gets all from there', async t => {
-  const { cluster, leader, fill } = await clusterOf(t, 2)
-  await fill()
-  const third = await cluster.start('node-3')
-  await eventually(() => has(third, 2000), 'the new node has no copy')
-  t.same(leader.failures, [])
-})
+t.test('another replica takes over and sends the whole log to a new node', t =>
+  onVirtualTime(t, async world => {
+    const { leader, fill } = await clusterOf(world, 2)
+    await fill()
+    const third = await startMember(world, 'node-3')
+    await world.until(() => has(third, 2000), 'the new node has a copy')
+    t.equal(leader.parts.failure(), undefined)
+  }),
+)
 
-t.test('whoever is needed for a majority waits, and the node of the leader does not end', async t => {
-  const { cluster, leader, fill, refusals, repair } = await clusterOf(t, 3)
-  const [late, other] = cluster.nodes.filter(node => node !== leader)
-  isolate(cluster, required(late))
-  await fill()
-  required(other).crash()
-  healAll(cluster)
-  await eventually(() => refusals() >= 3, 'nobody asks for what is damaged')
-  t.same(leader.failures, [])
-  t.notOk(has(late, 2000))
-  repair()
-  await eventually(() => has(late, 2000), 'the replica that was away does not catch up')
-})
+t.test('a replica that is needed for quorum waits for the repair, and the leader does not exit', t =>
+  onVirtualTime(t, async world => {
+    const { leader, fill, refusals, repair } = await clusterOf(world, 3)
+    const [late, other] = membersOf(world).filter(node => node !== leader)
+    isolate(world, required(late))
+    await fill()
+    world.kill(required(other).peerId)
+    healAll(world)
+    await world.until(() => refusals() >= 3, 'the damaged entries are requested')
+    t.equal(leader.parts.failure(), undefined)
+    t.notOk(has(late, 2000))
+    repair()
+    await world.until(() => has(late, 2000), 'the isolated replica catches up')
+  }),
+)

@@ -1,4 +1,4 @@
-// The level of a cluster: nothing that needs a higher one is written while one member does not understand it.
+// Nothing that needs a higher cluster level is written while a member does not understand that level.
 import t from 'tap'
 import {
   applyControllerCommand,
@@ -13,16 +13,21 @@ import { createLevelRaiser } from '../../src/cluster/raise-level.ts'
 import { levelOf, type ReleaseLevels, thisRelease } from '../../src/core/level.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { packedLevel } from '../../src/core/token.ts'
-import { systemClock } from '../../src/platform/system-clock.ts'
-import { createTokensApi } from '../../src/runtime/access-tokens.ts'
-import { createLogApi } from '../../src/runtime/log-api.ts'
 import { migrations } from '../../src/store/sqlite/sqlite-schema.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster, type MemoryNode } from '../runtime/memory-cluster.ts'
-import { add, required } from '../runtime/steering.ts'
 import { createRandom } from '../store/random.ts'
-import { eventually } from '../support/eventually.ts'
+import { counter } from '../support/counter.ts'
 import { gather } from '../support/gather.ts'
+import {
+  add,
+  atLevel,
+  membersOf,
+  required,
+  settle,
+  startMember,
+  startUntilExit,
+} from '../support/steering.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const nodeOf = (peerId: string, level?: number): ClusterNode => ({
   ...{ peerId, storageId: `${peerId}-disk`, name: peerId, role: 'full', state: 'active', addresses: [] },
@@ -49,7 +54,7 @@ t.test(
   },
 )
 
-t.test('whatever the order of upgrades, steps back, joins and removals', async t => {
+t.test('the level stays safe for any order of upgrades, downgrades, joins and removals', async t => {
   const next = createRandom(7)
   const pick = (count: number): number => Math.floor(next() * count)
   let state = emptyClusterState
@@ -104,7 +109,7 @@ function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, n
   }
 }
 
-t.test('members can go back until an hour after the last of them was upgraded', async t => {
+t.test('members can be downgraded until an hour after the last upgrade', async t => {
   const running: Record<string, number | null> = { b: 2, c: 1 }
   // The first release leaves its record alone when it comes back after a step back.
   const all = [nodeOf('a', 2), nodeOf('b', 2), nodeOf('c', 2)]
@@ -129,7 +134,7 @@ t.test('members can go back until an hour after the last of them was upgraded', 
   t.equal(cluster.submitted.length, length, 'once')
 })
 
-t.test('whatever waits for a level is reached by it', async t => {
+t.test('this release needs the highest level that any of its features waits for', async t => {
   const written = [
     ...Object.values(commandLevels),
     ...migrations.filter(({ sql }) => sql !== '').map(levelOf),
@@ -139,43 +144,32 @@ t.test('whatever waits for a level is reached by it', async t => {
   t.ok(thisRelease.needed <= thisRelease.understood)
 })
 
-t.test(
-  'the level rises by itself once the last member is upgraded; then no older release comes in',
-  async t => {
-    const cluster = createMemoryCluster({ partitions: 9 })
-    t.teardown(() => cluster.stop())
-    for (const peerId of ['a', 'b', 'c']) await cluster.start(peerId, { releaseLevel: 1 })
-    /** Where a stream of events has come to, as a client may give it to any member. */
-    const place = async (): Promise<string | undefined> => {
-      const { parts } = required(cluster.nodes.find(({ peerId }) => peerId === 'a'))
-      const closed = new AbortController().signal
-      const settings = { clusterId: '', scope: '', topic: '', partitions: 9, replicas: 3 }
-      const { subscribe } = createLogApi({
-        parts,
-        clock: systemClock,
-        settings,
-        elsewhere: null,
-        followed: new Set(),
-        closed,
-      })
-      const batches = await gather(required(subscribe({ from: 'start', until: 'now' }).batches?.()))
+t.test('the level rises after the last member is upgraded, and older releases are then refused', t =>
+  onVirtualTime(t, async world => {
+    const options = { partitions: 9 }
+    for (const peerId of ['a', 'b', 'c']) await startMember(world, peerId, options, atLevel(1))
+    await settle(world)
+    /** The position token at the end of a subscription. A client may pass it to any member. */
+    const position = async (): Promise<string | undefined> => {
+      const node = required(membersOf(world).find(({ peerId }) => peerId === 'a'))
+      const batches = await gather(required(node.subscribe({ from: 'start', until: 'now' }).batches?.()))
       return batches.at(-1)?.end
     }
-    const restart = async (peerId: string, releaseLevel: number): Promise<MemoryNode> => {
-      const node = required(cluster.nodes.find(one => one.peerId === peerId))
-      node.crash()
-      return await cluster.start(peerId, { store: node.store, releaseLevel })
+    const restart = async (peerId: string, level: number): Promise<void> => {
+      world.kill(peerId)
+      await startMember(world, peerId, {}, atLevel(level))
     }
-    const oldest = required(cluster.nodes[0]).parts
-    const tokens = { tokens: () => oldest.state().tokens, controller: oldest.controller, clock: systemClock }
-    await t.rejects(createTokensApi(tokens).create('a', { may: ['metrics'] }), {
+    await t.rejects(required(membersOf(world)[0]).tokens.create('a', { may: ['metrics'] }), {
       code: 'INVALID_ARGUMENT',
       message:
         /create-token is new, and a \(a\), b \(b\), c \(c\) still runs a release that does not understand/,
     })
-    const levels = (): string => cluster.nodes.map(({ parts }) => parts.state().level).join()
+    const levels = (): string =>
+      membersOf(world)
+        .map(({ parts }) => parts.state().level)
+        .join()
     const recorded = (): string =>
-      required(cluster.nodes[0]).parts.state().nodes.values().map(levelOf).toArray().join()
+      required(membersOf(world)[0]).parts.state().nodes.values().map(levelOf).toArray().join()
     for (const [peerId, level, expected] of [
       ['a', 2, '2,1,1'],
       ['b', 2, '2,2,1'],
@@ -183,32 +177,35 @@ t.test(
       ['c', 2, '2,1,2'],
     ] as const) {
       await restart(peerId, level)
-      await eventually(
+      await world.until(
         () => recorded() === expected,
         () => `${expected} is known, not ${recorded()}`,
       )
       t.equal(levels(), '1,1,1')
-      t.match(await required(cluster.nodes[0]).execute('one', add(1)), { type: 'accepted' })
-      t.match(await place(), /^(\d+:\d+,?){9,}$/, 'the first release reads it')
+      t.match(await required(membersOf(world)[0]).execute(counter, 'one', add(1)), { type: 'accepted' })
+      t.match(await position(), /^(\d+:\d+,?){9,}$/, 'the first release reads it')
     }
     await restart('b', 2)
-    await eventually(
+    await world.until(
       () => levels() === '2,2,2',
       () => `the level rises: ${levels()}`,
     )
-    await eventually(
-      () => cluster.nodes.every(({ store }) => store.settings().get('level') === '2'),
+    await world.until(
+      () => membersOf(world).every(({ store }) => store.settings().get('level') === '2'),
       'every store knows it',
     )
-    t.match(await place(), /^p:/)
+    t.match(await position(), /^p:/)
 
-    await t.rejects(cluster.start('d', { releaseLevel: 1 }), {
+    await t.rejects(startMember(world, 'd', {}, atLevel(1)), {
       code: 'STORE_FORMAT',
       message:
         /node d \(d\) runs a release that reads level 1, and the cluster has written level 2.*start it with/,
     })
-    const old = await restart('c', 1)
-    await eventually(() => old.failures.length > 0, 'one that was stepped back after that is told, and ends')
-    t.match(old.failures[0], { code: 'STORE_FORMAT' })
-  },
+    world.kill('c')
+    t.match(
+      await startUntilExit(world, 'c', atLevel(1)),
+      { code: 'STORE_FORMAT' },
+      'a member that is downgraded now exits',
+    )
+  }),
 )

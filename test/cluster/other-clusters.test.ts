@@ -1,83 +1,86 @@
-// Two clusters where one was meant: a node that lost its disk was started alone, at the address that the others know.
-import t, { type Test } from 'tap'
+// A node that lost its disk was started alone at its old address, and so formed a second cluster by accident.
+import t from 'tap'
 import { type ClusterNode, type ClusterState, emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { createOtherClusters } from '../../src/cluster/other-clusters.ts'
-import { type LogFields, silentLog } from '../../src/core/log.ts'
+import { silentLog } from '../../src/core/log.ts'
 import type { Mesh } from '../../src/mesh/mesh.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster } from '../runtime/memory-cluster.ts'
-import { settle } from '../runtime/settle.ts'
-import { add, required } from '../runtime/steering.ts'
-import { eventually } from '../support/eventually.ts'
+import { counter } from '../support/counter.ts'
+import { add, announcing, type Member, settle, startMember } from '../support/steering.ts'
+import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 
 const olderId = '01900000-0000-7000-8000-000000000001'
 const newerId = '01910000-0000-7000-8000-000000000002'
 
-/** A cluster of two, one of which is gone, and another cluster at its address. What both sides say is gathered. */
-async function startBoth(t: Test, ids: { readonly first: string; readonly second: string }, seconds = 1) {
-  const first = createMemoryCluster({ partitions: 1, clusterId: ids.first })
-  const second = createMemoryCluster({ partitions: 1, clusterId: ids.second, network: first.network })
-  t.teardown(async () => {
-    await first.stop()
-    await second.stop()
-  })
-  const said = { first: [] as string[], second: [] as string[] }
-  const logTo = (lines: string[]) => {
-    const note = (fields: LogFields, message: string): void =>
-      void lines.push(`${message} ${JSON.stringify(fields)}`)
-    return { ...silentLog, warn: note, error: note }
-  }
-  const stays = await first.start('stays', { log: logTo(said.first) })
-  const gone = await first.start('gone', { addresses: ['/memory/comes'] })
-  await settle(first)
-  const comes = await second.start('comes', { log: logTo(said.second) })
-  for (let more = 1; more < seconds; more += 1) await second.start(`more-${more}`)
-  await settle(second)
-  t.match(await comes.execute('a', add(1)), { type: 'accepted' })
-  gone.crash()
-  return { second, stays, comes, said }
+/** Starts a cluster of two nodes and a second cluster. Then one member dies, and the second cluster answers at its address. */
+async function startBoth(
+  world: World,
+  ids: { readonly first: string; readonly second: string },
+  secondSize = 1,
+) {
+  const form = (name: string, clusterId: string): Promise<Member> =>
+    startMember(world, name, { partitions: 1, bootstrap: [] }, {}, () => ({
+      createClusterId: () => clusterId,
+    }))
+  const stays = await form('stays', ids.first)
+  await startMember(world, 'gone', {}, {}, announcing(['/memory/comes']))
+  await settle(world)
+  const comes = await form('comes', ids.second)
+  const second = [comes]
+  while (second.length < secondSize)
+    second.push(await startMember(world, `more-${second.length}`, { bootstrap: comes.addresses() }))
+  await settle(world, second)
+  await comes.execute(counter, 'a', add(1))
+  world.kill('gone')
+  return { stays, comes }
 }
 
-t.test('the newer cluster of one takes no commands any more, and says what to do', async t => {
-  const { second, stays, comes, said } = await startBoth(t, { first: olderId, second: newerId })
-  await eventually(() => comes.parts.membership.refusal() !== null, 'it refuses')
-  const message =
-    /here was gone \(gone\) of the older cluster 01900000.*--bootstrap \/memory\/stays.*glyn-node keep-cluster/
-  await t.rejects(comes.execute('a', add(1)), { code: 'CLUSTER_MISMATCH', message })
-  t.match((await comes.load('a')).state, { total: 1 }, 'what it has can be read')
-  t.match(said.second.join('\n'), message)
-  const told = /two clusters do not merge.*comes was started alone, and takes no commands any more/
-  await eventually(() => said.first.some(line => told.test(line)), 'the older one says so, too')
-  t.equal(required(stays.parts).membership.refusal(), null)
+const logOf = (world: World, name: string): string =>
+  world.logs.filter(line => new RegExp(`^\\d+ ${name} (warn|error) `).test(line)).join('\n')
 
-  comes.crash()
-  stays.crash()
-  const back = await second.start('comes', { store: comes.store })
-  t.match(required(back.parts).membership.refusal(), { message }, 'a restart does not hide it')
-  await required(back.parts).membership.keepCluster()
-  await settle(second)
-  t.match(await back.execute('a', add(1)), { type: 'accepted' }, 'it was no mistake')
-  back.crash()
-  const kept = await second.start('comes', { store: comes.store })
-  t.equal(required(kept.parts).membership.refusal(), null, 'and that is remembered')
-})
+t.test('a newer cluster of one node refuses commands and explains what to do', t =>
+  onVirtualTime(t, async world => {
+    const { stays, comes } = await startBoth(world, { first: olderId, second: newerId })
+    await world.until(() => comes.parts.membership.refusal() !== null, 'it refuses')
+    const message =
+      /here was gone \(gone\) of the older cluster 01900000.*--bootstrap \/memory\/stays.*glyn-node keep-cluster/
+    await t.rejects(comes.execute(counter, 'a', add(1)), { code: 'CLUSTER_MISMATCH', message })
+    t.match((await comes.loadAggregate(counter, 'a')).state, { total: 1 }, 'what it has can be read')
+    t.match(logOf(world, 'comes'), message)
+    const told = /two clusters do not merge.*comes was started alone, and takes no commands any more/
+    await world.until(() => told.test(logOf(world, 'stays')), 'the older one says so, too')
+    t.equal(stays.parts.membership.refusal(), null)
 
-t.test('an older cluster, and one of several nodes, are only told of', async t => {
-  for (const [ids, nodes] of [
-    [{ first: newerId, second: olderId }, 1],
-    [{ first: olderId, second: newerId }, 2],
-  ] as const) {
-    const { comes, said } = await startBoth(t, ids, nodes)
-    const says = (lines: readonly string[], text: string): boolean => lines.some(line => line.includes(text))
-    await eventually(
-      () =>
-        says(said.first, 'two clusters do not merge') &&
-        says(said.second, 'a node of another cluster is in contact with this one'),
-      'both sides say so',
-    )
-    t.match(await comes.execute('a', add(1)), { type: 'accepted' })
-  }
-})
+    world.kill(comes.peerId)
+    world.kill(stays.peerId)
+    const back = await startMember(world, 'comes')
+    t.match(back.parts.membership.refusal(), { message }, 'a restart does not hide it')
+    await back.keepCluster()
+    await settle(world)
+    t.match(await back.execute(counter, 'a', add(1)), { type: 'accepted' }, 'it was no mistake')
+    world.kill(back.peerId)
+    const kept = await startMember(world, 'comes')
+    t.equal(kept.parts.membership.refusal(), null, 'and that is remembered')
+  }),
+)
+
+for (const [title, ids, secondSize] of [
+  ['an older cluster', { first: newerId, second: olderId }, 1],
+  ['a newer cluster of two nodes', { first: olderId, second: newerId }, 2],
+] as const) {
+  t.test(`${title} logs the encounter and keeps taking commands`, t =>
+    onVirtualTime(t, async world => {
+      const { comes } = await startBoth(world, ids, secondSize)
+      await world.until(
+        () =>
+          logOf(world, 'stays').includes('two clusters do not merge') &&
+          logOf(world, 'comes').includes('a node of another cluster is in contact with this one'),
+        'both sides log it',
+      )
+      t.match(await comes.execute(counter, 'a', add(1)), { type: 'accepted' })
+    }),
+  )
+}
 
 const nodeOf = (peerId: string): ClusterNode => ({
   ...{ peerId, storageId: 's', name: peerId, role: 'full', state: 'active' },
@@ -114,7 +117,7 @@ function oneSide(
   return { clock, others }
 }
 
-t.test('who is still starting is told again until it has understood', async t => {
+t.test('a node that is still starting is notified again until it confirms', async t => {
   let told = 0
   const { clock, others } = oneSide(olderId, {
     state: () => stateOf('stays', 'gone'),

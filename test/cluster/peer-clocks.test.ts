@@ -1,25 +1,26 @@
-// A clock that is off is noticed by everybody, and by the node itself.
+// Members measure how far the clocks of their peers differ from their own.
 import t from 'tap'
 import { createPeerClocks } from '../../src/cluster/peer-clocks.ts'
-import { systemClock } from '../../src/platform/system-clock.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster } from '../runtime/memory-cluster.ts'
-import { eventually } from '../support/eventually.ts'
+import { startMember } from '../support/steering.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
-t.test('members say the time to each other', async t => {
-  const cluster = createMemoryCluster({ partitions: 1 })
-  t.teardown(() => cluster.stop())
-  const ahead = { ...systemClock, wallTime: () => systemClock.wallTime() + 35_000 }
-  const a = await cluster.start('a')
-  const b = await cluster.start('b', { clock: ahead })
-  const offsetOf = (node: typeof a, peerId: string) => node.parts.membership.clockOffsetOf(peerId) ?? 0
-  await eventually(() => offsetOf(a, 'b') !== 0 && offsetOf(b, 'a') !== 0, 'both know it')
-  t.ok(Math.abs(offsetOf(a, 'b') - 35_000) < 500, String(offsetOf(a, 'b')))
-  t.ok(Math.abs(offsetOf(b, 'a') + 35_000) < 500, String(offsetOf(b, 'a')))
-  t.equal(a.parts.membership.clockOffsetOf('a'), 0)
-})
+t.test('both members notice that one clock is 35 seconds ahead', t =>
+  onVirtualTime(t, async world => {
+    const options = { partitions: 1 }
+    const a = await startMember(world, 'a', options)
+    const b = await startMember(world, 'b', {}, {}, ({ clock }) => ({
+      clock: { ...clock, wallTime: () => clock.wallTime() + 35_000 },
+    }))
+    const offsetOf = (node: typeof a, peerId: string) => node.parts.membership.clockOffsetOf(peerId) ?? 0
+    await world.until(() => offsetOf(a, 'b') !== 0 && offsetOf(b, 'a') !== 0, 'both know it')
+    t.ok(Math.abs(offsetOf(a, 'b') - 35_000) < 500, String(offsetOf(a, 'b')))
+    t.ok(Math.abs(offsetOf(b, 'a') + 35_000) < 500, String(offsetOf(b, 'a')))
+    t.equal(a.parts.membership.clockOffsetOf('a'), 0)
+  }),
+)
 
-t.test('half of the way is counted; slow answers, old ones and silence say nothing', async t => {
+t.test('the offset allows for half the round trip, and ignores slow, old and missing answers', async t => {
   const clock = createManualClock()
   let wayMs = 400
   let saysTime = true

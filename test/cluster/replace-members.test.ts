@@ -21,10 +21,9 @@ import { silentLog } from '../../src/core/log.ts'
 import { peerIdOf } from '../../src/core/replica-id.ts'
 import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createMemoryCluster } from '../runtime/memory-cluster.ts'
-import { settle } from '../runtime/settle.ts'
-import { add, required } from '../runtime/steering.ts'
-import { eventually } from '../support/eventually.ts'
+import { counter } from '../support/counter.ts'
+import { add, membersOf, required, settle, startCluster, startMember } from '../support/steering.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const partitions = 16
 const node = (name: string, more: Partial<ClusterNode> = {}): ClusterNode => ({
@@ -271,41 +270,34 @@ t.test('a voter that does not answer says neither that a member is there nor tha
   )
 })
 
-t.test('in a cluster: one comes back as another, under its name, and later one stays away', async t => {
-  const cluster = createMemoryCluster({ partitions: 4 })
-  t.teardown(() => cluster.stop())
-  const replacing = { byNameMs: 500, backMs: 500 }
-  const options = { releaseLevel: 3, replacing }
-  for (const name of ['a', 'b', 'c']) await cluster.start(name, options)
-  await settle(cluster)
-  const [a, , c] = cluster.nodes
-  await eventually(() => required(a).parts.state().level === 3, 'the level')
-  required(c).crash()
-  await cluster.start('c2', { ...options, name: 'c' })
-  await settle(cluster)
-  t.equal(required(a).parts.state().nodes.get('c')?.state, 'removed')
-  t.match(await required(a).execute('x', add(1)), { type: 'accepted' })
+t.test('a new node replaces the dead member of the same name', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions: 4 })
+    const first = required(membersOf(world)[0])
+    world.kill('node-3')
+    await startMember(world, 'successor', { name: 'node-3' })
+    await settle(world)
+    t.equal(first.parts.state().nodes.get('node-3')?.state, 'removed')
+    t.match(await first.execute(counter, 'x', add(1)), { type: 'accepted' })
+  }),
+)
 
-  const d = await cluster.start('d', options)
-  await settle(cluster)
-  const { controller } = required(a).parts
-  await controller.submit(
-    { type: 'change-settings', settings: { replaceAfterMs: 500 } },
-    { timeoutMs: 30_000 },
-  )
-  d.crash()
-  const votes = (): boolean =>
-    required(a)
-      .parts.engine.partitions()
-      .some(id =>
-        required(a)
-          .parts.engine.status(id)
-          ?.configuration.voters.some(voter => peerIdOf(voter) === 'd'),
-      )
-  await eventually(() => !votes(), 'others have its replicas')
-  t.equal(required(a).parts.state().nodes.get('d')?.state, 'active', 'it may come back')
-  await cluster.start('d', { ...options, store: d.store })
-  await eventually(() => required(a).parts.state().nodes.get('d')?.isMissing === undefined, 'it is back')
-  await settle(cluster)
-  t.match(await required(a).execute('x', add(1)), { type: 'accepted', sequence: 2 })
-})
+t.test('the replicas of a member that stays down move to others, and return with it', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 4, { partitions: 4 })
+    const first = required(membersOf(world)[0])
+    const record = () => required(first.parts.state().nodes.get('node-4'))
+    const votes = async (): Promise<boolean> =>
+      (await first.placement()).partitions.some(({ voters }) => voters.includes('node-4'))
+    await first.changeSettings({ replaceAfterMs: 30_000 })
+    t.ok(await votes())
+    world.kill('node-4')
+    await world.until(async () => !(await votes()), 'other nodes have its replicas', { everyMs: 2000 })
+    t.match(record(), { state: 'active', isMissing: true }, 'it is still a member')
+    await startMember(world, 'node-4')
+    await world.until(() => record().isMissing === undefined, 'it no longer counts as missing')
+    await settle(world)
+    t.ok(await votes())
+    t.match(await first.execute(counter, 'x', add(1)), { type: 'accepted', sequence: 1 })
+  }),
+)

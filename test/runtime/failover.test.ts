@@ -1,9 +1,7 @@
-// What becomes of commands and reads when the leader of their partition dies or is cut off.
+// What happens to commands and reads when the leader of their partition dies or is isolated.
 import t from 'tap'
 import type { Accepted, Outcome } from '../../src/core/outcome.ts'
-import { eventually } from '../support/eventually.ts'
-import type { MemoryNode } from './memory-cluster.ts'
-import { settle } from './settle.ts'
+import { counter } from '../support/counter.ts'
 import {
   add,
   entriesOf,
@@ -12,10 +10,15 @@ import {
   isolate,
   leaderOf,
   logsAgree,
+  type Member,
+  membersOf,
   nextLeader,
   required,
+  settle,
   startCluster,
-} from './steering.ts'
+  startMember,
+} from '../support/steering.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const partition = 1
 const partitions = 2
@@ -28,7 +31,7 @@ const envelopeOf = (commandId: string, by: number) => ({
   commandId,
   metadata: {},
 })
-const commandIdsOf = (node: MemoryNode): readonly string[] =>
+const commandIdsOf = (node: Member): readonly string[] =>
   node.store
     .readAggregate(aggregate, {
       partition,
@@ -38,175 +41,190 @@ const commandIdsOf = (node: MemoryNode): readonly string[] =>
     })
     .map(event => event.commandId)
 
-t.test('any node takes a command, and says how many replicas hold it', async t => {
-  const cluster = await startCluster(3, { partitions })
-  t.teardown(() => cluster.stop())
-  for (const [place, node] of cluster.nodes.entries()) {
-    const outcome = (await node.execute(id, add(1))) as Accepted
-    t.match(outcome, { type: 'accepted', sequence: place + 1, replayed: false })
-    t.ok(outcome.replicas >= 2 && outcome.replicas <= 3, `${outcome.replicas} replicas`)
-  }
-  for (const node of cluster.nodes) t.same((await node.load(id)).state, { total: 3 })
-})
-
-t.test('a leader killed between commit and reply: a retry elsewhere returns the first outcome', async t => {
-  const cluster = await startCluster(3, { partitions })
-  t.teardown(() => cluster.stop())
-  const leader = required(leaderOf(cluster, partition))
-  const [asker, witness] = cluster.nodes.filter(node => node !== leader) as [MemoryNode, MemoryNode]
-  await asker.execute(id, add(1))
-  // From here on the asker hears nothing of the leader: no answer, and no entry either.
-  cluster.network.mute(leader.peerId, asker.peerId)
-  const direct = leader.parts.host.execute(partition, envelopeOf('once', 10))
-  const first = (await direct) as Accepted
-  t.match(first, { type: 'accepted', sequence: 2, replayed: false })
-  const asked = asker.execute(id, add(10), { commandId: 'once' })
-  leader.crash()
-  const outcome = (await asked) as Accepted
-  t.equal(outcome.replayed, true)
-  t.same(outcome.events, first.events)
-  t.same(outcome.position, first.position)
-  const other = (await witness.execute(id, add(10), { commandId: 'once' })) as Accepted
-  t.same([other.replayed, other.events], [true, first.events])
-  t.same((await witness.load(id)).state, { total: 11 })
-})
-
-t.test('a leader that dies with commands under way: the router retries, and each counts once', async t => {
-  const cluster = await startCluster(3, { partitions })
-  t.teardown(() => cluster.stop())
-  const leader = required(leaderOf(cluster, partition))
-  const askers = cluster.nodes.filter(node => node !== leader)
-  cluster.network.setFate(() => 5)
-  const from = required(leader.parts.engine.status(partition)).commitIndex
-  const outcomes: Outcome[] = []
-  let isCrashed = false
-  const clients = Array.from({ length: 6 }, async (_, client) => {
-    // They must not be done before somebody has looked.
-    for (let n = 0; n < 10 || !isCrashed; n += 1) {
-      const asker = required(askers[client % 2])
-      outcomes.push(await asker.execute(id, add(1), { commandId: `under-${client}-${n}` }))
+t.test('any node accepts a command and reports how many replicas hold it', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions })
+    for (const [index, node] of membersOf(world).entries()) {
+      const outcome = (await node.execute(counter, id, add(1))) as Accepted
+      t.match(outcome, { type: 'accepted', sequence: index + 1, replayed: false })
+      t.ok(outcome.replicas >= 2 && outcome.replicas <= 3, `${outcome.replicas} replicas`)
     }
-  })
-  await eventually(() => {
-    const { commitIndex } = required(leader.parts.engine.status(partition))
-    return commitIndex > from + 15 && leader.parts.host.pendingCount() > 0
-  }, 'some commands are committed and others under way')
-  leader.crash()
-  isCrashed = true
-  await Promise.all(clients)
-  const count = outcomes.length
-  t.ok(count >= 60, `${count} commands`)
-  t.ok(outcomes.every(({ type }) => type === 'accepted'))
-  t.same((await required(askers[0]).load(id)).state, { total: count })
-  const transferee = await nextLeader(cluster, partition, leader)
-  const ids = commandIdsOf(transferee)
-  t.equal(ids.length, count)
-  t.equal(new Set(ids).size, count)
-  t.same(
-    outcomes.map(outcome => (outcome as Accepted).sequence).sort((a, b) => a - b),
-    Array.from({ length: count }, (_, n) => n + 1),
-  )
-})
+    for (const node of membersOf(world)) t.same((await node.loadAggregate(counter, id)).state, { total: 3 })
+  }),
+)
 
-t.test('a leader that is cut off acknowledges nothing, rejects nothing and answers no read', async t => {
-  const cluster = await startCluster(3, { partitions })
-  t.teardown(() => cluster.stop())
-  const old = required(leaderOf(cluster, partition))
-  const [asker] = cluster.nodes.filter(node => node !== old) as [MemoryNode]
-  await asker.execute(id, add(5))
-  isolate(cluster, old)
-  t.equal(old.parts.engine.status(partition)?.role, 'leader', 'it believes that it leads')
-  const { host } = old.parts
-  // An aggregate with nothing under way: its answer, too, needs a majority.
-  const quiet = { type: 'counter', id: anotherId }
-  const said = await Promise.allSettled([
-    host.execute(partition, envelopeOf('lonely', 7)),
-    host.execute(partition, { ...envelopeOf('lonely-rejection', -1000), aggregate: quiet }),
-    host.execute(partition, { ...envelopeOf('lonely-look', 0), command: { type: 'Look', data: { by: 0 } } }),
-    host.load(partition, aggregate),
-    host.loadEvents(partition, aggregate, { fromSequence: 1, limit: 10 }),
-    old.execute(id, add(70), { commandId: 'lonely-routed', timeoutMs: 1500 }),
-  ])
-  const codes = said.map(result =>
-    result.status === 'rejected' ? (result.reason as { code: string }).code : 'ANSWERED',
-  )
-  t.same(
-    codes.slice(0, 5),
-    Array.from({ length: 5 }, () => 'OUTCOME_UNKNOWN'),
-    'everything under way ends together',
-  )
-  t.equal(codes[5], 'UNAVAILABLE', 'the caller is told that nothing is known')
-  t.not(old.parts.engine.status(partition)?.role, 'leader', 'without its majority it steps down by itself')
+t.test('if the leader dies between commit and reply, a retry on another node returns the first outcome', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions })
+    const leader = required(leaderOf(world, partition))
+    const [caller, witness] = membersOf(world).filter(node => node !== leader) as [Member, Member]
+    await caller.execute(counter, id, add(1))
+    // From here on, the caller receives neither answers nor entries from the leader.
+    world.network.mute(leader.peerId, caller.peerId)
+    const direct = leader.parts.host.execute(partition, envelopeOf('once', 10))
+    const first = (await direct) as Accepted
+    t.match(first, { type: 'accepted', sequence: 2, replayed: false })
+    const asked = caller.execute(counter, id, add(10), { commandId: 'once' })
+    world.kill(leader.peerId)
+    const outcome = (await asked) as Accepted
+    t.equal(outcome.replayed, true)
+    t.same(outcome.events, first.events)
+    t.same(outcome.position, first.position)
+    const other = (await witness.execute(counter, id, add(10), { commandId: 'once' })) as Accepted
+    t.same([other.replayed, other.events], [true, first.events])
+    t.same((await witness.loadAggregate(counter, id)).state, { total: 11 })
+  }),
+)
 
-  const transferee = await nextLeader(cluster, partition, old)
-  t.match(await asker.execute(id, add(1)), { type: 'accepted', sequence: 2 })
-  t.match(await transferee.load(id), { state: { total: 6 } })
-  healAll(cluster)
-  await eventually(() => logsAgree(cluster, partition), 'all logs agree after healing')
-  t.match(await old.load(id), { state: { total: 6 }, sequence: 2 })
-  t.notOk(commandIdsOf(old).includes('lonely'), 'what was never committed is gone')
-  // The leadership comes home to the old leader: a command under way meanwhile may be answered by its router's retry.
-  await settle(cluster)
-  const retried = (await old.execute(id, add(7), { commandId: 'lonely' })) as Accepted
-  t.same([retried.replayed, retried.sequence], [false, 3], 'its retry counts once')
-  for (const node of cluster.nodes) t.same(node.failures, [])
-})
-
-t.test('one write that only the old leader has: both outcomes of the race are one outcome', async t => {
-  const cluster = await startCluster(3, { partitions })
-  t.teardown(() => cluster.stop())
-  const old = required(leaderOf(cluster, partition))
-  const [asker, other] = cluster.nodes.filter(node => node !== old) as [MemoryNode, MemoryNode]
-  // With its aggregate at hand it proposes at once, and not after a load, when it may have noticed that nobody answers.
-  await old.parts.host.execute(partition, envelopeOf('before', 1))
-  // The entry reaches one follower, and no acknowledgement comes back.
-  cluster.network.mute(old.peerId, asker.peerId)
-  cluster.network.mute(other.peerId, old.peerId)
-  cluster.network.mute(asker.peerId, old.peerId)
-  const lost = old.parts.host.execute(partition, envelopeOf('half', 3))
-  await t.rejects(lost, { code: 'OUTCOME_UNKNOWN' })
-  const retried = (await asker.execute(id, add(3), { commandId: 'half' })) as Accepted
-  const again = (await other.execute(id, add(3), { commandId: 'half' })) as Accepted
-  t.same(again.events, retried.events)
-  t.equal(again.replayed, true)
-  healAll(cluster)
-  await eventually(() => logsAgree(cluster, partition), 'all logs agree after healing')
-  for (const node of cluster.nodes)
-    t.same(
-      commandIdsOf(node).filter(commandId => commandId === 'half'),
-      ['half'],
+t.test('if the leader dies with commands in flight, the router retries and each command counts once', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions })
+    const leader = required(leaderOf(world, partition))
+    const callers = membersOf(world).filter(node => node !== leader)
+    world.network.setFate(() => 5)
+    const from = required(leader.parts.engine.status(partition)).commitIndex
+    const outcomes: Outcome[] = []
+    let isCrashed = false
+    const clients = Array.from({ length: 6 }, async (_, client) => {
+      // The clients continue until the leader has crashed.
+      for (let n = 0; n < 10 || !isCrashed; n += 1) {
+        const caller = required(callers[client % 2])
+        outcomes.push(await caller.execute(counter, id, add(1), { commandId: `under-${client}-${n}` }))
+      }
+    })
+    await world.until(
+      () => {
+        const { commitIndex } = required(leader.parts.engine.status(partition))
+        return commitIndex > from + 15 && leader.parts.host.pendingCount() > 0
+      },
+      'some commands are committed and others are in flight',
+      { everyMs: 1 },
     )
-})
+    world.kill(leader.peerId)
+    isCrashed = true
+    await Promise.all(clients)
+    const count = outcomes.length
+    t.ok(count >= 60, `${count} commands`)
+    t.ok(outcomes.every(({ type }) => type === 'accepted'))
+    t.same((await required(callers[0]).loadAggregate(counter, id)).state, { total: count })
+    const successor = await nextLeader(world, partition, leader)
+    const ids = commandIdsOf(successor)
+    t.equal(ids.length, count)
+    t.equal(new Set(ids).size, count)
+    t.same(
+      outcomes.map(outcome => (outcome as Accepted).sequence).sort((a, b) => a - b),
+      Array.from({ length: count }, (_, n) => n + 1),
+    )
+  }),
+)
 
-t.test('a minority acknowledges nothing; with its majority it goes on', async t => {
-  const cluster = await startCluster(3, { partitions })
-  t.teardown(() => cluster.stop())
-  const survivor = required(cluster.nodes[0])
-  await survivor.execute(id, add(1))
-  const stores = new Map(cluster.nodes.map(node => [node.peerId, node.store]))
-  for (const node of [...cluster.nodes].slice(1)) node.crash()
-  await t.rejects(survivor.execute(id, add(1), { commandId: 'alone', timeoutMs: 800 }), {
-    code: 'UNAVAILABLE',
-    retryable: true,
-  })
-  await t.rejects(survivor.parts.host.load(partition, aggregate), { code: /^(NOT_LEADER|OUTCOME_UNKNOWN)$/ })
-  await cluster.start('node-2', { store: required(stores.get('node-2')) })
-  const outcome = (await survivor.execute(id, add(1), { commandId: 'alone' })) as Accepted
-  t.equal(outcome.sequence, 2)
-  t.same((await survivor.load(id)).state, { total: 2 })
-})
+t.test('an isolated leader acknowledges nothing, rejects nothing and answers no read', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions })
+    const old = required(leaderOf(world, partition))
+    const [caller] = membersOf(world).filter(node => node !== old) as [Member]
+    await caller.execute(counter, id, add(5))
+    isolate(world, old)
+    t.equal(old.parts.engine.status(partition)?.role, 'leader', 'it believes that it leads')
+    const { host } = old.parts
+    // Even the answer for an idle aggregate needs a quorum.
+    const quiet = { type: 'counter', id: anotherId }
+    const results = await Promise.allSettled([
+      host.execute(partition, envelopeOf('lonely', 7)),
+      host.execute(partition, { ...envelopeOf('lonely-rejection', -1000), aggregate: quiet }),
+      host.execute(partition, {
+        ...envelopeOf('lonely-look', 0),
+        command: { type: 'Look', data: { by: 0 } },
+      }),
+      host.load(partition, aggregate),
+      host.loadEvents(partition, aggregate, { fromSequence: 1, limit: 10 }),
+      old.execute(counter, id, add(70), { commandId: 'lonely-routed', timeoutMs: 5000 }),
+    ])
+    const codes = results.map(result =>
+      result.status === 'rejected' ? (result.reason as { code: string }).code : 'ANSWERED',
+    )
+    t.same(
+      codes.slice(0, 5),
+      Array.from({ length: 5 }, () => 'OUTCOME_UNKNOWN'),
+      'everything under way ends together',
+    )
+    t.equal(codes[5], 'UNAVAILABLE', 'the caller is told that nothing is known')
+    t.not(old.parts.engine.status(partition)?.role, 'leader', 'without its majority it steps down by itself')
 
-t.test('all nodes are killed and come back with their stores: everything is there', async t => {
-  const cluster = await startCluster(3, { partitions })
-  t.teardown(() => cluster.stop())
-  const [first] = cluster.nodes as [MemoryNode]
-  const before = (await first.execute(id, add(4), { commandId: 'before' })) as Accepted
-  const stores = cluster.nodes.map(({ peerId, store }) => ({ peerId, store }))
-  for (const node of [...cluster.nodes]) node.crash()
-  for (const { peerId, store } of stores) await cluster.start(peerId, { store })
-  const node = required(cluster.nodes[2])
-  const again = (await node.execute(id, add(4), { commandId: 'before' })) as Accepted
-  t.same([again.replayed, again.events], [true, before.events])
-  await eventually(() => logsAgree(cluster, partition), 'the logs agree')
-  t.equal(entriesOf(node, partition).length, entriesOf(required(cluster.nodes[0]), partition).length)
-})
+    const successor = await nextLeader(world, partition, old)
+    t.match(await caller.execute(counter, id, add(1)), { type: 'accepted', sequence: 2 })
+    t.match(await successor.loadAggregate(counter, id), { state: { total: 6 } })
+    healAll(world)
+    await world.until(() => logsAgree(world, partition), 'all logs agree after healing')
+    t.match(await old.loadAggregate(counter, id), { state: { total: 6 }, sequence: 2 })
+    t.notOk(commandIdsOf(old).includes('lonely'), 'what was never committed is gone')
+    // The leadership returns to the old leader. A command sent during that transfer could be retried and count as replayed.
+    await settle(world)
+    const retried = (await old.execute(counter, id, add(7), { commandId: 'lonely' })) as Accepted
+    t.same([retried.replayed, retried.sequence], [false, 3], 'its retry counts once')
+    for (const node of membersOf(world)) t.equal(node.parts.failure(), undefined)
+  }),
+)
+
+t.test('a write that reached only one follower takes effect once when it is retried', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions })
+    const old = required(leaderOf(world, partition))
+    const [caller, other] = membersOf(world).filter(node => node !== old) as [Member, Member]
+    // With the aggregate loaded, the leader proposes the next command before it notices that it is isolated.
+    await old.parts.host.execute(partition, envelopeOf('before', 1))
+    // The entry reaches one follower, and no acknowledgement comes back.
+    world.network.mute(old.peerId, caller.peerId)
+    world.network.mute(other.peerId, old.peerId)
+    world.network.mute(caller.peerId, old.peerId)
+    const lost = old.parts.host.execute(partition, envelopeOf('half', 3))
+    await t.rejects(lost, { code: 'OUTCOME_UNKNOWN' })
+    const retried = (await caller.execute(counter, id, add(3), { commandId: 'half' })) as Accepted
+    const again = (await other.execute(counter, id, add(3), { commandId: 'half' })) as Accepted
+    t.same(again.events, retried.events)
+    t.equal(again.replayed, true)
+    healAll(world)
+    await world.until(() => logsAgree(world, partition), 'all logs agree after healing')
+    for (const node of membersOf(world))
+      t.same(
+        commandIdsOf(node).filter(commandId => commandId === 'half'),
+        ['half'],
+      )
+  }),
+)
+
+t.test('a minority acknowledges nothing, and resumes when quorum returns', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions })
+    const survivor = required(membersOf(world)[0])
+    await survivor.execute(counter, id, add(1))
+    for (const node of membersOf(world).slice(1)) world.kill(node.peerId)
+    await t.rejects(survivor.execute(counter, id, add(1), { commandId: 'alone', timeoutMs: 3200 }), {
+      code: 'UNAVAILABLE',
+      retryable: true,
+    })
+    await t.rejects(survivor.parts.host.load(partition, aggregate), {
+      code: /^(NOT_LEADER|OUTCOME_UNKNOWN)$/,
+    })
+    await startMember(world, 'node-2')
+    const outcome = (await survivor.execute(counter, id, add(1), { commandId: 'alone' })) as Accepted
+    t.equal(outcome.sequence, 2)
+    t.same((await survivor.loadAggregate(counter, id)).state, { total: 2 })
+  }),
+)
+
+t.test('outcomes survive a crash of all nodes', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 3, { partitions })
+    const [first] = membersOf(world) as [Member]
+    const before = (await first.execute(counter, id, add(4), { commandId: 'before' })) as Accepted
+    const nodes = membersOf(world)
+    for (const node of membersOf(world)) world.kill(node.peerId)
+    await Promise.all(nodes.map(({ peerId }) => startMember(world, peerId)))
+    const node = required(membersOf(world)[2])
+    const again = (await node.execute(counter, id, add(4), { commandId: 'before' })) as Accepted
+    t.same([again.replayed, again.events], [true, before.events])
+    await world.until(() => logsAgree(world, partition), 'the logs agree')
+    t.equal(entriesOf(node, partition).length, entriesOf(required(membersOf(world)[0]), partition).length)
+  }),
+)

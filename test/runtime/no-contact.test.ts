@@ -1,11 +1,11 @@
-// A node that reaches nobody says so, and what to do: after a while, and then ever more rarely.
+// A node that reaches no member logs a warning with advice, at growing intervals.
 import t from 'tap'
 import { createNoContact } from '../../src/runtime/parts/no-contact.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { eventually } from '../support/eventually.ts'
-import { startCluster } from './steering.ts'
+import { membersOf, settle, startCluster, startMember } from '../support/steering.ts'
+import { onVirtualTime } from '../support/virtual-cluster.ts'
 
-t.test('told after 30 s without contact, then after twice as long each time, up to an hour', async t => {
+t.test('the warning comes after 30 s, and its interval doubles up to an hour', async t => {
   const clock = createManualClock()
   const told: number[] = []
   let contacts: readonly string[] = []
@@ -40,7 +40,7 @@ t.test('told after 30 s without contact, then after twice as long each time, up 
   noContact.stop()
 })
 
-t.test('a cluster of one misses nobody', async t => {
+t.test('a single node never warns', async t => {
   const clock = createManualClock()
   const noContact = createNoContact({
     clock,
@@ -54,34 +54,33 @@ t.test('a cluster of one misses nobody', async t => {
   noContact.stop()
 })
 
-t.test('a node away while all whom it knows were replaced says so, and comes back by an address', async t => {
-  const cluster = await startCluster(1, { partitions: 1 })
-  t.teardown(() => cluster.stop())
-  const [first] = cluster.nodes
-  if (first === undefined) throw new Error('one node')
-  // It holds no seat, so that the other can be replaced without it.
-  const away = await cluster.start('away', { role: 'query' })
-  await eventually(() => away.parts.state().nodes.has('away'), 'it has a copy of the state')
-  away.crash()
-  const fresh = await cluster.start('node-2')
-  await eventually(async () => {
-    const command = { type: 'remove-node', peerId: 'node-1' } as const
-    return await fresh.parts.controller.submit(command, { timeoutMs: 5000 }).then(
-      () => true,
-      () => false,
+t.test('a node whose known members were all replaced warns, and rejoins with a bootstrap address', t =>
+  onVirtualTime(t, async world => {
+    await startCluster(world, 1, { partitions: 1 })
+    const [first] = membersOf(world)
+    if (first === undefined) throw new Error('one node')
+    // A query node does not vote, so node-1 can be replaced without it.
+    await startMember(world, 'away', { role: 'query' })
+    await settle(world)
+    world.kill('away')
+    await startMember(world, 'node-2')
+    await first.leave()
+    world.kill('node-1')
+
+    const back = await startMember(world, 'away', { role: 'query' })
+    const warning = (): string | undefined =>
+      world.logs.find(line => / away warn cluster: this node has no contact/.test(line))
+    await world.until(() => warning() !== undefined, 'it warns')
+    t.match(warning(), /no contact with the one member that it knows, for \d+ s, since it was started/)
+    t.match(back.parts.noContact(), /--bootstrap <address of a member>$/)
+
+    await world.stop('away')
+    const rejoined = await startMember(world, 'away', { role: 'query', bootstrap: ['/memory/node-2'] })
+    await world.until(
+      () => rejoined.parts.state().nodes.has('node-2'),
+      'it receives the log of the controller',
     )
-  }, 'node-1 is removed')
-  first.crash()
-  const said: string[] = []
-  const back = await cluster.start('away', {
-    store: away.store,
-    role: 'query',
-    noContact: { tell: text => said.push(text), tellAfterMs: 1500 },
-  })
-  await eventually(() => said.length > 0, 'it says that it is alone')
-  t.match(said[0], /no contact with the one member that it knows, for \d+ s, since it was started/)
-  t.match(back.parts.noContact(), /--bootstrap <address of a member>$/)
-  back.parts.membership.greet(['/memory/node-2'])
-  await eventually(() => back.parts.state().nodes.has('node-2'), 'the log comes')
-  await eventually(() => back.parts.noContact() === null, 'it is not alone any more')
-})
+    await world.advance(40_000)
+    t.equal(rejoined.parts.noContact(), null)
+  }),
+)

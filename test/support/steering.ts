@@ -33,8 +33,54 @@ export async function startMember(
   tuning?: NodeTuning,
   replacePorts?: ReplacePorts,
 ): Promise<Member> {
-  return asMember(world, await world.start(name, { aggregates: [counter], ...options }, tuning, replacePorts))
+  let node: GlynNode | undefined
+  const onExit = (exit: Exit): void => {
+    const listener = node === undefined ? undefined : exitListeners.get(node)
+    if (listener !== undefined) listener(exit)
+    // An error that a timer throws fails the test.
+    else if (exit !== 'left')
+      world.clock.soon(() => {
+        throw exit
+      })
+  }
+  const defaults = { aggregates: [counter], onFatal: onExit, onLeft: () => onExit('left') }
+  node = await world.start(name, { ...defaults, ...options }, tuning, replacePorts)
+  return asMember(world, node)
 }
+
+/** Why a node ended its own process. */
+type Exit = Error | 'left'
+
+const exitListeners = new WeakMap<GlynNode, (exit: Exit) => void>()
+
+/** Waits until a node from `startMember` exits. Call it beforehand, because an unexpected fatal error fails the test. */
+export async function exitOf(world: World, node: GlynNode): Promise<Exit> {
+  const exits: Exit[] = []
+  exitListeners.set(node, exit => exits.push(exit))
+  await world.until(() => exits.length > 0, `${node.peerId} exits`, { everyMs: 50 })
+  // Pending calls, such as `leave`, settle only while the node's clock still runs.
+  await world.advance(500)
+  if (exits.length > 1) throw new Error(`${node.peerId} exited more than once: ${exits.join('; ')}`)
+  world.kill(node.peerId)
+  return required(exits[0])
+}
+
+/** Starts a node that must exit, either during its start or soon afterwards. Returns the error. */
+export async function startUntilExit(world: World, name: string, tuning?: NodeTuning): Promise<unknown> {
+  const errors: unknown[] = []
+  const onFatal = (error: unknown): void => void errors.push(error)
+  startMember(world, name, { onFatal }, tuning).catch(onFatal)
+  await world.until(() => errors.length > 0, `${name} exits`, { everyMs: 50 })
+  world.kill(name)
+  return errors[0]
+}
+
+/** Makes a node announce these addresses instead of its own. */
+export const announcing =
+  (addresses: readonly string[]): ReplacePorts =>
+  ports => ({
+    startMesh: async request => ({ ...(await ports.startMesh(request)), addresses: () => addresses }),
+  })
 
 /** Starts `node-1`, `node-2`, … and waits until placement has settled. */
 export async function startCluster(
