@@ -1,4 +1,4 @@
-// What a query file may export, checked; and both forms as one.
+// Validates what a query file exports, and normalizes both forms of a query (projection) to one shape.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { EventOf } from '../core/aggregate-types.ts'
@@ -15,23 +15,27 @@ import {
 } from '../core/event-filter.ts'
 import type { AnswerWithSchema, AnyAnswers, QueryAnswers, QueryDefinition, QueryFunction } from './query.ts'
 
-/** Any query of the full form: every definition can be given where this is asked for. */
+/** Any query of the full form. Every query definition is assignable to this type. */
 export type AnyQuery = QueryDefinition
 /** Any query of the function form. */
 export type AnyQueryFunction = QueryFunction
 
 /**
- * Gives an answer the types of its schema: `top: defineAnswer({ parameters: z.object({ … }), answer: (db, { limit }) => … })`.
- * Changes nothing.
+ * Infers the parameter types of an answer from its schema, and returns the answer unchanged: `top: defineAnswer({
+ * parameters: z.object({ … }), answer: (db, { limit }) => … })`.
  */
 export const defineAnswer = <Schema extends StandardSchemaV1, Result>(
   answer: AnswerWithSchema<Schema, Result>,
 ): AnswerWithSchema<Schema, Result> => answer
 
 /**
- * Checks the definition and returns it, typed: events from `filter: { aggregates: [bankAccount] }`, or from the second parameter of `handle`
- * (`events: readonly EnvelopesOf<typeof bankAccount>[]`), questions, their parameters and their answers from `answer`. With the one type
- * argument `<Event>` the events are typed, and the questions are not. Throws INVALID_ARGUMENT that names the field.
+ * Validates a query definition and returns it with inferred types.
+ *
+ * Event types come from `filter: { aggregates: [bankAccount] }`, or from the second parameter of `handle` (`events:
+ * readonly EnvelopesOf<typeof bankAccount>[]`). The types of questions, parameters and answers come from `answer`. With
+ * the single type argument `<Event>`, the events are typed but the questions are not.
+ *
+ * Throws INVALID_ARGUMENT with the name of the invalid field.
  */
 export function defineQuery<
   Definition extends AnyAggregate,
@@ -63,7 +67,7 @@ export function defineQuery<Event extends DomainEvent = DomainEvent>(
 export function defineQuery<Event extends DomainEvent = DomainEvent>(
   definition: QueryDefinition<Event>,
 ): QueryDefinition<Event>
-// Allows no more than the others. The compiler explains a mistake with the last one.
+// This overload accepts nothing new. It exists because the compiler reports a mistake against the last overload.
 export function defineQuery<
   Definition extends AnyAggregate,
   Answers extends AnyAnswers,
@@ -73,16 +77,16 @@ export function defineQuery<
     readonly filter?: EitherFilter<Definition, Type>
   },
 ): QueryDefinition<FilteredEvents<Definition, NoInfer<Type>>, KnownAnswers<Answers>>
-export function defineQuery(given: object): AnyQuery {
-  const definition = withNamedFilter(given)
+export function defineQuery(input: object): AnyQuery {
+  const definition = withNamedFilter(input)
   checkQuery(definition)
   return definition
 }
 
-/** Where nothing was inferred there are no questions. */
+/** The inferred answers, or no answers if the compiler inferred no question names. */
 export type KnownAnswers<Answers extends AnyAnswers> = string extends keyof Answers ? NoAnswers : Answers
 
-/** Of a query that answers nothing. */
+/** The answers of a query that has no questions. */
 export type NoAnswers = Readonly<Record<never, never>>
 
 /** Throws INVALID_ARGUMENT unless `value` has the full form of a query. */
@@ -122,38 +126,38 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
     throw invalid('onMessage', onMessage, 'a synchronous function (message, { db })')
   checkFilter(filter)
   checkAnswers(answer)
-  checkFailing(value)
+  checkErrorPolicy(value)
 }
 
 const attemptsDefault = 5
-/** Beyond it, nobody would hear of a failure for hours. */
+/** With more attempts, a failure would go unreported for hours. */
 const attemptsMax = 100
 
-/** Of which events a query hears, in which form, and what it can be asked. */
+/** The form of a query, the events that it receives, and the questions that it answers. */
 export interface QueryReads {
   readonly form: 'definition' | 'function'
   readonly filter: EventFilter
-  /** As in {@link QueryDefinition}. */
+  /** See {@link QueryDefinition}. */
   readonly order?: 'cluster' | undefined
   readonly needsEnded?: boolean | undefined
   readonly questions: readonly QueryQuestion[]
 }
 
-/** One that a query answers. */
+/** A question that a query answers. */
 export interface QueryQuestion {
   readonly question: string
-  /** JSON Schema. Null: nobody says what they are. */
+  /** The JSON Schema of the parameters, or null if none is available. */
   readonly parameters: object | null
 }
 
-/** What a query is called, and was called first. Its read model is stored under that for ever. */
+/** The current and the original name of a query. The read model is always stored under the original name. */
 export interface QueryNames {
   readonly name: string
-  /** The same as `name`, where it never had another one. */
+  /** The original name. It equals `name` if the query was never renamed. */
   readonly formerly: string
 }
 
-/** A query of either form. The function form bears the name of its file, or its own. */
+/** A query of either form. The function form takes the name of its file, or the name of the function. */
 export interface NormalQuery extends QueryNames {
   readonly version: number
   readonly form: QueryReads['form']
@@ -161,12 +165,12 @@ export interface NormalQuery extends QueryNames {
   readonly call: AnyQueryFunction | null
   readonly questions: readonly string[]
   readonly onError: 'retry' | 'park' | 'stop'
-  /** Before an entry is parked. */
+  /** The number of attempts before an entry is parked. */
   readonly attempts: number
   readonly afterParked: 'hold' | 'handle'
 }
 
-/** Throws INVALID_ARGUMENT for what is no query. `name` is for the function form. */
+/** Throws INVALID_ARGUMENT if `value` is not a query. `name` applies only to the function form. */
 export function normalizeQuery(value: unknown, name?: string): NormalQuery {
   if (typeof value === 'function') {
     const own = name ?? value.name
@@ -200,7 +204,7 @@ export function normalizeQuery(value: unknown, name?: string): NormalQuery {
   }
 }
 
-/** What may name a query: it is also the name of a file. */
+/** Valid query names. The name is also used as a file name. */
 export const queryNamePattern = /^[a-z0-9][a-z0-9_-]{0,63}$/
 
 function checkQueryName(name: unknown): asserts name is string {
@@ -256,7 +260,7 @@ function checkAnswers(answer: unknown): void {
   }
 }
 
-/** Over HTTP they would be taken for what is done with a query. */
+/** Questions with these names would collide with the HTTP routes that manage a query. */
 const reservedQuestions: readonly string[] = ['parked', 'sql', 'rebuild', 'pause', 'resume']
 
 const isStandardSchema = (value: unknown): boolean =>
@@ -265,7 +269,7 @@ const isStandardSchema = (value: unknown): boolean =>
   typeof (value as { readonly '~standard'?: { readonly validate?: unknown } })['~standard']?.validate ===
     'function'
 
-function checkFailing(definition: object): void {
+function checkErrorPolicy(definition: object): void {
   const { onError, attempts, afterParked } = definition as Record<string, unknown>
   const isOneOf = (value: unknown, allowed: readonly string[]): boolean =>
     value === undefined || allowed.includes(value as string)

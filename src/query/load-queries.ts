@@ -1,4 +1,4 @@
-// The queries of a config directory, as files. Only listed here: each is imported by the thread that runs it.
+// Lists the query files of a config directory. Each file is imported later, by the thread that runs it.
 import {
   type FailedFile,
   type IgnoredFile,
@@ -7,9 +7,9 @@ import {
   stemOf,
 } from '../plugin/plugin-files.ts'
 
-/** A query that came as a file: it runs in a worker thread of its own. */
+/** A query that is defined in a file. It runs in its own worker thread. */
 export interface QueryPlugin extends PluginFile {
-  /** The file's name without its extension: for messages until the file has said its own. */
+  /** The file name without its extension. Messages use it until the file is loaded. */
   readonly name: string
 }
 
@@ -19,7 +19,7 @@ export interface QueryFolder {
   readonly ignored: readonly IgnoredFile[]
 }
 
-/** Lists `<config>/queries`. What is wrong inside a file shows in its {@link QueryStatus}. */
+/** Lists `<config>/queries`. Errors inside a file are reported in its {@link QueryStatus}. */
 export async function loadQueries(directory: string): Promise<QueryFolder> {
   const { files, failed, ignored } = await listPluginFiles(directory)
   return { queries: files.map(file => ({ ...file, name: stemOf(file.file) })), failed, ignored }

@@ -1,4 +1,5 @@
-// All queries of one node: each on its own, asked by name, exchanged while it runs.
+// Hosts all queries (projections) of a node. Each runs independently, is addressed by name, and can be replaced while
+// the node runs.
 
 import { createHash } from 'node:crypto'
 import { basename, join, resolve } from 'node:path'
@@ -32,30 +33,35 @@ import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
 import { listReadModels, placesOf, removeReadModels } from './thread/read-model-files.ts'
 
-/** A file, or a definition that came as an object or function: that one runs on the main thread, without isolation. */
+/**
+ * A query file, or a definition passed as an object or function. The latter runs on the main thread, without isolation.
+ */
 export type HostedQuery = QueryPlugin | AnyQuery | AnyQueryFunction
 
 export interface QueryHostInit {
   readonly queries: readonly HostedQuery[]
-  /** Read models are `<dataDirectory>/queries/<name>.db`; null keeps them in memory. */
+  /** Read models are stored as `<dataDirectory>/queries/<name>.db`. Null keeps them in memory. */
   readonly dataDirectory: string | null
   readonly source: EventSource
   readonly clock: Clock
   readonly log: Log
-  /** Names the history that events come from (the cluster id): a read model of another one is built again. */
+  /** Identifies the event history (the cluster id). A read model from another history is rebuilt. */
   readonly history?: string
   readonly limits?: Partial<QueryLimits>
-  /** For threads. Those of the process when left out. */
+  /** Limits how many threads start at once. Defaults to the limiter that the whole process shares. */
   readonly turns?: StartTurns
   /** Starts the thread of a query file. Defaults to a worker thread. */
   readonly startThread?: StartThread
-  /** How the read models of definitions given in code are opened: as files when left out. For the simulator. */
+  /** Opens the read models of definitions passed in code. Defaults to files. The simulator overrides it. */
   readonly connect?: ConnectReadModel
   readonly tracing?: BatchTracing
 }
 
 export interface QueryHost {
-  /** Resolves when each query has loaded, or failed to, or after `startMsMax`. Throws INVALID_ARGUMENT for a definition that is no query. */
+  /**
+   * Resolves when every query has loaded or failed to load, or after `startMsMax`. Throws INVALID_ARGUMENT for an
+   * invalid definition.
+   */
   start(): Promise<void>
   /**
    * Throws UNKNOWN_QUERY, UNKNOWN_QUESTION, INVALID_ARGUMENT, QUERY_LAGGING (`after` was not reached in time), TIMEOUT,
@@ -67,36 +73,36 @@ export interface QueryHost {
     parameters: Readonly<Record<string, unknown>>,
     options: AskOptions,
   ): Promise<unknown>
-  /** The same as JSON in UTF-8. It may be large: whoever only hands it on need not read it. */
+  /** Like `ask`, but returns UTF-8 JSON, so that a caller that only forwards a large answer need not parse it. */
   askJson: (...question: Parameters<QueryHost['ask']>) => Promise<Uint8Array>
-  /** To every query that has an `onMessage`. */
+  /** Delivers the message to every query that has an `onMessage`. */
   deliver(message: QueryMessage): void
   /** Sorted by name. */
   status(): readonly QueryStatus[]
-  /** What each query hears that has loaded, sorted by name. `next`: a version that is being built. */
+  /** What each loaded query reads, sorted by name. `next` describes a version that is being built. */
   reads(): readonly ({ readonly name: string; readonly next?: QueryReads } & QueryReads)[]
-  /** What queries fail at now, by name. */
+  /** The failing partitions of all queries. */
   failing(): readonly ({ readonly name: string } & FailingPartition)[]
-  /** As {@link QueryLife.urge}. Throws UNKNOWN_QUERY. */
+  /** See {@link QueryLifecycle.skipBackoff}. Throws UNKNOWN_QUERY. */
   urge(name: string, partition: number, action: 'retry' | 'park'): boolean
-  /** Files of read models that belong to no query that runs. They are removed when their time is up. */
+  /** Read model files that belong to no running query. They are deleted after the grace period. */
   unclaimedReadModels(): readonly string[]
-  /** As {@link QueriesApi}: throws UNKNOWN_QUERY and what that says. */
+  /** Throws UNKNOWN_QUERY and the errors that {@link QueriesApi} documents. */
   rebuild(name: string): QueryStatus
   pause(name: string): Promise<QueryStatus>
   resume(name: string): QueryStatus
   /**
-   * The files are these from now on: new ones start, changed ones are built beside what they were, those that are gone stop.
-   * Queries given in code stay. Resolves when what stops has stopped.
+   * Applies the current set of files. New queries start, changed ones are built alongside their old versions, and
+   * removed ones stop. Queries passed in code are not affected. Resolves when the removed queries have stopped.
    */
   setFiles(files: readonly QueryPlugin[], disk: Disk): Promise<void>
   /** The files that queries were loaded from. */
   parts(): readonly string[]
-  /** Calls the listener when `parts` may have changed. One listener at most. */
+  /** Calls the listener when `parts` may have changed. There is at most one listener. */
   onLoaded(listener: () => void): void
-  /** The database file of the read model that answers; null in memory. Throws UNKNOWN_QUERY. */
+  /** Returns the database file of the serving read model, or null if it is in memory. Throws UNKNOWN_QUERY. */
   readModelOf(name: string): string | null
-  /** Finishes the batches under way. Idempotent. */
+  /** Finishes the batches in progress. Idempotent. */
   close(): Promise<void>
 }
 
@@ -104,78 +110,89 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const { source, clock, log, history = '' } = init
   const dataDirectory = init.dataDirectory === null ? null : resolve(init.dataDirectory)
   const folder = dataDirectory === null ? null : join(dataDirectory, 'queries')
-  /** Simulated read models are on no disk. */
+  /** Simulated read models have no files. */
   const realFolder = init.connect === undefined ? folder : null
   const limits: QueryLimits = { ...queryLimits, ...init.limits }
   const notes = openQueryNotes(realFolder)
   const headHistory = createHeadHistory({ clock, heads: () => source.heads() })
-  const lives = new Set<QueryLife>()
-  /** By query: the names it has said, for as long as it says no others. */
+  const lifecycles = new Set<QueryLife>()
+  /** The names that each query claimed last. */
   const names = new Map<QueryLife, QueryNames>()
-  /** Names that others have, and who wants them. */
+  /** The queries that are waiting for a name which another query has. */
   const wanted = new Map<QueryLife, QueryNames>()
-  /** Those that the host was started with, until each has loaded or failed to. */
+  /** The queries that the host started with. Null once all of them have loaded or failed to load. */
   let starting: ReadonlySet<QueryLife> | null = new Set()
-  let tellLoaded = (): void => {}
+  let notifyLoaded = (): void => {}
   let changes: Promise<void> = Promise.resolve()
-  const listening: (() => void)[] = []
+  const unsubscribes: (() => void)[] = []
   let cancelSweep: () => void = () => {}
   let closing: Promise<void> | undefined
 
-  /** The first name stays that of the files. */
-  const placeOf = ({ formerly }: QueryNames): Place => {
+  /** Files always keep the original name of the query. */
+  const pathsOf = ({ formerly }: QueryNames): Place => {
     if (folder === null) return { path: ':memory:', nextPath: null }
     const { path, nextPath } = placesOf(folder, formerly)
     return { path, nextPath: realFolder === null ? null : nextPath }
   }
 
-  /** Of two that were there at the start none is the first; else the one that runs goes on, and only the other one fails. */
-  const claim = (life: QueryLife, { name, formerly }: QueryNames): Place => {
+  /**
+   * Resolves name conflicts. If both queries were present at startup, both fail. Otherwise the running query continues
+   * and the newcomer fails.
+   */
+  const claim = (lifecycle: QueryLife, { name, formerly }: QueryNames): Place => {
     const own = { name, formerly }
-    // For those of the start at once: all files are looked at then.
-    if (starting === null) tellLoaded()
-    const twins = [...names].filter(([other, theirs]) => other !== life && isShared(own, theirs))
-    const shared = twins.some(([, theirs]) => isShared({ name, formerly: name }, theirs)) ? name : formerly
-    const isOfStart = (one: QueryLife): boolean => starting?.has(one) === true
-    const incumbent = twins.find(
-      ([twin]) => twin.isEstablished() && !(isOfStart(life) && isOfStart(twin)),
+    // During startup, the listener is notified only once at the end, because it scans all files.
+    if (starting === null) notifyLoaded()
+    const conflicts = [...names].filter(
+      ([other, theirs]) => other !== lifecycle && haveCommonName(own, theirs),
+    )
+    const shared = conflicts.some(([, theirs]) => haveCommonName({ name, formerly: name }, theirs))
+      ? name
+      : formerly
+    const isInitial = (one: QueryLife): boolean => starting?.has(one) === true
+    const incumbent = conflicts.find(
+      ([rival]) => rival.isEstablished() && !(isInitial(lifecycle) && isInitial(rival)),
     )?.[0]
     if (incumbent !== undefined) {
-      wanted.set(life, own)
+      wanted.set(lifecycle, own)
       throw new Error(
-        `query ${shared} is also defined by ${whereOf(incumbent)}, which was there first and goes on; this one does not run`,
+        `query ${shared} is also defined by ${originOf(incumbent)}, which was there first and goes on; this one does not run`,
       )
     }
-    const before = names.get(life)
-    names.set(life, own)
-    if (before !== undefined && !isShared(before, own)) retryWhoWants(before)
-    if (twins.length > 0) {
-      const files = twins.map(([twin]) => whereOf(twin)).join(', ')
-      for (const [twin] of twins)
-        twin.fail(`query ${shared} is also defined by ${whereOf(life)}; none of them runs`)
+    const before = names.get(lifecycle)
+    names.set(lifecycle, own)
+    if (before !== undefined && !haveCommonName(before, own)) retryWaitingFor(before)
+    if (conflicts.length > 0) {
+      const files = conflicts.map(([rival]) => originOf(rival)).join(', ')
+      for (const [rival] of conflicts)
+        rival.fail(`query ${shared} is also defined by ${originOf(lifecycle)}; none of them runs`)
       throw new Error(`query ${shared} is also defined by ${files}; none of them runs`)
     }
-    wanted.delete(life)
-    tidying(() => notes.unretire(formerly))
-    // What was to be swept while this one's name was unknown is swept now.
+    wanted.delete(lifecycle)
+    tryCleanup(() => notes.unretire(formerly))
+    // Run the sweep that was postponed while this query's name was unknown.
     if (starting === null) scheduleSweep(0)
-    return placeOf(own)
+    return pathsOf(own)
   }
 
-  /** Whoever failed because the name was another's. */
-  const retryWhoWants = (free: QueryNames): void => {
-    for (const [life, theirs] of [...names, ...wanted]) if (isShared(theirs, free)) life.retryNow()
+  /** Retries the queries that failed because these names were taken. */
+  const retryWaitingFor = (free: QueryNames): void => {
+    for (const [lifecycle, theirs] of [...names, ...wanted])
+      if (haveCommonName(theirs, free)) lifecycle.retryNow()
   }
 
   const retire = (old: QueryNames): void => {
-    retryWhoWants(old)
+    retryWaitingFor(old)
     if ([...names.values()].some(({ formerly }) => formerly === old.formerly)) return
-    tidying(() => notes.retire(old.formerly, clock.wallTime()))
+    tryCleanup(() => notes.retire(old.formerly, clock.wallTime()))
     scheduleSweep()
   }
 
-  /** A disk that is full, or takes nothing, is no reason to end anything: what is not tidied away now is at a later sweep. */
-  const tidying = (action: () => void): void => {
+  /**
+   * Logs a failed cleanup instead of throwing. A full or read-only disk must not stop anything, and a later sweep
+   * retries.
+   */
+  const tryCleanup = (action: () => void): void => {
     try {
       action()
     } catch (error) {
@@ -186,18 +203,21 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
 
   const storedNames = (): ReadonlySet<string> => new Set([...names.values()].map(({ formerly }) => formerly))
 
-  /** Read models that nobody claims are removed when their time is up. One whose file does not load may be anybody's. */
+  /**
+   * Deletes unclaimed read models after the grace period. Nothing is deleted while a file fails to load, because any
+   * read model could belong to it.
+   */
   const sweep = (): void => {
     if (realFolder === null) return
     const claimed = storedNames()
-    const isEveryNameKnown = [...lives].every(life => names.has(life))
+    const isEveryNameKnown = [...lifecycles].every(lifecycle => names.has(lifecycle))
     for (const name of listReadModels(realFolder)) {
       if (!claimed.has(name) && isEveryNameKnown && !notes.retired().has(name))
-        tidying(() => notes.retire(name, clock.wallTime()))
+        tryCleanup(() => notes.retire(name, clock.wallTime()))
     }
     for (const [name, timeMs] of [...notes.retired()]) {
       if (claimed.has(name) || clock.wallTime() - timeMs < limits.graceMs || !isEveryNameKnown) continue
-      tidying(() => {
+      tryCleanup(() => {
         removeReadModels(placesOf(realFolder, name))
         log.info({ query: name }, `query ${name}: its file is gone for long; its read model is removed`)
         notes.unretire(name)
@@ -206,13 +226,15 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     }
   }
 
-  const scheduleSweep = (overdueMs = sweepAgainMs): void => {
+  const scheduleSweep = (overdueMs = sweepRetryMs): void => {
     cancelSweep()
     if (realFolder === null || closing !== undefined) return
-    const restsMs = [...notes.retired().values()].map(timeMs => timeMs + limits.graceMs - clock.wallTime())
-    if (restsMs.length === 0) return
-    const nextMs = Math.min(...restsMs)
-    // What is over and still there could not be removed yet, or may belong to a file that has not loaded.
+    const remainingMs = [...notes.retired().values()].map(
+      timeMs => timeMs + limits.graceMs - clock.wallTime(),
+    )
+    if (remainingMs.length === 0) return
+    const nextMs = Math.min(...remainingMs)
+    // An overdue read model either could not be deleted yet, or may belong to a file that has not loaded.
     const waitMs = nextMs > 0 ? nextMs : overdueMs
     cancelSweep = clock.after(waitMs, () => {
       sweep()
@@ -224,7 +246,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     const plugin = typeof hosted === 'object' && 'file' in hosted ? hosted : null
     const inline = plugin === null ? inlinePlan(hosted as AnyQuery | AnyQueryFunction) : null
     const name = inline?.name ?? plugin?.name ?? ''
-    const life: QueryLife = createQueryLife({
+    const lifecycle: QueryLife = createQueryLife({
       name,
       file: plugin?.file ?? null,
       plugin,
@@ -233,8 +255,8 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
           ...(version === null ? (inline ?? missingPlan()) : planOf(version)),
           ...options,
           history,
-          count: () => lives.size,
-          // On this thread the host has a way to read already.
+          count: () => lifecycles.size,
+          // An inline query reads through the host, which already has a connection on this thread.
           mayReadLog: plugin !== null,
           turns: plugin === null ? null : (init.turns ?? startTurns),
           source,
@@ -244,22 +266,22 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
           log,
           limits,
         }),
-      claim: wish => claim(life, wish),
+      claim: requested => claim(lifecycle, requested),
       retire(old) {
-        if (names.get(life)?.formerly === old.formerly) names.delete(life)
+        if (names.get(lifecycle)?.formerly === old.formerly) names.delete(lifecycle)
         retire(old)
       },
       isPaused: ({ formerly }) => notes.isPaused(formerly),
       removeNext(old) {
-        const { nextPath } = placeOf(old)
+        const { nextPath } = pathsOf(old)
         if (nextPath !== null) removeFiles(nextPath)
       },
       clock,
       log,
       limits,
     })
-    lives.add(life)
-    return life
+    lifecycles.add(lifecycle)
+    return lifecycle
   }
 
   const planOf = (plugin: QueryPlugin): Plan => {
@@ -278,31 +300,31 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     return { name: query.name, file: null, contentHash: codeHash(query), spawn }
   }
 
-  const end = async (life: QueryLife): Promise<void> => {
-    const own = names.get(life)
-    const { name } = own ?? life
-    lives.delete(life)
-    wanted.delete(life)
-    await life.close('its file is gone')
-    names.delete(life)
-    const file = life.file === null ? '' : basename(life.file)
+  const end = async (lifecycle: QueryLife): Promise<void> => {
+    const own = names.get(lifecycle)
+    const { name } = own ?? lifecycle
+    lifecycles.delete(lifecycle)
+    wanted.delete(lifecycle)
+    await lifecycle.close('its file is gone')
+    names.delete(lifecycle)
+    const file = lifecycle.file === null ? '' : basename(lifecycle.file)
     const kept =
       own === undefined ? '' : `; its read model is kept for ${Math.round(limits.graceMs / 3_600_000)} h`
-    log.info({ query: name, file: life.file }, `query ${name}: ${file} is gone, it stops${kept}`)
+    log.info({ query: name, file: lifecycle.file }, `query ${name}: ${file} is gone, it stops${kept}`)
     if (own !== undefined) retire(own)
   }
 
   const applyFiles = async (files: readonly QueryPlugin[], disk: Disk): Promise<void> => {
     const byFile = new Map(files.map(plugin => [plugin.file, plugin]))
-    const gone = [...lives].filter(
+    const gone = [...lifecycles].filter(
       ({ file }) => file !== null && !byFile.has(file) && !disk.unreadable.has(file),
     )
     await Promise.all(gone.map(end))
     if (closing !== undefined) return
     for (const plugin of files) {
-      const life = [...lives].find(({ file }) => file === plugin.file)
-      if (life !== undefined) {
-        life.update(plugin, disk)
+      const lifecycle = [...lifecycles].find(({ file }) => file === plugin.file)
+      if (lifecycle !== undefined) {
+        lifecycle.update(plugin, disk)
         continue
       }
       log.info(
@@ -313,16 +335,18 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     }
   }
 
-  /** The first name goes, too: programs may still know that one. So does a new one whose version is only being built. */
+  /** Also matches the original name, which clients may still use, and a new name whose version is still being built. */
   const find = (name: string): QueryLife => {
-    const own = [...lives].filter(life => life.name === name)
+    const own = [...lifecycles].filter(lifecycle => lifecycle.name === name)
     const found =
       own.length > 0
         ? own
-        : [...lives].filter(life => isShared({ name, formerly: name }, names.get(life) ?? life))
+        : [...lifecycles].filter(lifecycle =>
+            haveCommonName({ name, formerly: name }, names.get(lifecycle) ?? lifecycle),
+          )
     const [first] = found
-    if (first !== undefined) return found.find(life => life.isEstablished()) ?? first
-    const allowed = nearestFirst(name, [...new Set([...lives].map(life => life.name))])
+    if (first !== undefined) return found.find(lifecycle => lifecycle.isEstablished()) ?? first
+    const allowed = nearestFirst(name, [...new Set([...lifecycles].map(lifecycle => lifecycle.name))])
     const text = allowed.length === 0 ? 'no query is loaded' : `allowed: ${allowed.join(', ')}`
     throw new GlynError('UNKNOWN_QUERY', `there is no query ${JSON.stringify(name)}; ${text}`, {
       details: { allowed },
@@ -340,16 +364,16 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       starting = new Set(begun)
       const onAdvance = (): void => {
         headHistory.advance()
-        for (const life of lives) life.advance()
+        for (const lifecycle of lifecycles) lifecycle.advance()
       }
-      listening.push(source.onAdvance(onAdvance))
+      unsubscribes.push(source.onAdvance(onAdvance))
       const stop = source.onTruncated?.(({ partition, keptIndex }) => {
-        for (const life of lives) life.truncated(partition, keptIndex)
+        for (const lifecycle of lifecycles) lifecycle.truncated(partition, keptIndex)
       })
-      if (stop !== undefined) listening.push(stop)
-      const loaded = Promise.all(begun.map(life => life.start())).then(() => {
+      if (stop !== undefined) unsubscribes.push(stop)
+      const loaded = Promise.all(begun.map(lifecycle => lifecycle.start())).then(() => {
         starting = null
-        tellLoaded()
+        notifyLoaded()
         if (closing !== undefined) return
         sweep()
         scheduleSweep()
@@ -359,49 +383,55 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     ask: async (...question) => decodeJson(await askJson(...question)),
     askJson,
     deliver(message) {
-      for (const life of lives) life.deliver(message)
+      for (const lifecycle of lifecycles) lifecycle.deliver(message)
     },
-    status: () => [...lives].map(life => life.status()).sort((a, b) => (a.name < b.name ? -1 : 1)),
+    status: () =>
+      [...lifecycles].map(lifecycle => lifecycle.status()).sort((a, b) => (a.name < b.name ? -1 : 1)),
     reads: () =>
-      [...lives]
-        .flatMap(life => {
-          const reads = life.reads()
-          const next = life.nextReads()
-          return reads === null ? [] : [{ name: life.name, ...reads, ...(next === null ? {} : { next }) }]
+      [...lifecycles]
+        .flatMap(lifecycle => {
+          const reads = lifecycle.reads()
+          const next = lifecycle.nextReads()
+          return reads === null
+            ? []
+            : [{ name: lifecycle.name, ...reads, ...(next === null ? {} : { next }) }]
         })
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
-    failing: () => [...lives].flatMap(life => life.failing().map(one => ({ ...one, name: life.name }))),
+    failing: () =>
+      [...lifecycles].flatMap(lifecycle =>
+        lifecycle.failing().map(one => ({ ...one, name: lifecycle.name })),
+      ),
     urge: (name, partition, action) => find(name).urge(partition, action),
     unclaimedReadModels() {
       if (realFolder === null) return []
-      // One that is closing keeps its name, and is in `status` no more.
-      const claimed = new Set([...lives].map(life => names.get(life)?.formerly))
+      // A closing query still has its entry in `names`, but no longer appears in `status`.
+      const claimed = new Set([...lifecycles].map(lifecycle => names.get(lifecycle)?.formerly))
       const unclaimed = listReadModels(realFolder).filter(name => !claimed.has(name))
       return unclaimed.map(name => placesOf(realFolder, name).path)
     },
-    readModelOf: name => (folder === null ? null : placeOf(find(name)).path),
+    readModelOf: name => (folder === null ? null : pathsOf(find(name)).path),
     rebuild(name) {
-      const life = find(name)
+      const lifecycle = find(name)
       if (init.connect !== undefined) {
         throw new GlynError(
           'INVALID_ARGUMENT',
           `query ${name} has a simulated read model: it is not built again`,
         )
       }
-      life.rebuild()
-      return life.status()
+      lifecycle.rebuild()
+      return lifecycle.status()
     },
     async pause(name) {
-      const life = find(name)
-      notes.setPaused(life.formerly, true)
-      await life.pause()
-      return life.status()
+      const lifecycle = find(name)
+      notes.setPaused(lifecycle.formerly, true)
+      await lifecycle.pause()
+      return lifecycle.status()
     },
     resume(name) {
-      const life = find(name)
-      notes.setPaused(life.formerly, false)
-      life.resume()
-      return life.status()
+      const lifecycle = find(name)
+      notes.setPaused(lifecycle.formerly, false)
+      lifecycle.resume()
+      return lifecycle.status()
     },
     setFiles(files, disk) {
       if (closing !== undefined) return closing
@@ -410,28 +440,28 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       return applied
     },
     onLoaded(listener) {
-      tellLoaded = listener
+      notifyLoaded = listener
     },
-    parts: () => [...new Set([...lives].flatMap(life => life.parts()))],
+    parts: () => [...new Set([...lifecycles].flatMap(lifecycle => lifecycle.parts()))],
     close() {
       closing ??= (async () => {
-        for (const stop of listening) stop()
+        for (const stop of unsubscribes) stop()
         cancelSweep()
         await changes
-        await Promise.all([...lives].map(life => life.close()))
+        await Promise.all([...lifecycles].map(lifecycle => lifecycle.close()))
       })()
       return closing
     },
   }
 }
 
-/** Between two looks at a read model whose time is up while some file has not said its name. */
-const sweepAgainMs = 60_000
+/** The interval between sweeps while a read model is overdue, for example because some file has not loaded. */
+const sweepRetryMs = 60_000
 
-const isShared = (own: QueryNames, theirs: QueryNames): boolean =>
+const haveCommonName = (own: QueryNames, theirs: QueryNames): boolean =>
   [own.name, own.formerly].some(name => name === theirs.name || name === theirs.formerly)
 
-const whereOf = (life: QueryLife): string => life.file ?? 'a definition given in code'
+const originOf = (lifecycle: QueryLife): string => lifecycle.file ?? 'a definition given in code'
 
 function missingPlan(): never {
   throw new InvariantError('a query has a file or a definition')
@@ -445,12 +475,13 @@ interface Plan {
 }
 
 /**
- * The identity of the code of a query that came as an object: there is no file to hash. SHA-256, hex, over the texts of what
- * fills the read model. What the functions close over is not in it: raise `version` when that changes.
+ * Hashes the code of a query that was passed as an object and so has no file. The result is the hex SHA-256 of the
+ * source text of everything that fills the read model. Captured variables are not covered, so authors must raise
+ * `version` when those change.
  */
 function codeHash({ formerly, definition, call }: NormalQuery): string {
   const { filter = null, init, handle, onMessage, order } = definition ?? {}
-  // Added later: the code of a query without them keeps its identity.
+  // These fields were added in a later release. A query without them must keep its hash.
   const later = [onMessage, order].filter(part => part !== undefined)
   const parts = [formerly, filter, init, handle, call, ...later]
   const texts = parts.map(part => (typeof part === 'function' ? String(part) : JSON.stringify(part ?? null)))

@@ -1,45 +1,56 @@
-// The bounds of running queries. Times in milliseconds.
+// The limits of running queries. Times are in milliseconds.
 
 import { type ThreadLimits, threadLimits } from '../plugin/plugin-thread.ts'
 
 export interface QueryLimits extends ThreadLimits {
-  /** Events per read and transaction at most; more only when one command yielded more, fewer when they are large. */
+  /**
+   * The maximum number of events per read and transaction. A batch is smaller if the events are large, and larger only
+   * if a single command emitted more.
+   */
   readonly batchEventsMax: number
-  /** After this long a transaction takes no more aggregates: answers wait at most about this long. */
+  /** After this time a transaction accepts no more aggregates. It roughly bounds how long a question waits. */
   readonly batchMs: number
-  /** A handler or an answer that holds its thread for longer is looping: the thread is ended and started again. */
+  /** A handler or answer that runs longer than this is assumed to loop, and its thread is restarted. */
   readonly batchMsMax: number
-  /** From `loaded` until the read model is open: `init` may build an index. */
+  /** The deadline from `loaded` until the read model is open. It is long because `init` may build an index. */
   readonly openMsMax: number
-  /** So long questions wait at most for one that has just been opened, and has not seen everything. */
+  /** How long questions wait for a newly opened query to catch up. */
   readonly firstLookMs: number
-  /** Between two batches, unless somebody waits for one: what a process does comes within milliseconds, and each batch costs as much again. */
+  /**
+   * The minimum interval between batches, unless a request is waiting. The steps of a process manager arrive within
+   * milliseconds of each other, and each would otherwise cost its own batch.
+   */
   readonly paceMs: number
-  /** What a query does not want waits so long for something that it wants: to pass over it costs as much as a small batch. */
+  /** How long entries that a query filters out are deferred. Skipping them costs as much as a small batch. */
   readonly passOverMs: number
-  /** With more queries than that, each of them waits so long for every one beyond. */
+  /** For each query beyond this number, the interval between the batches of all queries grows by `paceMsPerQuery`. */
   readonly unpacedMax: number
   readonly paceMsPerQuery: number
-  /** One read from the source: a remote replica may have to be found first. */
+  /** The deadline for one read from the source, which may have to find a remote replica first. */
   readonly readMsMax: number
-  /** `start()` waits no longer for queries that load slowly: they go on loading beside the node. */
+  /** How long `start()` waits for slow queries. They continue to load in the background. */
   readonly startMsMax: number
-  /** A query that is behind and sees nothing for longer, though nothing is in its way, is started again. More than `readMsMax`. */
+  /**
+   * A lagging query is restarted if it makes no progress for this long for no known reason. Must exceed `readMsMax`.
+   */
   readonly stallMsMax: number
-  /** Until a new version has seen what the old one has, at the swap; else it is tried again. */
+  /** How long a swap waits for the new version to reach the old one. After that, the swap is retried later. */
   readonly swapMsMax: number
-  /** The read model of a query whose file is gone is kept for this long. */
+  /** How long the read model is kept after the query's file is removed. */
   readonly graceMs: number
-  /** Of all read models together, in the memory of SQLite; each has its share, up to a maximum. */
+  /** The SQLite page cache of all read models together. Each gets an equal share, up to `cacheBytesPerQueryMax`. */
   readonly cacheBytesMax: number
   readonly cacheBytesPerQueryMax: number
-  /** Entries that are parked or held back, per query. A partition that would park one more waits, and says so. */
+  /**
+   * The maximum number of parked and held entries per query. A partition that would exceed it waits and reports the
+   * reason.
+   */
   readonly parkedMax: number
-  /** Questions that wait for their answer, per query. */
+  /** The maximum number of pending questions per query. */
   readonly asksMax: number
-  /** Of one answer, as JSON in UTF-8. The default is what its thread has for everything. */
+  /** The maximum size of one answer as UTF-8 JSON. Defaults to the memory limit of the query's thread. */
   readonly answerBytesMax: number
-  /** Messages sent to the thread of a query that it has not finished, and their bytes; further ones are dropped. */
+  /** The maximum number and size of unfinished messages in a query's thread. Further messages are dropped. */
   readonly messagesMax: number
   readonly messageBytesMax: number
 }

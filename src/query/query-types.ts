@@ -1,4 +1,4 @@
-// What the compiler knows of a query: its questions, their parameters and their answers.
+// Type helpers that extract the questions, parameters and answers of a query.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyQuery } from './define-query.ts'
 import type { AnswerWithSchema, QueryDatabase, QueryParameters } from './query.ts'
@@ -8,7 +8,7 @@ type AnswersOf<Definition extends AnyQuery> = NonNullable<Definition['answer']>
 /** The questions that a query answers: `QuestionOf<typeof balance>`. */
 export type QuestionOf<Definition extends AnyQuery> = keyof AnswersOf<Definition> & string
 
-/** What a question takes. */
+/** The parameters of a question. */
 export type ParametersOf<
   Definition extends AnyQuery,
   Question extends QuestionOf<Definition>,
@@ -20,14 +20,14 @@ export type ParametersOf<
       : never
   : never
 
-/** A question that takes no parameters, or whose parameters nobody has typed, takes any. */
+/** A question without parameters, or with untyped ones, accepts any parameters. */
 type Known<Parameters> = unknown extends Parameters
   ? QueryParameters
   : [Parameters] extends [never]
     ? QueryParameters
     : Parameters
 
-/** What a question answers, as it comes out of JSON. */
+/** The answer to a question, after a round trip through JSON. */
 export type AnswerOf<
   Definition extends AnyQuery,
   Question extends QuestionOf<Definition>,
@@ -40,8 +40,8 @@ export type AnswerOf<
   : never
 
 /**
- * What is left of a value that was written as JSON and read again: dates are texts, `undefined` alone is null, fields that
- * are functions are gone.
+ * The type of a value after a round trip through JSON: dates become strings, a top-level `undefined` becomes null, and
+ * function fields disappear.
  */
 export type JsonOf<Value> = unknown extends Value ? unknown : Value extends undefined ? null : Field<Value>
 
@@ -52,7 +52,7 @@ type Field<Value> = unknown extends Value
     : Value extends { toJSON(): infer Json }
       ? Json
       : Value extends readonly unknown[]
-        ? { [Place in keyof Value]: JsonOf<Value[Place]> }
+        ? { [Index in keyof Value]: JsonOf<Value[Index]> }
         : Value extends bigint | symbol | ((...parameters: never) => unknown)
           ? never
           : Value extends object

@@ -1,4 +1,4 @@
-// Queries: read models that people drop in as files. The public forms, and the port the host reads history through.
+// The public types of queries (projections), and the port through which the host reads events.
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Database } from 'better-sqlite3'
@@ -8,56 +8,62 @@ import type { QueryMessage } from '../core/query-message.ts'
 import type { EntryRef, StoredEvent } from '../core/record.ts'
 import type { EventPage } from '../store/event-page.ts'
 
-/** The read model of a query, a SQLite database. An interface with a name: what is inferred from it can be written down in declarations. */
+/**
+ * The read model of a query: a SQLite database. It is a named interface so that inferred types can be emitted in
+ * declaration files.
+ */
 export interface QueryDatabase extends Database {}
 
 /**
- * The original's form: called with the neighbouring events of one aggregate at a time, in partition order, and awaited.
- * It has no read model, only a checkpoint, which is written after each call that takes more than some milliseconds, and
- * every few milliseconds where calls are quick: what the function does elsewhere happens at least once (again for the calls
- * since the checkpoint, when the process ends before the next one). Exactly-once holds for what a full query writes to its
- * `db`.
+ * The function form of a query, as in the original Glyn. It is called with consecutive events of one aggregate at a
+ * time, in partition order, and awaited.
+ *
+ * It has a checkpoint but no read model. The checkpoint is written after each slow call, and every few milliseconds if
+ * calls are fast. Side effects therefore happen at least once: after a crash, the calls since the last checkpoint are
+ * repeated. Only the writes of a full query to its `db` happen exactly once.
  */
 export type QueryFunction<Event extends DomainEvent = DomainEvent> = {
-  // A method: one that is for certain events can be given where one for any events is asked for.
-  /** Awaited; the next events come afterwards. */
+  // Method parameters are bivariant, so a function for specific events is assignable to one for any events.
+  /** The next events are delivered only after this call has settled. */
   call(aggregateId: string, events: readonly EnvelopeOf<Event>[]): void | Promise<void>
 }['call']
 
 /**
- * The full form of a query: it owns a read model. `Answers` are its questions, with the parameters and the answers that
- * `node.query(balance, 'get', …)` knows then.
+ * The full form of a query (projection), which owns a read model. `Answers` describes its questions, and gives
+ * `node.query(balance, 'get', …)` its parameter and result types.
  */
 export interface QueryDefinition<
   Event extends DomainEvent = DomainEvent,
   Answers extends AnyAnswers = AnyAnswers,
 > {
-  /** Lower-case letters, digits and `-` `_`; also the name of its database file. */
+  /** Consists of lower-case letters, digits, `-` and `_`. It also names the database file. */
   readonly name: string
   /**
-   * The name that it had first, after it got another one: its read model, its place and its dead letters stay its own, and it is asked by either
-   * name. It stays here for good.
+   * The original name of a renamed query. The query keeps its read model, checkpoint and dead letters, and answers to
+   * both names. Keep this field permanently.
    */
   readonly formerly?: string
-  /** The author's version of the read model. 1 when left out. */
+  /** The author's version of the read model. Defaults to 1. */
   readonly version?: number
   readonly filter?: { readonly aggregateTypes?: readonly string[]; readonly eventTypes?: readonly string[] }
   /**
-   * `cluster`: events of all aggregates come in one order, the same on every node and in every rebuild, about a tenth of a second later.
-   * Left out: only those of one partition have an order. Not on a shared store.
+   * `cluster` delivers the events of all aggregates in one global order, which is the same on every node and in every
+   * rebuild. It adds about 100 ms of latency, and is not available on a shared store. If omitted, events are ordered
+   * only within a partition.
    */
   readonly order?: 'cluster'
   /**
-   * `false`: it may be built again without the events that `ends` and `carry` of an aggregate remove, and deletes what it has of them when it
-   * gets `glyn.Removed`. Left out: it needs them, so none are removed of the types that it reads.
+   * `false` means that the query can be rebuilt without the events that an aggregate's `ends` and `carry` remove
+   * (retention), and that it deletes its data from them when it receives `glyn.Removed`. If omitted, no events of the
+   * types that the query reads are removed.
    */
   readonly needsEnded?: boolean
   /** Creates tables. Runs at every start, before any event. */
   init?(db: QueryDatabase): void
   /**
-   * The neighbouring events of one aggregate, in partition order, in the same transaction as the checkpoint: both are
-   * kept, or neither. Synchronous, because the transaction is open. One that throws is called again with the same events;
-   * one that holds its thread for longer than `batchMsMax` (10 s) is ended with its thread, and called again.
+   * Handles consecutive events of one aggregate, in partition order. Its writes commit atomically with the checkpoint,
+   * so it must be synchronous. If it throws, it is called again with the same events. If it runs longer than
+   * `batchMsMax` (10 s), its thread is terminated and it is called again.
    */
   handle(
     aggregateId: string,
@@ -65,115 +71,125 @@ export interface QueryDefinition<
     context: { readonly db: QueryDatabase },
   ): void
   /**
-   * A message that somebody published: see `NodeApi.publish`. In a transaction of its own, between those of events. At
-   * most once: one that throws is rolled back and not given again, and messages are dropped when the query is not running
-   * or is behind its bound. Whatever must not be lost is an event. Synchronous, as `handle`.
+   * Handles a published message (see `NodeApi.publish`) in a separate transaction between event batches. Like `handle`,
+   * it must be synchronous.
+   *
+   * Delivery is at most once. If it throws, the transaction is rolled back and the message is not redelivered. Messages
+   * are dropped while the query is not running or its queue is full. Use an event for anything that must not be lost.
    */
   onMessage?(message: QueryMessage, context: { readonly db: QueryDatabase }): void
   /**
-   * By question. They only read. What they return is the answer, as JSON; undefined is null. Without a schema,
-   * parameters come as they were given: texts, or any JSON.
+   * Read-only functions, by question name. The return value is the answer, serialized as JSON, and undefined becomes
+   * null. Without a schema, parameters arrive as the client sent them: as strings or as any JSON.
    */
   readonly answer?: Answers
   /**
-   * When `handle` fails: `retry` (default) with backoff, for ever. `park`: after `attempts` with backoff, the events of the
-   * entry (of one command) are put aside in the read model as a dead letter, in the transaction of the checkpoint that
-   * passes over them. `stop`: the query stops. A full disk or a damaged file is no failure of `handle`, and retried.
+   * What to do when `handle` fails:
+   * - `retry` (the default) retries indefinitely, with backoff.
+   * - `park` makes `attempts` attempts with backoff. It then stores the entry (the events of one command) in the read
+   *   model as a dead letter, in the same transaction as the checkpoint that skips it.
+   * - `stop` stops the query.
+   *
+   * A full disk or a damaged file does not count as a failure of `handle`, and is always retried.
    */
   readonly onError?: 'retry' | 'park' | 'stop'
-  /** With `park`: how often the handler is called with an entry before it is parked. 5 when left out. */
+  /** With `park`: how many times the handler is called with an entry before the entry is parked. Defaults to 5. */
   readonly attempts?: number
   /**
-   * With `park`: later events of an aggregate of which something is parked are held back behind it, in order (`hold`, the
-   * default), or handled (`handle`). Other aggregates go on either way.
+   * With `park`: what happens to later events of an aggregate that has a parked entry. `hold` (the default) queues them
+   * in order behind that entry, and `handle` processes them. Other aggregates continue in both cases.
    */
   readonly afterParked?: 'hold' | 'handle'
 }
 
-/** Parameters that nobody has typed: texts from a command line, or any JSON. */
+/** Untyped parameters: strings from a command line, or any JSON. */
 export type QueryParameters = Readonly<Record<string, unknown>>
 
-/** Answers a question. What it returns is made JSON. */
+/** Answers a question. The return value is serialized as JSON. */
 export type Answer<Parameters, Result = unknown> = {
-  // A method: one with typed parameters can be given where one for any parameters is asked for.
-  /** Synchronous or not; it only reads. */
+  // Method parameters are bivariant, so an answer with typed parameters is assignable to one for any parameters.
+  /** May be synchronous or async, and must not write. */
   call(db: QueryDatabase, parameters: Parameters): Result
 }['call']
 
-/** By question; parameters without a type are `QueryParameters`. */
+/** Answers by question name. Untyped parameters default to `QueryParameters`. */
 export interface QueryAnswers {
   readonly [question: string]: Answer<QueryParameters> | AnswerWithSchema<StandardSchemaV1>
 }
 
-/** By question, whatever the parameters are. */
+/** Answers by question name, with parameters of any type. */
 export interface AnyAnswers {
   readonly [question: string]:
     | ((db: QueryDatabase, parameters: never) => unknown)
     | AnswerWithSchema<StandardSchemaV1>
 }
 
-/** An answer whose parameters are checked: what does not fit the schema is refused with INVALID_ARGUMENT. */
+/** An answer with validated parameters. Parameters that do not match the schema are rejected with INVALID_ARGUMENT. */
 export interface AnswerWithSchema<Schema extends StandardSchemaV1, Result = unknown> {
-  /** Any Standard Schema (zod, valibot, arktype …). The answer gets what it returns. */
+  /** Any Standard Schema (zod, valibot, arktype …). The answer receives the schema's output. */
   readonly parameters: Schema
-  /** Synchronous or not; it only reads. */
+  /** May be synchronous or async, and must not write. */
   answer(db: QueryDatabase, parameters: StandardSchemaV1.InferOutput<Schema>): Result
 }
 
 /**
- * `loading`: its file is imported, its read model opened. `catching-up`, `running`: all is well. `retrying`: something
- * failed and is tried again soon, see `lastError`; partitions that did not fail go on. `failed`: it does not load; tried
- * again later. `paused`: somebody wanted it so; it answers. `stopped`: for good, as its `onError` says, or because the node is stopping.
+ * The state of a query:
+ * - `loading`: its file is being imported and its read model opened.
+ * - `catching-up`, `running`: it is healthy.
+ * - `retrying`: something failed and will be retried soon (see `lastError`). Partitions that did not fail continue.
+ * - `failed`: it does not load, and will be retried later.
+ * - `paused`: an operator paused it. It still answers questions.
+ * - `stopped`: it stopped permanently, because of its `onError` or because the node is stopping.
  */
 export type QueryState = 'loading' | 'running' | 'catching-up' | 'retrying' | 'paused' | 'stopped' | 'failed'
 
-/** In entries, over all partitions. */
+/** The progress of a build, counted in entries across all partitions. */
 export interface BuildProgress {
   readonly done: number
   readonly total: number
 }
 
-/** The next version of a query, while it is built beside the one that answers. */
+/** The next version of a query, while it is being built alongside the serving version. */
 export interface QueryBuild {
   readonly version: number
-  /** SHA-256 of its code, hex; null until it is loaded. */
+  /** The hex SHA-256 hash of its code. Null until it is loaded. */
   readonly contentHash: string | null
   readonly state: QueryState
-  /** Why it does not get further: the old version stays until it does, or until its file changes again. */
+  /** Why the build is stalled. The old version keeps serving until the build completes or the file changes again. */
   readonly reason?: string
   readonly ratePerSecond: number
   readonly progress: BuildProgress
   readonly lastError: QueryStatus['lastError']
 }
 
-/** Of `onMessage`, since the node runs. */
+/** Counts of `onMessage` deliveries since the node started. */
 export interface MessageCounts {
   readonly handled: number
   readonly failed: number
-  /** Not given to it: it was not running, or behind its bound. */
+  /** Messages that were not delivered, because the query was not running or its queue was full. */
   readonly dropped: number
 }
 
-/** How a query is, and how far, on the node that was asked. */
+/** The state and progress of a query on the node that was asked. */
 export interface QueryStatus {
   readonly name: string
-  /** Its first name, where it has another one now. */
+  /** The original name, if the query was renamed. */
   readonly formerly?: string
   readonly version: number
   readonly state: QueryState
-  /** What went wrong, while it does not go on because of that: `retrying`, `failed`, `stopped`. Left out otherwise. */
+  /** The error that blocks the query in the states `retrying`, `failed` and `stopped`. Omitted otherwise. */
   readonly reason?: string
-  /** Entries committed that this query has not seen yet, over all partitions. */
+  /** The number of committed entries that the query has not processed yet, across all partitions. */
   readonly lag: number
-  /** The age of the oldest event that it has not seen yet, about; 0 when there is none. */
+  /** The approximate age of the oldest unprocessed event, or 0 if there is none. */
   readonly lagSeconds: number
   /** Events handled per second, over the last few seconds. */
   readonly ratePerSecond: number
-  /** Entries (of one command each) put aside because the handler failed at them. */
+  /** The number of entries (one per command) that are parked as dead letters because the handler failed on them. */
   readonly parked: number
-  /** Entries held back behind those, because they are of the same aggregate. */
+  /** The number of entries that are queued behind a parked entry of the same aggregate. */
   readonly held: number
-  /** While it catches up for the first time since it was started; null otherwise. */
+  /** The progress of the first catch-up since the query started. Null at other times. */
   readonly progress: BuildProgress | null
   readonly building: QueryBuild | null
   readonly positions: Readonly<Record<string, number>>
@@ -183,20 +199,24 @@ export interface QueryStatus {
     readonly stack: string | null
     readonly time: string
   } | null
-  /** Left out for a query without `onMessage`. */
+  /** Omitted for a query without `onMessage`. */
   readonly messages?: MessageCounts
 }
 
-/** Where queries get their events. Implemented by the node on top of its feed. */
+/** The source of events for queries. The node implements it on top of its feed. */
 export interface EventSource {
   /** The highest index known to be committed, by partition. */
   heads(): ReadonlyMap<number, number>
-  /** Calls the listener after heads moved, at most once per turn. Returns how to stop. */
+  /**
+   * Calls the listener after heads have advanced, at most once per event loop turn. Returns an unsubscribe function.
+   */
   onAdvance(listener: () => void): () => void
   /**
-   * Committed events with index > `afterIndex`, in order, whole entries, about `limit` at most. `throughIndex` says
-   * how far the answer reaches: entries without events (no-ops, memberships) are passed over, so it may be ahead of
-   * the last event, and it is > `afterIndex` unless nothing is committed beyond. Waits for a remote replica if need be.
+   * Returns committed events with index > `afterIndex`, in order, as whole entries, up to about `limit` events. Waits
+   * for a remote replica if necessary.
+   *
+   * `throughIndex` is the last index that the result covers. It may be beyond the last event, because entries without
+   * events (no-ops, membership changes) are skipped. It is greater than `afterIndex` unless nothing later is committed.
    */
   read(
     partition: number,
@@ -204,53 +224,58 @@ export interface EventSource {
       readonly afterIndex: number
       readonly limit: number
       readonly last?: EntryRef | undefined
-      /** What it keeps out may be left out. */
+      /** The source may omit events that this filter excludes. */
       readonly filter?: EventFilter | undefined
     },
     options: { readonly signal: AbortSignal },
   ): Promise<{
     readonly events: readonly StoredEvent[]
     readonly throughIndex: number
-    /** Where the filter names a type of event by a former name: what types are called now. */
+    /** The current names of event types that the filter lists under a former name. */
     readonly renamed?: RenamedTypes
-    /** The entry at `throughIndex`. With the next read it is compared, which throws HISTORY_TRUNCATED when it was lost. */
+    /**
+     * The entry at `throughIndex`. The next read verifies it, and throws HISTORY_TRUNCATED if the store has lost it.
+     */
     readonly last?: EntryRef
   }>
-  /** False: what is committed in this range is known without a look at the log, and the filter keeps out all of it. */
+  /** Returns false only if it is known, without reading the log, that the filter excludes everything in this range. */
   mayHold?(
     filter: EventFilter,
     partition: number,
     range: { readonly afterIndex: number; readonly throughIndex: number },
   ): boolean
   /**
-   * For queries with `order: 'cluster'`: the cuts after this index of partition 1, and how far that was looked through; see `core/event-order.ts`.
-   * Left out where events have no such order.
+   * For queries with `order: 'cluster'`: returns the cuts (ordering barriers) after this index of partition 1, and the
+   * index up to which the log was scanned. See `core/event-order.ts`. Absent if the source has no global order.
    */
   readCuts?(afterIndex: number, options: { readonly signal: AbortSignal }): Promise<EventPage>
-  /** Only where entries may be lost: those after `keptIndex` were. Returns how to stop listening. */
+  /**
+   * Reports that the entries after `keptIndex` were lost. Present only if the store can lose entries. Returns an
+   * unsubscribe function.
+   */
   onTruncated?(
     listener: (loss: { readonly partition: number; readonly keptIndex: number }) => void,
   ): () => void
-  /** A SQLite log that workers may read by themselves, read-only, each on its own thread; null in memory. */
+  /** The SQLite log that worker threads may read directly, read-only. Null if the store is in memory. */
   readonly localLog: LocalLog | null
 }
 
 export interface LocalLog {
   readonly path: string
-  /** URL of a module that exports `openLogReader: (path: string) => LogFileReader`. */
+  /** The URL of a module that exports `openLogReader: (path: string) => LogFileReader`. */
   readonly readerModule: string
   /**
-   * How far the log of a partition can be read here: durable and known to be committed on this node, so maybe less than
-   * `heads()`. 0 for a partition that does not rest here.
+   * The index up to which the local log of a partition is durable and known to be committed. It may be lower than
+   * `heads()`, and is 0 for a partition that this node does not store.
    */
   readableThrough(partition: number): number
 }
 
-/** What `readerModule` opens. */
+/** The reader that `readerModule` opens. */
 export interface LogFileReader {
   /**
-   * Events by (index, offset) with `afterIndex` < index <= `throughIndex`; whole entries, about `limit` events at most. Where nothing of
-   * the range is there, because the partition has moved away, the page ends at `afterIndex`.
+   * Returns events with `afterIndex` < index <= `throughIndex`, ordered by index and offset, as whole entries, up to
+   * about `limit` events. If the partition has moved away and the range is missing, the page ends at `afterIndex`.
    */
   readPartition(
     partition: number,

@@ -1,4 +1,4 @@
-// What the host and the runner of one query say to each other, across threads or within one.
+// The messages between the host and the runner of one query, across threads or within one.
 import type { ErrorBody } from '../core/errors.ts'
 import type { EventFilter, RenamedTypes } from '../core/event-filter.ts'
 import type { EntryRef, StoredEvent } from '../core/record.ts'
@@ -7,14 +7,14 @@ import type { KeptCode } from '../plugin/resolve-hook.ts'
 import type { QueryReads } from './define-query.ts'
 import type { ParkedCounts, ParkedFailure } from './thread/parked-entries.ts'
 
-/** How far a partition is: `index` is committed; through `readable` the runner may read the log by itself. */
+/** The head of a partition. `index` is committed, and the runner may read the log file directly up to `readable`. */
 export interface Head {
   readonly partition: number
   readonly index: number
   readonly readable: number
 }
 
-/** What an ask is for: a question of the plugin, a look at its position, or something about what is parked. */
+/** The kind of a request: a question for the plugin, a wait for a position, or an operation on dead letters. */
 export type AskKind = 'question' | 'seen' | 'parked' | 'parked-aggregates' | 'retry' | 'drop'
 
 export type ToRunner =
@@ -22,27 +22,27 @@ export type ToRunner =
       readonly type: 'open'
       /** A path, or `:memory:`. */
       readonly path: string
-      /** Where another version is built beside this read model; null when this one is built beside another, or in memory. */
+      /** Where another version would be built. Null if this version is itself being built, or is in memory. */
       readonly nextPath: string | null
       readonly contentHash: string
-      /** Of the linked parts of its code. */
+      /** The hash of the linked parts of the code. */
       readonly linkedHash: string
       readonly history: string
       readonly localLog: { readonly path: string; readonly readerModule: string } | null
       readonly batchEventsMax: number
-      /** Somebody wants to know which traces the events of a batch belong to. */
+      /** Whether to report the traces that the events of each batch belong to. */
       readonly isTracing: boolean
-      /** Partitions that failed before: they rest until `retry`, and begin with batches of one entry. */
+      /** Partitions that failed earlier. They wait for `retry`, and then start with batches of one entry. */
       readonly resting: readonly number[]
-      /** Up to these indexes entries are handled one by one: one of them ended the thread before. */
+      /** Entries up to these indexes are handled one at a time, because one of them crashed the thread. */
       readonly suspects: readonly (readonly [partition: number, throughIndex: number])[]
       readonly batchMs: number
       readonly parkedMax: number
       readonly answerBytesMax: number
-      /** Of its read model that are kept in memory. */
+      /** The size of the read model's page cache. */
       readonly cacheBytes: number
     }
-  /** Only what changed. Sent when the runner is idle. */
+  /** The heads that changed. Sent when the runner is idle. */
   | { readonly type: 'heads'; readonly heads: readonly Head[] }
   | {
       readonly type: 'events'
@@ -53,9 +53,9 @@ export type ToRunner =
       readonly last?: EntryRef
     }
   | { readonly type: 'read-failed'; readonly id: number; readonly error: ErrorText }
-  /** Tries a partition again that was reported as failed. */
+  /** Retries a partition that was reported as failed. */
   | { readonly type: 'retry'; readonly partition: number }
-  /** Puts the entry after this index, at which the handler was reported to fail, aside, as a dead letter. */
+  /** Parks the entry after this index, on which the handler failed, as a dead letter. */
   | {
       readonly type: 'park'
       readonly partition: number
@@ -70,31 +70,31 @@ export type ToRunner =
       /** JSON text of an object. */
       readonly parameters: string
     }
-  /** For `onMessage`. */
+  /** A published message for `onMessage`. */
   | {
       readonly type: 'message'
       readonly id: number
       /** JSON text of a QueryMessage. */
       readonly message: string
     }
-  /** Finishes the batch under way, says `held`, and begins no other until `release`. Answers go on. */
+  /** The runner finishes its current batch, replies `held`, and starts no other until `release`. It keeps answering. */
   | { readonly type: 'hold' }
   | { readonly type: 'release' }
-  /** The read model takes this place, whatever is there. Says `opened` again. */
+  /** The runner moves its read model to this path, replacing any file there, and sends `opened` again. */
   | { readonly type: 'adopt'; readonly path: string }
-  /** Finishes the batch under way, unless it is urgent. */
+  /** The runner finishes its current batch first, unless `isUrgent` is set. */
   | { readonly type: 'close'; readonly isUrgent: boolean }
 
 export interface BatchTraces {
   readonly tookMs: number
-  /** Of its events, the first few that differ. */
+  /** The first few distinct trace parents of the batch's events. */
   readonly traceparents: readonly string[]
 }
 
 export interface BatchUnderWay {
   readonly partition: number
   readonly throughIndex: number
-  /** One entry, and nothing else. */
+  /** Whether the batch consists of exactly one entry. */
   readonly isAlone: boolean
 }
 
@@ -108,31 +108,31 @@ export type FromRunner =
       readonly onError: 'retry' | 'park' | 'stop'
       readonly takesMessages: boolean
       readonly reads: QueryReads
-      /** Before an entry is parked. */
+      /** The number of attempts before an entry is parked. */
       readonly attempts: number
-      /** Null for a definition given in code. */
+      /** Null for a definition passed in code. */
       readonly code: KeptCode | null
     }
-  /** `code`: what was loaded until then; empty where that is not known. */
+  /** `code` holds what was loaded before the failure, and is empty if that is unknown. */
   | { readonly type: 'load-failed'; readonly error: ErrorText; readonly code?: KeptCode }
-  /** Again whenever the read model was opened anew. `note` says why it starts from nothing. */
+  /** Sent whenever the read model is opened or reopened. `note` explains why it starts empty. */
   | {
       readonly type: 'opened'
       readonly positions: readonly (readonly [partition: number, index: number])[]
       readonly note: string | null
-      /** The same version was being built beside this one when the node ended: go on with that. */
+      /** Whether a rebuild of the same version was in progress when the node exited, and should be resumed. */
       readonly hasNext: boolean
       readonly parked: ParkedCounts
     }
-  /** The plugin's code gets the thread: from here on the host counts. */
+  /** The runner is about to call the plugin's code, so the host starts a deadline. */
   | {
       readonly type: 'begin'
       readonly work: number
-      /** A batch, or null for … */
+      /** The batch, if the call handles events. */
       readonly batch: BatchUnderWay | null
-      /** … the answer to this question. */
+      /** The request id, if the call serves a request. */
       readonly ask: number | null
-      /** A message. */
+      /** True if the call handles a published message. */
       readonly isMessage?: boolean
     }
   | { readonly type: 'end'; readonly work: number }
@@ -145,47 +145,50 @@ export type FromRunner =
       readonly last?: EntryRef | undefined
       readonly filter?: EventFilter | undefined
     }
-  /** The cuts after this index. Answered as `read`. */
+  /** Requests the cuts after this index. The host replies as it does to `read`. */
   | { readonly type: 'read-cuts'; readonly id: number; readonly afterIndex: number }
   | {
       readonly type: 'progress'
       readonly partition: number
       readonly index: number
-      /** How many were handled, and the wall time of the last one; null when there was none. */
+      /** The number of handled events. `timeMs` is the wall time of the last one, or null if there was none. */
       readonly events: number
       readonly timeMs: number | null
-      /** Where somebody traces, and an event belongs to a trace. */
+      /** Present if tracing is on and an event belongs to a trace. */
       readonly traces?: BatchTraces
     }
-  /** No batch is under way, and none begins until `release`. */
+  /** No batch is in progress, and none starts until `release`. */
   | { readonly type: 'held' }
-  /** More or fewer are parked than before. `note` says what was parked, for the log. */
+  /** The parked counts have changed. `note` describes the newly parked entry, for the log. */
   | { readonly type: 'parked'; readonly counts: ParkedCounts; readonly note: string | null }
-  /** The partition rests until `retry` or `park`; the others go on. */
+  /** The partition waits for `retry` or `park`, while the others continue. */
   | {
       readonly type: 'failed'
       readonly partition: number
-      /** `handler`: at one entry. `read-model`: a disk that is full, or no place for dead letters. */
+      /** `handler` means that one entry failed. `read-model` means a full disk or too many dead letters. */
       readonly by: 'handler' | 'source' | 'read-model'
       readonly error: ErrorText
     }
-  /** Nothing more to do with the heads that are known: send others. `isEarly`: it waits in the middle of a cut, or for the first one. */
+  /**
+   * The runner has processed all known heads and wants new ones. `isEarly` means that it is waiting in the middle of a
+   * cut, or for the first cut.
+   */
   | { readonly type: 'idle'; readonly isEarly?: boolean }
   | {
       readonly type: 'message-done'
       readonly id: number
-      /** It was given before a restart. */
+      /** Whether the message was already delivered before a restart. */
       readonly isRepeated: boolean
       readonly error: ErrorText | null
     }
-  /** JSON in UTF-8: it is handed on as it is, and costs the main thread nothing, however large it is. */
+  /** The answer as UTF-8 JSON. The main thread forwards it unparsed, so its size costs nothing there. */
   | { readonly type: 'answer'; readonly id: number; readonly json: Uint8Array<ArrayBuffer> }
   | { readonly type: 'answer-failed'; readonly id: number; readonly error: ErrorBody }
 
-/** The runner's end of the line. */
+/** The runner's end of the message channel. */
 export interface RunnerPort {
   post(message: FromRunner): void
-  /** Once, before anything is received. */
+  /** Must be called once, before any message arrives. */
   onMessage(listener: (message: ToRunner) => void): void
   /** Called by the runner when it has closed. */
   close(): void

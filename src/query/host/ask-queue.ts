@@ -1,4 +1,4 @@
-// The questions that one query has to answer: those that wait for it, and those that it has.
+// The queue of requests for one query: those that are waiting and those that were sent to its runner.
 import { closest } from 'fastest-levenshtein'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -6,18 +6,18 @@ import type { Positions } from '../../core/position.ts'
 import type { AskKind } from '../runner-messages.ts'
 
 export interface AskOptions {
-  /** A question of the plugin when left out; for the others, `question` is a name for messages. */
+  /** Defaults to a question that the plugin answers. For other kinds, `question` is only a label for messages. */
   readonly kind?: AskKind
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
-  /** Answered when the query has seen these positions. */
+  /** The request is answered only after the query has reached these positions. */
   readonly after?: Positions | undefined
 }
 
 export interface AskQueueInit {
   readonly clock: Clock
   readonly asksMax: number
-  /** The state of the query, for messages. */
+  /** Describes the state of the query, for error messages. */
   describe(): string
   send(ask: {
     readonly id: number
@@ -29,42 +29,45 @@ export interface AskQueueInit {
 }
 
 export interface AskQueue {
-  /** The answer as JSON in UTF-8. Throws UNKNOWN_QUESTION, INVALID_ARGUMENT, OVERLOADED, QUERY_LAGGING, TIMEOUT, QUERY_FAILED, the signal's reason. */
+  /**
+   * Returns the answer as UTF-8 JSON. Throws UNKNOWN_QUESTION, INVALID_ARGUMENT, OVERLOADED, QUERY_LAGGING, TIMEOUT,
+   * QUERY_FAILED, or the signal's reason.
+   */
   ask(
     question: string,
     parameters: Readonly<Record<string, unknown>>,
     options: AskOptions,
   ): Promise<Uint8Array>
   setQuestions(name: string, questions: readonly string[]): void
-  /** The query is ready: sends what waits. */
+  /** Marks the query as ready and sends the waiting requests. */
   open(): void
-  /** Positions moved: sends what may go now. */
+  /** Sends the requests whose positions the query has reached. Call it when positions advance. */
   maybeSend(): void
-  /** Somebody waits until the query has seen more, or is open. */
+  /** Whether a request is waiting for the query to advance or to open. */
   isWaitedFor(): boolean
-  /** The query has begun with this one. */
+  /** Records that the query has started to work on this request. */
   begin(id: number): void
-  /** What takes so long, for messages. */
+  /** Describes the work of this request, for timeout messages. */
   workOf(id: number): string
   settle(id: number, result: { readonly json: Uint8Array } | { readonly error: Error }): void
-  /** The query crashed: what it had begun fails with `error`, what it had not waits for the next one. */
+  /** Handles a crash: started requests fail with `error`, and the others wait for the next runner. */
   suspend(error: Error): void
-  /** Everything fails with `error`. */
+  /** Fails all requests with `error`. */
   reject(error: Error): void
-  /** What the query has not been sent yet waits in the other queue from now on. */
+  /** Moves the requests that were not sent yet to another queue. */
   moveWaiting(to: AskQueue): void
   accept(ask: Ask): void
-  /** Resolves when the query has answered everything that it was sent. */
+  /** Resolves when the query has answered every request that was sent to it. */
   whenAnswered(): Promise<void>
 }
 
-/** One question on its way; it may move from the queue of one version to that of the next. */
+/** A pending request. It may move from the queue of one query version to that of the next. */
 export interface Ask {
   id: number
   readonly kind: AskKind
-  /** Of the queue that it waits in. */
+  /** The request map of the queue that currently owns this request. */
   home: Map<number, Ask>
-  /** What to say when its time is up. */
+  /** Creates the error for a request that has timed out. */
   late: (ask: Ask, timeoutMs: number) => GlynError
   readonly question: string
   readonly parameters: string
@@ -81,7 +84,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
   let name = ''
   let questions: readonly string[] | undefined
 
-  const missing = (after: Positions): string | undefined => {
+  const firstUnreached = (after: Positions): string | undefined => {
     for (const [partition, index] of after) {
       if (!init.hasReached(partition, index)) return `${partition}:${index}`
     }
@@ -94,15 +97,15 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       if (ask.phase !== 'waiting') continue
       if (ask.kind === 'question' && questions?.includes(ask.question) === false) {
         ask.settle({ error: unknownQuestion(name, ask.question, questions) })
-      } else if (missing(ask.after) === undefined) {
+      } else if (firstUnreached(ask.after) === undefined) {
         ask.phase = 'sent'
         init.send(ask)
       }
     }
   }
 
-  const late = (ask: Ask, timeoutMs: number): GlynError => {
-    const position = missing(ask.after)
+  const timeoutError = (ask: Ask, timeoutMs: number): GlynError => {
+    const position = firstUnreached(ask.after)
     if (position !== undefined && ask.phase === 'waiting') {
       const text = `query ${name} has not seen ${position} within ${timeoutMs} ms; it is ${init.describe()}`
       return new GlynError('QUERY_LAGGING', text, { details: { missing: position } })
@@ -135,7 +138,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
           id,
           kind,
           home: asks,
-          late,
+          late: timeoutError,
           question,
           parameters: toJson(parameters),
           after,
@@ -199,7 +202,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       lastId += 1
       ask.id = lastId
       ask.home = asks
-      ask.late = late
+      ask.late = timeoutError
       asks.set(lastId, ask)
       maybeSend()
     },
@@ -212,7 +215,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
   }
 }
 
-/** `UNKNOWN_QUESTION`: names what there is, the nearest first. */
+/** Creates the `UNKNOWN_QUESTION` error, which lists the known questions with the closest match first. */
 function unknownQuestion(name: string, question: string, questions: readonly string[]): GlynError {
   const allowed = nearestFirst(question, questions)
   const text =

@@ -1,7 +1,9 @@
-// Tells a runner of the heads: only what is new to it, and only when it is idle, so that one message is under way at most,
-// whatever the pace of commits. Each costs a transaction of the read model for every partition that has moved. Many queries that did
-// that for each commit would leave no processor time to those who write, so they take more events at a time, and what they do not want waits
-// for what they do.
+// Sends changed partition heads to a runner. It sends only while the runner is idle, so at most one message is in
+// flight at any commit rate.
+//
+// Each message costs one read model transaction per partition that advanced. If many queries did that for every commit,
+// they would leave no CPU time for commands. Messages are therefore paced, and ranges that a query filters out are
+// deferred until it has events to handle.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import type { EventSource } from '../query.ts'
 import type { Head, ToRunner } from '../runner-messages.ts'
@@ -9,26 +11,26 @@ import type { Head, ToRunner } from '../runner-messages.ts'
 export interface HeadsToSendInit {
   readonly source: EventSource
   readonly mayReadLog: boolean
-  /** False: the query wants nothing of this range. */
+  /** Returns false if the query's filter excludes the whole range. */
   isWanted(partition: number, range: { readonly afterIndex: number; readonly throughIndex: number }): boolean
-  /** Between two messages at least. 0: somebody waits for all that there is. */
+  /** The minimum interval between two messages. It is 0 while a request waits for the query to catch up. */
   paceMs(): number
-  /** What is not wanted is sent after so long, if nothing else is. */
+  /** Ranges that the query filters out are sent after this delay, unless another message is sent first. */
   readonly passOverMs: number
   readonly clock: Clock
   post(message: ToRunner): void
 }
 
 export interface HeadsToSend {
-  /** Another read model: its runner knows nothing, and is told everything, be it nothing. */
+  /** Sends all heads, even an empty list, because the runner of a newly opened read model knows none. */
   open(): void
-  /** Heads may have moved, or the pace. */
+  /** Call this when the heads or the pace may have changed. */
   advance(): void
-  /** The runner has seen everything that it knows of. Says whether it has nothing to do now. */
+  /** Records that the runner has processed all heads that it knows. Returns whether it stays idle. */
   becomeIdle(): boolean
-  /** The runner has nothing to do, as it said, and was told nothing new since. */
+  /** Whether the runner reported that it is idle and has received no heads since. */
   isIdle(): boolean
-  /** The runner is gone. */
+  /** Call this when the runner has exited. */
   close(): void
 }
 
@@ -36,13 +38,13 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
   const { source, mayReadLog, clock, post } = init
   const sent = new Map<number, Head>()
   let isIdle = false
-  let isRestDue = false
+  let isDeferredDue = false
   let sentAtMs = Number.NEGATIVE_INFINITY
   let cancel: Cancel | undefined
-  let cancelRest: Cancel | undefined
+  let cancelDeferred: Cancel | undefined
 
-  /** What has changed since the last call. `isAll`: also what is not wanted. */
-  const take = ({ isAll }: { readonly isAll: boolean }): readonly Head[] => {
+  /** Returns the heads that changed since the last call. `isAll` includes ranges that the query filters out. */
+  const takeChanged = ({ isAll }: { readonly isAll: boolean }): readonly Head[] => {
     const localLog = mayReadLog ? source.localLog : null
     const heads: Head[] = []
     for (const [partition, index] of source.heads()) {
@@ -51,7 +53,7 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
       if (known?.index === index && known.readable === readable) continue
       if (!isAll && known !== undefined && index > known.index) {
         if (!init.isWanted(partition, { afterIndex: known.index, throughIndex: index })) {
-          cancelRest ??= clock.after(init.passOverMs, sendRest)
+          cancelDeferred ??= clock.after(init.passOverMs, sendDeferred)
           continue
         }
       }
@@ -62,16 +64,16 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
     return heads
   }
 
-  const sendRest = (): void => {
-    cancelRest = undefined
-    isRestDue = true
+  const sendDeferred = (): void => {
+    cancelDeferred = undefined
+    isDeferredDue = true
     advance()
   }
 
   const send = ({ isForced }: { readonly isForced: boolean }): void => {
     const waitMs = sentAtMs + init.paceMs() - clock.now()
     if (waitMs > 0 && !isForced) {
-      // A timer that is a part of a millisecond early would only set the next one.
+      // Round up: a timer that fires a fraction of a millisecond early would only set another timer.
       cancel ??= clock.after(Math.ceil(waitMs), () => {
         cancel = undefined
         advance()
@@ -80,8 +82,8 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
     }
     cancel?.()
     cancel = undefined
-    const heads = take({ isAll: isForced || isRestDue || init.paceMs() === 0 })
-    isRestDue = false
+    const heads = takeChanged({ isAll: isForced || isDeferredDue || init.paceMs() === 0 })
+    isDeferredDue = false
     if (heads.length === 0 && !isForced) return
     isIdle = false
     sentAtMs = clock.now()
@@ -107,8 +109,8 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
     close() {
       cancel?.()
       cancel = undefined
-      cancelRest?.()
-      cancelRest = undefined
+      cancelDeferred?.()
+      cancelDeferred = undefined
       isIdle = false
     },
   }

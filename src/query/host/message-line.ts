@@ -1,4 +1,5 @@
-// The messages of one query on their way to its runner: bounded, dropped past the bound, never sent twice.
+// Delivers published messages to the runner of one query. Delivery is at most once, and messages beyond the limits are
+// dropped.
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
@@ -6,59 +7,59 @@ import type { MessageCounts } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 
-/** What goes wrong is told at most so often. */
-const tellMs = 10_000
+/** The minimum interval between two warnings of the same kind. */
+const warnIntervalMs = 10_000
 
 export interface MessageLineInit {
   readonly clock: Clock
   readonly log: Log
   readonly limits: Pick<QueryLimits, 'messagesMax' | 'messageBytesMax'>
-  /** Of the query, for the log. */
+  /** The log fields of the query. */
   fields(): { readonly query: string; readonly file: string | null }
   post(message: ToRunner): void
 }
 
 export interface MessageLine {
-  /** Whether the query has an `onMessage`; known when it is loaded. */
+  /** Sets whether the query has an `onMessage`, which is known once the query is loaded. */
   setWanted(isWanted: boolean): void
-  /** Sends it, or drops and counts it. */
+  /** Sends the message, or drops and counts it. */
   deliver(message: QueryMessage, options: { readonly isPaused: boolean }): void
-  /** The runner is done with one. */
+  /** Records that the runner has finished a message. */
   settle(done: Extract<FromRunner, { type: 'message-done' }>): void
-  /** The runner takes messages. */
+  /** Call this when the runner can accept messages. */
   open(): void
-  /** The runner is gone: what it had not finished is lost. */
+  /** Call this when the runner has exited. Its unfinished messages count as dropped. */
   close(): void
-  /** Null for a query that wants none. */
+  /** Returns null if the query has no `onMessage`. */
   counts(): MessageCounts | null
 }
 
 export function createMessageLine(init: MessageLineInit): MessageLine {
   const { clock, log, limits } = init
-  /** Sent and not finished: bytes by id. */
-  const underWay = new Map<number, number>()
-  let bytesUnderWay = 0
+  /** The size of each message in flight, by id. */
+  const inFlight = new Map<number, number>()
+  let bytesInFlight = 0
   let isWanted = false
   let isOpen = false
   let lastId = 0
   let handled = 0
   let failed = 0
   let dropped = 0
-  let droppedUntold = 0
-  let droppedToldAt = Number.NEGATIVE_INFINITY
-  let failureToldAt = Number.NEGATIVE_INFINITY
+  let droppedUnreported = 0
+  let dropReportedAt = Number.NEGATIVE_INFINITY
+  let failureReportedAt = Number.NEGATIVE_INFINITY
 
-  /** Many are dropped at once: they share a line, the last of them with the next one. */
+  /** Drops come in bursts, so they share one warning. The last drops of a burst are reported with the next warning. */
   function drop(count: number, { isFull }: { readonly isFull: boolean }): void {
     dropped += count
-    droppedUntold += count
-    if (clock.now() - droppedToldAt < tellMs) return
-    droppedToldAt = clock.now()
+    droppedUnreported += count
+    if (clock.now() - dropReportedAt < warnIntervalMs) return
+    dropReportedAt = clock.now()
     const { query } = init.fields()
     const why = isFull ? `it is behind its bound of ${limits.messagesMax} messages` : 'it does not run now'
-    const text = `query ${query}: ${droppedUntold} messages were dropped, because ${why}`
-    log.warn({ ...init.fields(), dropped: droppedUntold }, text)
-    droppedUntold = 0
+    const text = `query ${query}: ${droppedUnreported} messages were dropped, because ${why}`
+    log.warn({ ...init.fields(), dropped: droppedUnreported }, text)
+    droppedUnreported = 0
   }
 
   return {
@@ -69,25 +70,25 @@ export function createMessageLine(init: MessageLineInit): MessageLine {
       if (!isWanted) return
       const text = JSON.stringify(message)
       const isFull =
-        underWay.size >= limits.messagesMax || bytesUnderWay + text.length > limits.messageBytesMax
+        inFlight.size >= limits.messagesMax || bytesInFlight + text.length > limits.messageBytesMax
       if (!isOpen || isPaused || isFull) return drop(1, { isFull })
       lastId += 1
-      underWay.set(lastId, text.length)
-      bytesUnderWay += text.length
+      inFlight.set(lastId, text.length)
+      bytesInFlight += text.length
       init.post({ type: 'message', id: lastId, message: text })
     },
     settle({ id, isRepeated, error }) {
-      const bytes = underWay.get(id)
+      const bytes = inFlight.get(id)
       if (bytes === undefined) return
-      underWay.delete(id)
-      bytesUnderWay -= bytes
+      inFlight.delete(id)
+      bytesInFlight -= bytes
       if (error === null) {
         if (!isRepeated) handled += 1
         return
       }
       failed += 1
-      if (clock.now() - failureToldAt < tellMs) return
-      failureToldAt = clock.now()
+      if (clock.now() - failureReportedAt < warnIntervalMs) return
+      failureReportedAt = clock.now()
       const { query } = init.fields()
       log.warn({ ...init.fields(), stack: error.stack }, `query ${query}: onMessage failed: ${error.message}`)
     },
@@ -96,9 +97,9 @@ export function createMessageLine(init: MessageLineInit): MessageLine {
     },
     close() {
       isOpen = false
-      if (underWay.size > 0) drop(underWay.size, { isFull: false })
-      underWay.clear()
-      bytesUnderWay = 0
+      if (inFlight.size > 0) drop(inFlight.size, { isFull: false })
+      inFlight.clear()
+      bytesInFlight = 0
     },
     counts: () => (isWanted ? { handled, failed, dropped } : null),
   }

@@ -1,4 +1,4 @@
-// Partitions at which a query failed: how often in a row, when each is tried again, and when an entry is given up.
+// Tracks the partitions in which a query fails: consecutive failures, the backoff, and when to park an entry.
 import { blame } from '../../core/blame.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { type LastError, newestError } from '../../plugin/error-text.ts'
@@ -6,10 +6,10 @@ import { type Backoff, backoffMs } from '../../time/waiting.ts'
 
 export interface PartitionRetriesInit extends Backoff {
   readonly clock: Clock
-  /** An entry is parked when it has failed so often; infinite when it is never. */
+  /** The number of failures after which an entry is parked. Infinity if entries are never parked. */
   attemptsMax(): number
   retry(partition: number): void
-  /** Instead of `retry`. */
+  /** Called instead of `retry` when the attempts are used up. */
   park(partition: number, failure: PartitionFailure): void
 }
 
@@ -18,34 +18,40 @@ export interface PartitionFailure {
   readonly stack: string | null
   /** ISO 8601. */
   readonly time: string
-  /** The handler failed at one entry, and nothing else was in the batch. */
+  /** Whether the handler failed on a batch of exactly one entry. */
   readonly isAlone: boolean
-  /** Where the batch ended: until then, entries are handled one by one. Null when its runner knows that by itself. */
+  /**
+   * The last index of the failed batch. Entries up to it are handled one at a time. Null if the runner already knows
+   * it.
+   */
   readonly throughIndex: number | null
-  /** With those before it. */
+  /** The number of attempts, including earlier ones. */
   readonly attempts: number
 }
 
 export interface PartitionRetries {
-  /** It failed once more: `retry` or `park` is called after the delay. */
+  /** Records another failure, and calls `retry` or `park` after the backoff. */
   add(
     partition: number,
     failure: Omit<PartitionFailure, 'attempts'>,
   ): { readonly attempt: number; readonly delayMs: number; readonly isGivenUp: boolean }
-  /** It made progress to this index: the next failure is the first again. */
+  /** Resets the failure count, because the partition has advanced to `index`. */
   forget(partition: number, index: number): void
-  /** It turned out to stand elsewhere: another entry is next. It is tried as before, after `resume`, but not given up. */
+  /**
+   * Resets the attempts, because the checkpoint differs from the expected one and another entry is next. The partition
+   * is still retried after `resume`.
+   */
   moved(partition: number): void
-  /** Nobody is there who could try: the counts stay. */
+  /** Cancels the timers while there is no runner. The failure counts are kept. */
   pause(): void
-  /** Every delay begins anew. */
+  /** Restarts every backoff timer. */
   resume(): void
   partitions(): readonly number[]
   failing(): readonly (PartitionFailure & { readonly partition: number })[]
-  /** Somebody does not want to wait: it is tried again now, or given up. False where nobody knows yet which entry fails. */
+  /** Retries or parks now, without waiting for the backoff. Returns false if the failing entry is not known yet. */
   urge(partition: number, action: 'retry' | 'park'): boolean
   last(): LastError | null
-  /** Where a batch ended that ended its thread: something in it did. */
+  /** The last index of each batch that crashed the thread. Some entry in that batch is the cause. */
   suspects(): readonly (readonly [partition: number, throughIndex: number])[]
 }
 
@@ -72,23 +78,23 @@ export function createPartitionRetries(init: PartitionRetriesInit): PartitionRet
   }
 
   return {
-    add(partition, given) {
+    add(partition, latest) {
       const before = failures.get(partition)
       const attempt = (before?.attempt ?? 0) + 1
       const known = before?.failure
-      const { next, attempts } = blame(given.isAlone ? 1 : given.throughIndex === null ? 0 : 2, {
+      const { next, attempts } = blame(latest.isAlone ? 1 : latest.throughIndex === null ? 0 : 2, {
         onError: 'park',
         attemptsMax: init.attemptsMax(),
         attempts: known?.attempts ?? 0,
       })
-      // Why an entry failed stays known while the disk, say, is in the way of parking it.
+      // Keep the entry's own failure while something else, such as a full disk, prevents parking it.
       const failure =
-        given.isAlone || known === undefined || known.attempts === 0 ? { ...given, attempts } : known
-      const isOver = next === 'park'
-      const delayMs = isOver ? 0 : backoffMs(attempt, init)
-      if (given.throughIndex !== null) suspects.set(partition, given.throughIndex)
+        latest.isAlone || known === undefined || known.attempts === 0 ? { ...latest, attempts } : known
+      const shouldPark = next === 'park'
+      const delayMs = shouldPark ? 0 : backoffMs(attempt, init)
+      if (latest.throughIndex !== null) suspects.set(partition, latest.throughIndex)
       schedule(partition, { attempt, delayMs, failure })
-      return { attempt, delayMs, isGivenUp: isOver }
+      return { attempt, delayMs, isGivenUp: shouldPark }
     },
     forget(partition, index) {
       failures.get(partition)?.cancel()

@@ -1,5 +1,5 @@
-// What a query's code does wrong while its thread is open, and what follows: it throws, does not return, takes its thread
-// with it, or stands still. Partitions are tried again or an entry is parked, the thread is started again or stopped.
+// Handles failures of a running query: its code throws, hangs, crashes the thread, or stalls. In response, a partition
+// is retried, an entry is parked, or the thread is restarted or stopped.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
@@ -19,7 +19,7 @@ export interface QueryFailuresInit {
   readonly progress: QueryProgress
   readonly lastError: ErrorMemory
   readonly holds: Pick<QueryHolds, 'isHeld'>
-  /** Its thread has nothing to do, as far as it knows. */
+  /** Whether the runner has processed all heads that it knows. */
   isIdle(): boolean
   readonly asks: Pick<AskQueue, 'workOf'>
   readonly thread: Pick<PluginThread<ToRunner>, 'phase' | 'post' | 'restart' | 'stop'>
@@ -30,32 +30,32 @@ export interface QueryFailuresInit {
 }
 
 type Policy = Pick<Extract<FromRunner, { type: 'loaded' }>, 'onError' | 'attempts'>
-type Resting = ReturnType<PartitionRetries['partitions']>
+type Partitions = ReturnType<PartitionRetries['partitions']>
 
 export interface QueryFailures {
-  /** As the query says, when it is loaded. */
+  /** Sets the error policy that the loaded query declares. */
   setPolicy(policy: Policy): void
-  /** Its code gets the thread: it has its time to return. */
+  /** Starts the deadline for a call into the query's code. */
   begin(work: Extract<FromRunner, { type: 'begin' }>): void
   end(work: number): void
   failed(failure: Extract<FromRunner, { type: 'failed' }>): void
-  /** The thread ended unasked. */
+  /** Handles an unexpected exit of the thread. */
   crashed(error: ErrorText): void
   progressed(partition: number, index: number): void
-  /** There may be something to see. */
+  /** Starts the stall watchdog. Call it when there may be new entries. */
   watch(): void
-  /** Partitions that failed, until they are tried again. */
-  resting(): Resting
+  /** The partitions that failed and are waiting for a retry. */
+  resting(): Partitions
   failing(): ReturnType<PartitionRetries['failing']>
-  /** As {@link PartitionRetries.urge}. */
+  /** See {@link PartitionRetries.skipBackoff}. */
   urge(partition: number, action: 'retry' | 'park'): boolean
-  /** At which of them it failed last, and how; null when there is none. */
+  /** The most recent failure among the failing partitions, or null if none is failing. */
   last(): LastError | null
-  /** As {@link PartitionRetries.suspects}. */
+  /** See {@link PartitionRetries.suspects}. */
   suspects(): ReturnType<PartitionRetries['suspects']>
-  /** The thread is open; until now, the query was believed to stand at `before`. */
+  /** Resumes retries after the thread has opened. `before` holds the positions that the host knew until now. */
   resume(before: ReadonlyMap<number, number>): void
-  /** The thread is gone, with what it had begun. How often what failed is kept. */
+  /** Cancels all timers after the thread has exited. The failure counts are kept. */
   pause(): void
 }
 
@@ -68,7 +68,7 @@ class Failures implements QueryFailures {
   #policy: Policy = { onError: 'retry', attempts: 1 }
   readonly #retries: PartitionRetries
   readonly #watchdog: Watchdog
-  /** Work that the plugin has begun and not ended. */
+  /** Calls into the plugin that have started and not returned. */
   readonly #begun = new Map<number, { readonly cancel: Cancel; readonly batch: BatchUnderWay | null }>()
 
   constructor(init: QueryFailuresInit) {
@@ -138,7 +138,7 @@ class Failures implements QueryFailures {
       throughIndex: null,
     })
     this.#init.onChange()
-    // What is parked is logged when it is.
+    // A parked entry is logged when the runner reports it as parked.
     if (isGivenUp) return
     const text = `${identity.label()}: ${error.message}; tried again in ${delayMs} ms`
     const fields = { ...identity.fields(), partition, attempt, stack: error.stack }
@@ -149,7 +149,7 @@ class Failures implements QueryFailures {
     this.#endThread(error, [...this.#begun.values()].find(work => work.batch !== null)?.batch ?? null)
   }
 
-  /** `batch`: which is to blame. An answer that is waited for may be, while events are handled. */
+  /** `batch` is the batch to blame. It is null if, for example, an async answer timed out while events were handled. */
   #endThread(error: ErrorText, batch: BatchUnderWay | null): void {
     const { lastError, thread, limits } = this.#init
     const { time } = lastError.remember(error)
@@ -162,7 +162,8 @@ class Failures implements QueryFailures {
       this.#retries.add(batch.partition, { ...error, time, isAlone, throughIndex })
     }
     const partition = batch?.partition ?? null
-    // The partition rests for its backoff, so that the others can go on meanwhile. Without a culprit the start itself waits.
+    // If a partition is to blame, it backs off alone and the thread restarts quickly, so that the others continue.
+    // Otherwise the restart itself backs off.
     const delay = partition === null ? {} : { delayMs: limits.backoffMsMin }
     thread.restart(error, { ...delay, fields: { partition } })
   }
@@ -183,7 +184,7 @@ class Failures implements QueryFailures {
     this.#watchdog.watch()
   }
 
-  resting(): Resting {
+  resting(): Partitions {
     return this.#retries.partitions()
   }
 
@@ -205,9 +206,9 @@ class Failures implements QueryFailures {
 
   resume(before: ReadonlyMap<number, number>): void {
     for (const partition of this.resting()) {
-      // The thread may have ended between a commit and the message about it.
-      const isElsewhere = this.#init.progress.indexOf(partition) !== (before.get(partition) ?? 0)
-      if (isElsewhere) this.#retries.moved(partition)
+      // The thread may have exited between a commit and its progress message.
+      const hasMoved = this.#init.progress.indexOf(partition) !== (before.get(partition) ?? 0)
+      if (hasMoved) this.#retries.moved(partition)
     }
     this.#retries.resume()
   }
@@ -219,32 +220,32 @@ class Failures implements QueryFailures {
     this.#begun.clear()
   }
 
-  /** Every partition that has something to see failed, and rests. */
+  /** Whether every lagging partition has failed and is backing off. */
   #isWaitingToRetry(): boolean {
-    const resting = this.resting()
-    return this.#init.progress.partitionsBehind().every(partition => resting.includes(partition))
+    const backingOff = this.resting()
+    return this.#init.progress.partitionsBehind().every(partition => backingOff.includes(partition))
   }
 }
 
-// Notices a query that stands still though there is something to see and nothing is in its way. A thread may be deaf without
-// any code of the plugin that we have called: a timer of its own that loops, say.
+// Detects a query that lags and makes no progress for no known reason. A thread can hang outside any call that the host
+// made, for example in a timer callback of the plugin that loops.
 
 interface WatchdogInit {
   readonly clock: Clock
   readonly stallMsMax: number
-  /** It could see events if there were any. */
+  /** Whether the query is able to process events. */
   isActive(): boolean
-  /** There is something to see. */
+  /** Whether there are unprocessed entries. */
   isBehind(): boolean
-  /** Something has its own deadline: a call of the handler, a retry. */
+  /** Whether work with its own deadline is pending: a handler call or a retry. */
   isBusy(): boolean
   onStill(): void
 }
 
 interface Watchdog {
-  /** There may be something to see. Does nothing while it watches already. */
+  /** Starts the timer, unless it is already running. */
   watch(): void
-  /** It has seen something. */
+  /** Records that the query has made progress. */
   moved(): void
   stop(): void
 }

@@ -1,10 +1,10 @@
-// Why a query begins no further batch, and who waits until none is under way.
+// Tracks why a query must not start another batch, and the callers that wait for the current batch to finish.
 import type { ToRunner } from '../runner-messages.ts'
 
 export type HoldReason = 'pause' | 'swap'
 
 export interface QueryHoldsInit {
-  /** Its thread is at work: else there is nothing to hold, until it is. */
+  /** Whether the thread is running. If it is not, there is nothing to hold until it opens. */
   isOpen(): boolean
   post(message: ToRunner): void
 }
@@ -12,13 +12,13 @@ export interface QueryHoldsInit {
 export interface QueryHolds {
   has(why: HoldReason): boolean
   isHeld(): boolean
-  /** Resolves when no batch is under way. */
+  /** Resolves when no batch is in progress. */
   hold(why: HoldReason): Promise<void>
-  /** Says whether batches begin again. */
+  /** Returns whether the query resumes processing batches. */
   release(why: HoldReason): boolean
-  /** The reason is over; batches begin again when the thread has opened a read model anew. */
+  /** Removes the reason without notifying the thread. Batches resume once the thread has reopened a read model. */
   drop(why: HoldReason): void
-  /** No batch is under way: the thread says so, or it is gone. */
+  /** Resolves the waiting callers, because the thread has confirmed the hold or has exited. */
   settle(): void
 }
 
@@ -42,7 +42,7 @@ export function createQueryHolds(init: QueryHoldsInit): QueryHolds {
     release(why) {
       if (!reasons.delete(why) || reasons.size > 0 || !init.isOpen()) return false
       init.post({ type: 'release' })
-      // Its thread may not have come to the hold: then it never says that it has.
+      // If the thread has not reached the hold yet, it will never confirm it.
       settle()
       return true
     },

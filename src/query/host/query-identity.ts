@@ -1,18 +1,20 @@
-// Who one version of a query is: its name, the code that it runs, and whether it is the one that answers.
+// The identity of one query version: its name, its code, and whether it is the serving version.
 import { hashBytes, hashLinked, hashParts } from '../../plugin/plugin-parts.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
 
 export interface QueryIdentityInit {
-  /** Until the file has said its name. */
+  /** A provisional name, used until the file is loaded. */
   readonly name: string
   readonly file: string | null
-  /** Of a definition given in code. That of a file is known when it is loaded, with what it imports. */
+  /**
+   * The hash of a definition passed in code. The hash of a file covers its imports, so it is known only after loading.
+   */
   readonly contentHash: string
   readonly isServing: boolean
 }
 
-/** Files and the hashes of what they held, SHA-256, hex. */
+/** Source files and the hex SHA-256 hashes of their contents. */
 export type CodeParts = readonly { readonly file: string; readonly hash: string }[]
 
 export interface LoadedQuery extends QueryNames {
@@ -24,33 +26,33 @@ export interface LoadedQuery extends QueryNames {
 export interface QueryIdentity extends QueryNames {
   readonly file: string | null
   readonly version: number
-  /** SHA-256, hex; of the code that is loaded, or was last. */
+  /** The hex SHA-256 hash of the code that was loaded last. */
   readonly contentHash: string
-  /** The same of its linked parts; empty without any. */
+  /** The hash of the linked parts of the code. Empty if there are none. */
   readonly linkedHash: string
-  /** The files that it was loaded from, or those that were loaded until it failed; empty when that is not known. */
+  /** The files that were loaded, up to the failure if loading failed. Empty if unknown. */
   readonly parts: CodeParts
-  /** The code that it runs: a thread that crashed is started again with this, whatever has become of the files. */
+  /** A copy of the loaded code. A crashed thread restarts with this copy, even if the files have changed. */
   readonly kept: KeptCode | null
-  /** False while it is built beside the version that answers. */
+  /** False while this version is being built alongside the serving version. */
   readonly isServing: boolean
-  /** Null until it is loaded. */
+  /** Null until the query is loaded. */
   readonly reads: QueryReads | null
-  /** A thread has loaded it. `code` is null for a definition given in code. */
+  /** Records what a thread has loaded. `code` is null for a definition passed in code. */
   learn(loaded: LoadedQuery): void
-  /** The other one has the same code, maybe in other files, or under another name. */
+  /** Adopts the names and files of another version that has the same code. */
   follow(other: QueryIdentity): void
   learnParts(parts: CodeParts): void
-  /** What runs now has opened its read model: it is kept, whatever happens to it. */
+  /** Records that the code has opened its read model, so that `forgetUntrusted` keeps it. */
   trustCode(): void
-  /** The next thread reads the files again … */
+  /** Discards the copy of the code, so that the next thread reads the files again. */
   forgetCode(): void
-  /** … unless this code was once open. */
+  /** Discards the copy of the code, unless that code has opened its read model before. */
   forgetUntrusted(): void
   serve(): void
-  /** For messages. */
+  /** Names this version in messages. */
   label(): string
-  /** For the log. */
+  /** The log fields of this version. */
   fields(): { readonly query: string; readonly file: string | null }
 }
 
@@ -137,8 +139,8 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
 }
 
 /**
- * The parts of the code as they were before the query got another name: where nothing but `name` and `formerly` has changed, its read model is
- * that of the same code.
+ * Returns the parts of the code as they were before the query was renamed. If only `name` and `formerly` changed, the
+ * hash stays the same and the read model is not rebuilt.
  */
 export function underFirstName(
   { parts }: Pick<KeptCode, 'parts'>,

@@ -1,5 +1,5 @@
-// One query over its versions: the one that answers, and the next one, which is built beside it and takes its place when it
-// has caught up. Whatever happens to the next one, the one that answers goes on.
+// The lifecycle of one query across its versions. The next version is built alongside the serving one, and replaces it
+// after catching up. A failure of the next version never affects the serving one.
 import { basename } from 'node:path'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -16,7 +16,7 @@ import { buildStatus, type Disk, isOnDisk, isSame, type QueryVersion } from './q
 import { createVersionSwap } from './version-swap.ts'
 
 export interface QueryLifeInit {
-  /** For messages until a version has said its own. */
+  /** A provisional name for messages, used until a version is loaded. */
   readonly name: string
   readonly file: string | null
   readonly plugin: QueryPlugin | null
@@ -28,12 +28,12 @@ export interface QueryLifeInit {
       onChange(): void
     },
   ): QuerySupervisor
-  /** The place of the read model that answers. Throws when another query has one of the names. */
+  /** Returns the paths of the read model. Throws if another query has one of the names. */
   claim(names: QueryNames): { readonly path: string; readonly nextPath: string | null }
-  /** The query does not bear these names any more. */
+  /** Releases names that the query no longer has. */
   retire(names: QueryNames): void
   isPaused(names: QueryNames): boolean
-  /** Removes what was built beside the read model of these names. */
+  /** Deletes the read model that was being built for these names. */
   removeNext(names: QueryNames): void
   readonly clock: Clock
   readonly log: Log
@@ -45,67 +45,67 @@ export interface Place {
   readonly nextPath: string | null
 }
 
-/** A partition at which a query fails, and tries again. */
+/** A partition in which a query is failing and retrying. */
 export type FailingPartition = ReturnType<QuerySupervisor['failing']>[number] & {
-  /** The entry that fails comes after it. */
+  /** The failing entry comes after this index. */
   readonly afterIndex: number
 }
 
 export interface QueryLife extends QueryNames {
   readonly file: string | null
-  /** Resolves when the query has loaded for the first time, or failed to. */
+  /** Resolves when the first load of the query has succeeded or failed. */
   start(): Promise<void>
-  /** The answer as JSON in UTF-8. */
+  /** Returns the answer as UTF-8 JSON. */
   ask(
     question: string,
     parameters: Readonly<Record<string, unknown>>,
     options: AskOptions,
   ): Promise<Uint8Array>
   status(): QueryStatus
-  /** What the version that answers hears. Null until it is loaded. */
+  /** What the serving version reads. Null until it is loaded. */
   reads(): QueryReads | null
-  /** The same of the version that is being built. */
+  /** What the version that is being built reads. */
   nextReads(): QueryReads | null
-  /** Partitions at which the version that answers fails now, and where it stands there. */
+  /** The partitions in which the serving version is failing, with its checkpoint in each. */
   failing(): readonly FailingPartition[]
-  /** It is tried again now, or what fails is put aside. False where nothing fails, or nobody knows yet which entry does. */
+  /** Retries or parks the failing entry now. Returns false if nothing is failing, or if the entry is not known yet. */
   urge(partition: number, action: 'retry' | 'park'): boolean
   advance(): void
-  /** The store lost the entries of a partition after this index. */
+  /** Reports that the store lost the entries of a partition after this index. */
   truncated(partition: number, keptIndex: number): void
-  /** For the `onMessage` of its versions. */
+  /** Delivers a message to the `onMessage` of both versions. */
   deliver(message: QueryMessage): void
-  /** The files are these now. */
+  /** Reports the current state of the query's files. */
   update(plugin: QueryPlugin, disk: Disk): void
-  /** Files that its versions were loaded from. */
+  /** The files that the versions were loaded from. */
   parts(): readonly string[]
   rebuild(): void
-  /** Resolves when it sees no more events. */
+  /** Resolves when the query has stopped processing events. */
   pause(): Promise<void>
   resume(): void
-  /** It has a name and a read model. */
+  /** Whether the query has a name and a read model. */
   isEstablished(): boolean
-  /** It cannot run for a reason outside of its code. Tried again later, or by `retryNow`. */
+  /** Fails the query for a reason outside its code. It is retried later, or by `retryNow`. */
   fail(message: string): void
   retryNow(): void
-  /** As that of {@link QuerySupervisor}. */
+  /** See `close` of {@link QuerySupervisor}. */
   close(why?: string): Promise<void>
 }
 
 export function createQueryLife(init: QueryLifeInit): QueryLife {
-  return new Life(init)
+  return new Lifecycle(init)
 }
 
-class Life implements QueryLife {
+class Lifecycle implements QueryLife {
   readonly #init: QueryLifeInit
   #serving: QueryVersion
   #building: QueryVersion | null = null
-  /** Invariant: while true, neither version is exchanged by anything but the swap. */
+  /** Invariant: while this is true, only the swap may replace either version. */
   #isSwapping = false
   #isClosed = false
   #latest: { readonly plugin: QueryPlugin; readonly disk: Disk } | undefined
   #hasResumed = false
-  /** What takes time goes one after the other: one version has closed before the next one opens the same file. */
+  /** Serializes slow operations, so that one version has closed before the next one opens the same file. */
   #work: Promise<void> = Promise.resolve()
   readonly #versionSwap
 
@@ -176,7 +176,7 @@ class Life implements QueryLife {
 
   deliver(message: QueryMessage): void {
     this.#serving.supervisor.deliver(message)
-    // Its read model is one of its own, and takes the place of the other soon.
+    // The new version has its own read model, which will soon replace the serving one.
     this.#building?.supervisor.deliver(message)
   }
 
@@ -244,7 +244,7 @@ class Life implements QueryLife {
     await this.#work
   }
 
-  /** What is on the disk is what runs, or is built to run. */
+  /** Ensures that the code on disk is either running or being built. */
   #reconcile(): void {
     const latest = this.#latest
     if (latest === undefined || this.#isSwapping || this.#isClosed) return
@@ -258,7 +258,7 @@ class Life implements QueryLife {
         )
         this.#cancelBuild()
       } else {
-        this.#sayChanged('the new version is built anew')
+        this.#logChanged('the new version is built anew')
         this.#cancelBuild()
         this.#build(plugin, { isRebuild: false })
       }
@@ -266,10 +266,10 @@ class Life implements QueryLife {
     }
     if (isOnDisk(this.#serving, latest)) return
     if (this.#serving.supervisor.isLoaded()) {
-      this.#sayChanged('the new version is built beside the old one, which answers until then')
+      this.#logChanged('the new version is built beside the old one, which answers until then')
       this.#build(plugin, { isRebuild: false })
     } else {
-      this.#sayChanged('it is loaded again')
+      this.#logChanged('it is loaded again')
       const old = this.#serving
       const next = this.#create(plugin, { isServing: true, isRebuild: false })
       this.#serving = next
@@ -280,7 +280,7 @@ class Life implements QueryLife {
     }
   }
 
-  #sayChanged(what: string): void {
+  #logChanged(what: string): void {
     const { file } = this.#init
     this.#init.log.info(
       this.#fields(),
@@ -327,7 +327,7 @@ class Life implements QueryLife {
     return version
   }
 
-  /** The version has said its name. */
+  /** Claims the names that a version reported after loading, and returns the paths of its read model. */
   #claim(version: QueryVersion, names: QueryNames): Place {
     if (version === this.#building && names.formerly === this.formerly) {
       const { path, nextPath } = this.#init.claim(names)
@@ -335,19 +335,19 @@ class Life implements QueryLife {
       version.hasNextPlace = true
       return { path: nextPath ?? path, nextPath: null }
     }
-    const places = this.#init.claim(names)
+    const paths = this.#init.claim(names)
     this.#maybePause(version, names)
     if (version === this.#building) this.#becomeAnother(version)
-    // What lies beside it was left by an earlier process, or else somebody is writing it.
+    // The file at `nextPath` is either left over from an earlier process, or in use by another version.
     const isAlone = version === this.#serving && this.#building?.hasNextPlace !== true
-    return isAlone ? places : { ...places, nextPath: null }
+    return isAlone ? paths : { ...paths, nextPath: null }
   }
 
   #maybePause(version: QueryVersion, names: QueryNames): void {
     if (this.#init.isPaused(names)) void version.supervisor.hold('pause')
   }
 
-  /** The file defines a query of another name now: the old one is gone, the new one begins. */
+  /** Replaces the old query, because its file now defines a query with another name. */
   #becomeAnother(version: QueryVersion): void {
     const old = this.#serving
     const { name, formerly } = old.supervisor
@@ -379,7 +379,7 @@ class Life implements QueryLife {
     if (version !== this.#building || this.#isSwapping) return
     const { supervisor } = version
     if (!version.isRebuild && supervisor.isLoaded() && isSame(supervisor, this.#serving.supervisor)) {
-      // Its files moved, it has another name, or one that does not matter changed.
+      // The code is the same: its files moved, it was renamed, or an irrelevant file changed.
       this.#serving.plugin = version.plugin
       this.#serving.supervisor.follow(supervisor)
       this.#cancelBuild()
@@ -389,7 +389,10 @@ class Life implements QueryLife {
     }
   }
 
-  /** One that has seen what the store lost is built again, and answers until then; while it is paused, nothing happens. */
+  /**
+   * Rebuilds a version that has processed events which the store lost. The serving version keeps answering meanwhile. A
+   * paused query is not rebuilt.
+   */
   #maybeReplaceTruncated(version: QueryVersion): void {
     if (!version.supervisor.isTruncated || this.#isSwapping || this.#init.isPaused(this)) return
     if (version === this.#building) this.#cancelBuild()

@@ -1,4 +1,4 @@
-// What a node remembers of its queries beside their read models: which are paused, and since when some have no file any more.
+// Persistent state about queries outside their read models: which are paused, and when the files of some were removed.
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
@@ -6,14 +6,14 @@ import { GlynError } from '../../core/errors.ts'
 export interface QueryNotes {
   isPaused(name: string): boolean
   setPaused(name: string, isPaused: boolean): void
-  /** By name: wall time in milliseconds at which the query's file was gone. */
+  /** The wall time in milliseconds at which each query's file was found missing, by query name. */
   retired(): ReadonlyMap<string, number>
   retire(name: string, timeMs: number): void
-  /** There is a file again, or the read model was removed. */
+  /** Call this when the file is back or the read model was deleted. */
   unretire(name: string): void
 }
 
-/** The names have no dots: no query is called so. */
+/** Query names contain no dots, so this name cannot collide with a read model. */
 const fileName = 'notes.json'
 
 interface Content {
@@ -21,7 +21,10 @@ interface Content {
   readonly retired: Readonly<Record<string, string>>
 }
 
-/** Kept in `<folder>/notes.json`; null keeps them in memory. Throws EVENT_STORE_ERROR for a file that is not readable. */
+/**
+ * Opens `<folder>/notes.json`, or keeps the notes in memory if `folder` is null. Throws EVENT_STORE_ERROR if the file
+ * is damaged.
+ */
 export function openQueryNotes(folder: string | null): QueryNotes {
   const path = folder === null ? null : join(folder, fileName)
   const { paused: pausedNames, retired: retiredTimes } = read(path)
@@ -50,7 +53,7 @@ export function openQueryNotes(folder: string | null): QueryNotes {
       try {
         write()
       } catch (error) {
-        // Whoever asks again shall not be told that it is so.
+        // Roll back, so that a repeated call does not report success without writing.
         set(!isPaused)
         throw error
       }

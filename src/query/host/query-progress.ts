@@ -1,12 +1,12 @@
-// What one version of a query has seen, against what there is to see.
+// The progress of one query version relative to the partition heads.
 import type { Clock } from '../../core/clock.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
 import type { BuildProgress, EventSource } from '../query.ts'
 import type { FromRunner } from '../runner-messages.ts'
 
-/** A query this far behind is catching up, even if it had caught up before. */
+/** A query with more lag than this counts as catching up, even if it had caught up before. */
 const catchingUpLag = 1000
-/** A version that is built has caught up, nearly, when no more than this is left. */
+/** A version that is being built has nearly caught up when at most this fraction of the entries is left. */
 const nearlyShare = 0.05
 
 export interface QueryProgressInit {
@@ -16,53 +16,54 @@ export interface QueryProgressInit {
 }
 
 export interface QueryProgress {
-  /** By partition: the last index that it has seen. */
+  /** The last processed index, by partition. */
   readonly positions: ReadonlyMap<number, number>
-  /** 0 where it has seen nothing. */
+  /** Returns 0 if the query has processed nothing in the partition. */
   indexOf(partition: number): number
-  /** Once since it was opened it had seen everything. */
+  /** Whether the query has caught up at least once since it was opened. */
   readonly hasCaughtUp: boolean
-  /** Its read model says where it stands. */
+  /** Sets the positions from the checkpoints of a newly opened read model. */
   open(positions: Extract<FromRunner, { type: 'opened' }>['positions']): void
-  /** It has seen more. */
+  /** Records a progress report from the runner. */
   move(seen: Extract<FromRunner, { type: 'progress' }>): void
-  /** It has seen everything. */
+  /** Records that the query has caught up. */
   catchUp(): void
-  /** Entries that it has not seen, over all partitions. */
+  /** The number of unprocessed entries across all partitions. */
   lag(): number
-  /** As in the status of a query. */
+  /** See `lagSeconds` of `QueryStatus`. */
   lagSeconds(): number
-  /** As in the status of a query. */
+  /** See `ratePerSecond` of `QueryStatus`. */
   ratePerSecond(): number
   done(): BuildProgress
-  /** It had seen everything, and has not fallen far behind since; or it sees everything now. */
+  /** Whether the query has no lag, or has caught up before and has little lag. */
   isUpToDate(): boolean
-  /** It had seen everything, or nearly so. */
+  /** Whether the query has caught up before, or nearly has. */
   isNearlyThere(): boolean
-  /** Partitions with entries that it has not seen. */
+  /** The partitions that have unprocessed entries. */
   partitionsBehind(): readonly number[]
-  /** It has seen everything that these have. */
+  /** Whether the query has reached all of these positions. */
   isAbreastOf(positions: ReadonlyMap<number, number>): boolean
 }
 
 export function createQueryProgress({ source, headHistory, clock }: QueryProgressInit): QueryProgress {
-  const pace = createQueryPace(clock)
+  const rate = createRateMeter(clock)
   let positions = new Map<number, number>()
-  /** By partition: when the last event that was seen was made, in wall time. */
+  /** The wall time of the last processed event, by partition. */
   const lastSeenMs = new Map<number, number>()
   let hasCaughtUp = false
   const lag = (): number => lagOf(source.heads(), positions)
   const done = (): BuildProgress => progressOf(source.heads(), positions)
 
   /**
-   * The age of the oldest event of this partition that is committed and was not seen. An estimate from above: by when this node heard of
-   * it, or, further back, by the time of the last event that was seen.
+   * Estimates the age of the oldest committed event in this partition that is not processed yet. The estimate is an
+   * upper bound. It is based on when this node learned of the event or, for older events, on the time of the last
+   * processed event.
    */
   function secondsBehind(partition: number): number {
-    const heardMs = headHistory.heardSince(partition, positions.get(partition) ?? 0)
+    const learnedAtMs = headHistory.heardSince(partition, positions.get(partition) ?? 0)
     const seenMs = lastSeenMs.get(partition)
     const ages = [
-      ...(heardMs === null ? [] : [clock.now() - heardMs]),
+      ...(learnedAtMs === null ? [] : [clock.now() - learnedAtMs]),
       ...(seenMs === undefined ? [] : [clock.wallTime() - seenMs]),
     ]
     const ageMs = ages.length === 0 ? clock.now() - headHistory.since : Math.min(...ages)
@@ -83,34 +84,34 @@ export function createQueryProgress({ source, headHistory, clock }: QueryProgres
     },
     move({ partition, index, events, timeMs }) {
       positions.set(partition, index)
-      pace.handled(events)
+      rate.handled(events)
       if (timeMs !== null) lastSeenMs.set(partition, timeMs)
     },
     catchUp() {
       hasCaughtUp = true
     },
     lag,
-    // One partition that stands still is late, however well the others do.
+    // Use the maximum: one stalled partition makes the query late, however well the others do.
     lagSeconds: () => Math.max(0, ...partitionsBehind(source.heads(), positions).map(secondsBehind)),
-    ratePerSecond: () => pace.perSecond(),
+    ratePerSecond: () => rate.perSecond(),
     done,
     isUpToDate: () => lag() <= (hasCaughtUp ? catchingUpLag : 0),
     isNearlyThere() {
       if (hasCaughtUp) return true
-      // Under steady commits it may never be without any.
+      // Under a steady stream of commits, the lag may never reach zero.
       const { done: seen, total } = done()
       return total - seen <= Math.min(catchingUpLag, total * nearlyShare)
     },
     partitionsBehind: () => partitionsBehind(source.heads(), positions),
-    isAbreastOf: other => isAbreast(positions, other),
+    isAbreastOf: other => hasReached(positions, other),
   }
 }
 
-// How far positions are from heads.
+// The following functions compare positions with heads.
 
 type Indexes = ReadonlyMap<number, number>
 
-/** Entries that were not seen, over all partitions. */
+/** Counts the unprocessed entries across all partitions. */
 function lagOf(heads: Indexes, positions: Indexes): number {
   let lag = 0
   for (const [partition, index] of heads) lag += Math.max(0, index - (positions.get(partition) ?? 0))
@@ -123,31 +124,29 @@ function progressOf(heads: Indexes, positions: Indexes): BuildProgress {
   return { done: total - lagOf(heads, positions), total }
 }
 
-/** Partitions with entries that were not seen. */
 function partitionsBehind(heads: Indexes, positions: Indexes): readonly number[] {
   return [...heads].flatMap(([partition, index]) =>
     index > (positions.get(partition) ?? 0) ? [partition] : [],
   )
 }
 
-/** All that `other` has seen was seen. */
-function isAbreast(positions: Indexes, other: Indexes): boolean {
+/** Whether `positions` has reached `other` in every partition. */
+function hasReached(positions: Indexes, other: Indexes): boolean {
   return [...other].every(([partition, index]) => (positions.get(partition) ?? 0) >= index)
 }
 
-// How fast a query is.
+// The following code measures the throughput of a query.
 
-/** The rate is that of the last so many seconds. */
+/** The length of the sliding window for the rate. */
 const windowSeconds = 5
 
-interface QueryPace {
-  /** So many events were handled. */
+interface RateMeter {
   handled(events: number): void
   perSecond(): number
 }
 
-function createQueryPace(clock: Clock): QueryPace {
-  /** Events by second; the second under way is not counted until it is over. */
+function createRateMeter(clock: Clock): RateMeter {
+  /** Event counts by second. */
   const counts: { readonly second: number; events: number }[] = []
   const startedAt = clock.now()
   const secondOf = (): number => Math.floor(clock.now() / 1000)

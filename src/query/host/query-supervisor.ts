@@ -1,4 +1,5 @@
-// Looks after one version of one query from the main thread: feeds it, hears it, hands it its questions and messages.
+// Supervises one query version from the main thread. It sends heads, questions and messages to the runner, and handles
+// the runner's reports.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { fromErrorBody, GlynError } from '../../core/errors.ts'
 import { noOrder } from '../../core/event-order.ts'
@@ -25,7 +26,7 @@ import { type ReadRequest, serveRead } from './serve-read.ts'
 import type { SpawnRunner } from './spawn-runner.ts'
 import { describeStanding, type VersionStatus, versionStatus } from './version-status.ts'
 
-/** Told of batches whose events belong to traces. */
+/** Receives the batches whose events belong to traces. */
 export interface BatchTracing {
   isOn(): boolean
   batch(
@@ -34,24 +35,26 @@ export interface BatchTracing {
 }
 
 export interface SupervisorInit {
-  /** For status and logs until the file has said its name. */
+  /** A provisional name for status and logs, used until the file is loaded. */
   readonly name: string
   readonly file: string | null
-  /** Of a definition given in code. That of a file is known when it is loaded, with what it imports. */
+  /**
+   * The hash of a definition passed in code. The hash of a file covers its imports, so it is known only after loading.
+   */
   readonly contentHash: string
   readonly history: string
   readonly spawn: SpawnRunner
-  /** As in {@link PluginThreadInit}. */
+  /** See {@link PluginThreadInit}. */
   readonly turns: PluginThreadInit<ToRunner, FromRunner>['turns']
-  /** Inline runners read through the host. */
+  /** False for inline runners, which read through the host. */
   readonly mayReadLog: boolean
-  /** Queries that there are. */
+  /** The number of queries on this node. */
   count(): number
-  /** Where the read model of these names rests. Throws when another query has one of them. */
+  /** Returns the paths of the read model for these names. Throws if another query has one of them. */
   claim(names: QueryNames): Pick<ReadModelPlaces, 'path'> & { readonly nextPath: string | null }
-  /** False while it is built beside the version that answers: it takes no questions then. */
+  /** False while this version is being built alongside the serving one. It accepts no questions then. */
   readonly isServing: boolean
-  /** Something that {@link QuerySupervisor} tells has changed. */
+  /** Called when any state that {@link QuerySupervisor} exposes has changed. */
   onChange(): void
   readonly source: EventSource
   readonly headHistory: HeadHistory
@@ -62,9 +65,9 @@ export interface SupervisorInit {
 }
 
 export interface QuerySupervisor extends QueryNames {
-  /** Resolves when the query has loaded for the first time, or failed to. */
+  /** Resolves when the first load of the query has succeeded or failed. */
   start(): Promise<void>
-  /** The answer as JSON in UTF-8. */
+  /** Returns the answer as UTF-8 JSON. */
   ask(
     question: string,
     parameters: Readonly<Record<string, unknown>>,
@@ -72,53 +75,61 @@ export interface QuerySupervisor extends QueryNames {
   ): Promise<Uint8Array>
   status(): VersionStatus
   readonly version: number
-  /** Null until it is loaded. */
+  /** Null until the query is loaded. */
   readonly reads: QueryReads | null
-  /** SHA-256, hex; of the code that is loaded, or was last. */
+  /** The hex SHA-256 hash of the code that was loaded last. */
   readonly contentHash: string
-  /** The same of its linked parts. */
+  /** The hash of the linked parts of the code. */
   readonly linkedHash: string
-  /** The files that it was loaded from, or those that were loaded until it failed; empty when that is not known. */
+  /** The files that were loaded, up to the failure if loading failed. Empty if unknown. */
   parts(): CodeParts
-  /** It has a thread that has loaded its code, or it can be given one. */
+  /** Whether a thread has loaded the code, or can be restarted with the kept copy. */
   isLoaded(): boolean
-  /** It has seen what there was to see, or nearly so, and goes on. */
+  /** Whether this version has caught up, or nearly so, and is running without failures. */
   isCaughtUp(): boolean
-  /** It has seen everything that the other has. */
+  /** Whether this version has reached the positions of the other one. */
   isAbreastOf(other: QuerySupervisor): boolean
   positions(): ReadonlyMap<number, number>
-  /** Partitions at which it fails now. */
+  /** The partitions in which this version is failing. */
   failing(): ReturnType<QueryFailures['failing']>
   urge(partition: number, action: 'retry' | 'park'): boolean
-  /** It has seen events that the store has lost since: it can only be built again. */
+  /** Whether this version has processed events that the store has since lost. Only a rebuild fixes that. */
   readonly isTruncated: boolean
-  /** The same version was being built beside it when the node ended. */
+  /** Whether a rebuild of the same version was in progress when the node exited. */
   readonly hasNext: boolean
-  /** It begins no further batch for this reason, and keeps answering. Resolves when none is under way. */
+  /** Stops starting batches for this reason, but keeps answering. Resolves when no batch is in progress. */
   hold(why: HoldReason): Promise<void>
   release(why: HoldReason): void
-  /** It takes questions from now on; they wait until its read model is open. */
+  /** Accepts questions from now on. They wait until the read model is open. */
   serve(): void
   readonly identity: QueryIdentity
-  /** The other one has the same code, maybe in other files, or under another name. */
+  /** Adopts the names and files of another version that has the same code. */
   follow(other: QuerySupervisor): void
-  /** Its read model takes the place that `claim` names now, and it answers. After `serve`. Resolves when it is there, or failed. */
+  /**
+   * Moves the read model to the path that `claim` now returns, and starts answering. Call it after `serve`. Resolves
+   * when the move has succeeded or failed.
+   */
   takeOver(): Promise<void>
-  /** What it has not begun to answer is answered by the other. */
+  /** Transfers the waiting requests to the other version. */
   handOver(to: QuerySupervisor): void
   accept(queue: AskQueue): void
   whenAnswered(): Promise<void>
-  /** Tries to load again now what failed to. */
+  /** Retries a failed load now. */
   retryNow(): void
-  /** Ends the runner: the query cannot run for a reason outside of its code. Tried again after the long backoff. */
+  /**
+   * Stops the runner, because the query cannot run for a reason outside its code. It is retried after the long backoff.
+   */
   fail(message: string): void
-  /** Heads moved. */
+  /** Call this when the heads have advanced. */
   advance(): void
-  /** The store lost the entries of a partition after this index. */
+  /** Reports that the store lost the entries of a partition after this index. */
   truncated(partition: number, keptIndex: number): void
-  /** For its `onMessage`; dropped and counted when it cannot take it now. */
+  /** Delivers a message to `onMessage`. The message is dropped and counted if the query cannot accept it now. */
   deliver(message: QueryMessage): void
-  /** Questions that were not answered fail: with SHUTTING_DOWN, as the node stops, or UNAVAILABLE and why it closes else. */
+  /**
+   * Unanswered questions fail with UNAVAILABLE and `why`, or with SHUTTING_DOWN if `why` is omitted because the node is
+   * stopping.
+   */
   close(why?: string): Promise<void>
 }
 
@@ -139,9 +150,9 @@ class Supervisor implements QuerySupervisor {
   readonly #failures: QueryFailures
   #hasNext = false
   #isTruncated = false
-  /** Somebody waits until its read model is open, or it has failed. */
+  /** Wakes `takeOver` when the read model has opened or the query has failed. */
   #onSettled: (() => void) | undefined
-  /** Of the time in which questions wait for the first look at the history. */
+  /** Cancels the timer that limits how long questions wait for the initial catch-up. */
   #cancelFirst: Cancel | undefined
   #parked: ParkedCounts = { failed: 0, held: 0 }
 
@@ -212,7 +223,7 @@ class Supervisor implements QuerySupervisor {
       throw new GlynError('QUERY_FAILED', what)
     }
     const answer = this.#asks.ask(question, parameters, options)
-    // It may wait for events that the runner was not told of yet.
+    // The question may wait for events whose heads were not sent to the runner yet.
     this.#heads.advance()
     return answer
   }
@@ -278,8 +289,8 @@ class Supervisor implements QuerySupervisor {
   }
 
   isCaughtUp(): boolean {
-    const isWell = this.#thread.phase === 'open' && this.#failures.resting().length === 0
-    return isWell && this.#progress.isNearlyThere()
+    const isHealthy = this.#thread.phase === 'open' && this.#failures.resting().length === 0
+    return isHealthy && this.#progress.isNearlyThere()
   }
 
   isAbreastOf(other: QuerySupervisor): boolean {
@@ -319,13 +330,13 @@ class Supervisor implements QuerySupervisor {
     const settled = new Promise<void>(resolve => {
       this.#onSettled = resolve
     })
-    // A thread that is being started finds its place by itself.
+    // A thread that is still starting claims the new path when it has loaded.
     if (this.#thread.phase === 'open') {
       const { path } = claim(this.identity)
       this.#thread.expectOpen(limits.openMsMax, 'did not take the place of the old read model')
       this.#thread.post({ type: 'adopt', path })
     }
-    // Until then its file lies where the next version would be built.
+    // Wait for the move, because until then the file occupies the path where the next version would be built.
     await within(clock, limits.openMsMax, settled)
     this.#onSettled = undefined
   }
@@ -399,7 +410,7 @@ class Supervisor implements QuerySupervisor {
         return
       case 'parked':
         this.#parked = message.counts
-        if (message.note !== null) this.#say('error', message.note)
+        if (message.note !== null) this.#log('error', message.note)
         return
       case 'failed':
         this.#failures.failed(message)
@@ -432,9 +443,9 @@ class Supervisor implements QuerySupervisor {
       this.fail(noOrder)
       return
     }
-    let places: ReturnType<SupervisorInit['claim']>
+    let paths: ReturnType<SupervisorInit['claim']>
     try {
-      places = this.#init.claim(message)
+      paths = this.#init.claim(message)
     } catch (error) {
       this.fail(toErrorText(error).message)
       return
@@ -446,7 +457,7 @@ class Supervisor implements QuerySupervisor {
     const { localLog } = source
     this.#thread.post({
       type: 'open',
-      ...places,
+      ...paths,
       contentHash: this.identity.contentHash,
       linkedHash: this.identity.linkedHash,
       history,
@@ -471,7 +482,7 @@ class Supervisor implements QuerySupervisor {
     this.#hasNext = hasNext
     this.#parked = parked
     if (note === null) this.#init.log.debug(this.identity.fields(), `${this.identity.label()} runs`)
-    else this.#say('warn', note)
+    else this.#log('warn', note)
     const before = this.#progress.positions
     this.#progress.open(positions)
     this.#thread.becomeOpen()
@@ -482,9 +493,11 @@ class Supervisor implements QuerySupervisor {
     this.#failures.resume(before)
     if (this.#holds.isHeld()) this.#thread.post({ type: 'hold' })
     this.#heads.open()
-    // One that has taken over a place was held for it. After the heads: without them it would believe that it is done.
+    // A version that has just taken over was held for the swap. Release it after sending the heads, or it would report
+    // that it has caught up.
     if (!this.#holds.isHeld()) this.#thread.post({ type: 'release' })
-    // Whoever has just written the file asks at once, and wants to see what is there. A long history is not waited for.
+    // A developer who has just saved the file expects the first answer to include the existing events. The wait is
+    // limited, because the history may be long.
     if (this.#holds.isHeld()) this.#takeQuestions()
     else
       this.#cancelFirst = this.#init.clock.after(this.#init.limits.firstLookMs, () => this.#takeQuestions())
@@ -493,7 +506,7 @@ class Supervisor implements QuerySupervisor {
     this.#init.onChange()
   }
 
-  /** Once it has seen what is there, or has tried for long enough. */
+  /** Starts sending questions, once the query has caught up or the initial wait has expired. */
   #takeQuestions(): void {
     this.#cancelFirst?.()
     this.#cancelFirst = undefined
@@ -505,11 +518,14 @@ class Supervisor implements QuerySupervisor {
     this.#isTruncated = true
     const message = 'the store has lost events that it had seen; it is built again from the first event'
     this.#lastError.remember({ message, stack: null })
-    this.#say('error', message)
+    this.#log('error', message)
     this.#init.onChange()
   }
 
-  /** Nobody notices a short one who does not ask for what was written just now. */
+  /**
+   * A short delay between batches is noticeable only to a client that reads its own writes, so there is none while a
+   * request waits.
+   */
   #paceMs(): number {
     const { count, limits } = this.#init
     if (this.#asks.isWaitedFor()) return 0
@@ -521,7 +537,7 @@ class Supervisor implements QuerySupervisor {
     return phase !== 'failed' && phase !== 'stopped'
   }
 
-  /** The thread is gone, or is told to go. */
+  /** Cleans up when the thread has exited or was asked to exit. */
   #onDown(): void {
     this.#cancelFirst?.()
     this.#cancelFirst = undefined
@@ -538,7 +554,7 @@ class Supervisor implements QuerySupervisor {
     return serveRead({ source, clock, readMsMax: limits.readMsMax, ended, onTruncated }, request)
   }
 
-  #say(level: 'warn' | 'error', note: string): void {
+  #log(level: 'warn' | 'error', note: string): void {
     this.#init.log[level](this.identity.fields(), `${this.identity.label()}: ${note}`)
   }
 

@@ -1,4 +1,4 @@
-// One version of a query, with the plugin that it came from: is it what lies on the disk, and is it the same as another?
+// One query version and the plugin that it came from, with comparisons against the files on disk and other versions.
 
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryBuild } from '../query.ts'
@@ -7,28 +7,30 @@ import type { QuerySupervisor } from './query-supervisor.ts'
 export interface QueryVersion {
   readonly supervisor: QuerySupervisor
   plugin: QueryPlugin | null
-  /** Of the helpers when it was last tried: one that failed is tried again when they change. */
+  /**
+   * The hash of the helper files at the last load attempt. A version that failed to load is retried when they change.
+   */
   helpersHash: string | undefined
-  /** It has begun a read model beside the one that answers. */
+  /** Whether this version has started a read model alongside the serving one. */
   hasNextPlace: boolean
-  /** Built again on demand, from the same code. */
+  /** Whether this version is a rebuild from the same code. */
   readonly isRebuild: boolean
   readonly startedAtMs: number
 }
 
-/** What is on the disk now. */
+/** The current state of the query folder. */
 export interface Disk {
-  /** SHA-256, hex, of the files that the versions of a query name as their parts. */
+  /** The hex SHA-256 hashes of the files that query versions list as their parts. */
   readonly hashes: ReadonlyMap<string, string>
-  /** Over all helper files of the folder. */
+  /** One hash of all helper files in the folder. */
   readonly helpersHash: string
-  /** Plugins that are there and cannot be read. */
+  /** Plugin files that exist but cannot be read. */
   readonly unreadable: ReadonlySet<string>
 }
 
 /**
- * Its code is that of the disk, and, if it did not load, there is no reason to try again: its helpers are those with which it
- * was looked at first, which are noted here.
+ * Whether the version's code matches the disk. A version that failed to load matches only while the helper files are
+ * unchanged, because a change is a reason to retry. The first call records their hash in the version.
  */
 export function isOnDisk(
   version: QueryVersion,
@@ -36,16 +38,16 @@ export function isOnDisk(
 ): boolean {
   const { supervisor } = version
   const [own, ...others] = supervisor.parts()
-  const isAsItWas =
+  const isUnchanged =
     plugin.contentHash === (own?.hash ?? version.plugin?.contentHash) &&
-    // One that is not known yet is looked at soon.
+    // A file without a known hash counts as unchanged. The next scan covers it.
     others.every(({ file, hash }) => (disk.hashes.get(file) ?? hash) === hash)
-  if (!isAsItWas || supervisor.isLoaded()) return isAsItWas
+  if (!isUnchanged || supervisor.isLoaded()) return isUnchanged
   version.helpersHash ??= disk.helpersHash
   return version.helpersHash === disk.helpersHash
 }
 
-/** The other one runs, and is of the same code. */
+/** Whether `other` is loaded and has the same code. */
 export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   other.isLoaded() &&
   one.formerly === other.formerly &&
@@ -53,7 +55,7 @@ export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   one.contentHash === other.contentHash &&
   one.linkedHash === other.linkedHash
 
-/** Of one that is built beside another. `file` is null for a definition given in code. */
+/** Returns the status of a version that is being built. `file` is null for a definition passed in code. */
 export function buildStatus({ supervisor }: QueryVersion, file: string | null): QueryBuild {
   const { version, state, reason, lag, ratePerSecond, lastError, positions } = supervisor.status()
   const contentHash = supervisor.parts().length === 0 && file !== null ? null : supervisor.contentHash

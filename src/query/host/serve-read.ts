@@ -1,4 +1,4 @@
-// Answers a runner that cannot read the log by itself: from the source, within a deadline.
+// Serves reads from the event source, within a deadline, for a runner that cannot read the log file directly.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { noOrder } from '../../core/event-order.ts'
@@ -12,13 +12,13 @@ export interface ServeReadInit {
   readonly source: EventSource
   readonly clock: Clock
   readonly readMsMax: number
-  /** The runner that asked is gone. */
+  /** Aborted when the requesting runner has exited. */
   readonly ended: AbortSignal
-  /** The store has lost the entry that the runner read last. */
+  /** Called if the store has lost the entry that the runner read last. */
   readonly onTruncated?: () => void
 }
 
-/** Null when the runner is gone. Never throws: a failure is an answer too. */
+/** Returns null if the runner has exited. Never throws: a failure is returned as a `read-failed` message. */
 export async function serveRead(init: ServeReadInit, request: ReadRequest): Promise<ToRunner | null> {
   const { id } = request
   const { source, clock, readMsMax, ended } = init

@@ -1,4 +1,4 @@
-// The two places where a query can run: a thread of its own, or the thread that is here.
+// Starts a query runner, either in a worker thread or on the current thread.
 
 import type { Clock } from '../../core/clock.ts'
 import type { PluginFile } from '../../plugin/plugin-files.ts'
@@ -12,10 +12,13 @@ import { startQueryRunner } from '../thread/query-runner.ts'
 import type { QueryThreadData } from '../thread/query-worker.ts'
 import type { ConnectReadModel } from '../thread/read-model.ts'
 
-/** Starts a runner that loads its query at once: `kept`, or what is on the disk. */
+/** Starts a runner that immediately loads its query: from `kept`, or from disk if that is null. */
 export type SpawnRunner = (events: ThreadEvents<FromRunner>, kept: KeptCode | null) => ThreadHandle<ToRunner>
 
-/** Isolation: a plugin that loops, leaks or exits does so alone. `dataDirectory` becomes `GLYN_DATA_DIR` of its environment. */
+/**
+ * Runs the query in its own thread, which isolates a plugin that loops, leaks or exits. `dataDirectory` becomes
+ * `GLYN_DATA_DIR` in the thread's environment.
+ */
 export function spawnInThread(
   plugin: PluginFile,
   init: {
@@ -37,21 +40,22 @@ export function spawnInThread(
 }
 
 /**
- * For definitions that came as objects: functions cannot go to another thread. No isolation: a handler that loops holds
- * up everything, and only one that waits for ever (function form) is noticed. Everything else is the same code.
+ * Runs a definition that was passed as an object on the current thread, because functions cannot be sent to another
+ * one. There is no isolation: a handler that loops blocks the whole node, and only an async handler (function form)
+ * that never settles is detected. The runner code is the same as in a thread.
  */
 export function spawnInline(query: NormalQuery, clock: Clock, connect?: ConnectReadModel): SpawnRunner {
   return events => {
     let receive: ((message: ToRunner) => void) | undefined
-    let isOver = false
+    let hasExited = false
     const end = (): void => {
-      if (isOver) return
-      isOver = true
+      if (hasExited) return
+      hasExited = true
       nativeMicrotask(() => events.onExit(null))
     }
     startQueryRunner({
       port: {
-        post: message => nativeMicrotask(() => isOver || events.onMessage(message)),
+        post: message => nativeMicrotask(() => hasExited || events.onMessage(message)),
         onMessage: listener => {
           receive = listener
         },
@@ -62,11 +66,11 @@ export function spawnInline(query: NormalQuery, clock: Clock, connect?: ConnectR
       now: () => clock.now(),
       wallTime: () => clock.wallTime(),
       connect,
-      // The host reads for queries on its own thread: it has a connection already.
+      // The host already has a connection on this thread, so it reads for inline queries.
       openReader: () => Promise.reject(new Error('a query on the main thread reads through the host')),
     })
     return {
-      post: message => nativeMicrotask(() => isOver || receive?.(message)),
+      post: message => nativeMicrotask(() => hasExited || receive?.(message)),
       terminate() {
         receive?.({ type: 'close', isUrgent: true })
         end()

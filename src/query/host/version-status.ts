@@ -1,5 +1,5 @@
-// What is told of a query, and why it does not go on: status, problems, `explain`, `forget` and those who wait for an answer ask here.
-// README.md has the states.
+// Derives the status of a query and the reason why it is stalled. Status, problems, `explain`, `forget` and the errors
+// of waiting requests all use this file. README.md lists the states.
 import { archiveWaitAdvice, isArchiveWait } from '../../core/history-elsewhere.ts'
 import type { ErrorMemory, LastError } from '../../plugin/error-text.ts'
 import type { PluginThread } from '../../plugin/plugin-thread.ts'
@@ -11,7 +11,7 @@ import type { QueryHolds } from './query-holds.ts'
 import type { QueryIdentity } from './query-identity.ts'
 import type { QueryProgress } from './query-progress.ts'
 
-/** Of one version; the query adds what it knows of both. */
+/** The status of one version. The lifecycle adds `building`. */
 export type VersionStatus = Omit<QueryStatus, 'building'>
 
 export interface VersionAspects {
@@ -35,7 +35,7 @@ export function versionStatus(
     name: identity.name,
     ...(identity.formerly === identity.name ? {} : { formerly: identity.formerly }),
     version: identity.version,
-    ...standingOf(version),
+    ...stateOf(version),
     lag,
     lagSeconds: progress.lagSeconds(),
     ratePerSecond: progress.ratePerSecond(),
@@ -49,16 +49,16 @@ export function versionStatus(
   }
 }
 
-type Standing = Pick<QueryStatus, 'state' | 'reason'>
+type StateAndReason = Pick<QueryStatus, 'state' | 'reason'>
 
-/** The first thing that is in its way. */
-function standingOf({
+/** Returns the state, which is determined by the first condition that blocks the query. */
+function stateOf({
   progress,
   thread,
   holds,
   failures,
   lastError,
-}: Omit<VersionAspects, 'identity'>): Standing {
+}: Omit<VersionAspects, 'identity'>): StateAndReason {
   const { state } = thread
   if (state === 'loading') return { state }
   if (state !== 'running') return { state, ...reasonOf(lastError.last) }
@@ -68,21 +68,21 @@ function standingOf({
   return { state: progress.isUpToDate() ? 'running' : 'catching-up' }
 }
 
-const reasonOf = (error: LastError | null): Pick<Standing, 'reason'> =>
+const reasonOf = (error: LastError | null): Pick<StateAndReason, 'reason'> =>
   error === null ? {} : { reason: error.message }
 
-/** For whoever waits for it. */
+/** Describes the state and its reason, for the errors of waiting requests. */
 export function describeStanding(version: Omit<VersionAspects, 'identity'>): string {
-  const { state, reason } = standingOf(version)
+  const { state, reason } = stateOf(version)
   return reason === undefined ? state : `${state}: ${reason}`
 }
 
-const stillStates: ReadonlySet<QueryState> = new Set(['stopped', 'failed', 'retrying', 'paused'])
+const stalledStates: ReadonlySet<QueryState> = new Set(['stopped', 'failed', 'retrying', 'paused'])
 
-/** It handles nothing, at least of one partition. */
-export const isStill = ({ state }: Pick<QueryStatus, 'state'>): boolean => stillStates.has(state)
+/** Whether the query is not processing events, in at least one partition. */
+export const isStill = ({ state }: Pick<QueryStatus, 'state'>): boolean => stalledStates.has(state)
 
-/** What people are told of a query that does not go on, with what to do. Null for one that does, or soon will. */
+/** Describes a stalled query and what to do about it. Returns null if the query is running or soon will be. */
 export function standstillOf({ name, state, reason, lag, building }: QueryStatus): {
   readonly what: string
   readonly because: string | undefined

@@ -1,60 +1,63 @@
-// The version that was built beside the one that answers takes its place.
+// Replaces the serving version of a query with the version that was built alongside it.
 import type { Clock } from '../../core/clock.ts'
 import { within } from '../../time/waiting.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { QuerySupervisor } from './query-supervisor.ts'
 
-/** Why a question that the old version had begun, and not answered in time, fails. */
+/** The failure reason for a question that the old version started but did not answer in time. */
 const replaced = 'a new version has taken its place; ask again'
 
 export interface VersionSwapInit {
   readonly clock: Clock
   readonly limits: Pick<QueryLimits, 'swapMsMax' | 'closeMsMax'>
-  /** The query is closing. */
+  /** Whether the query is closing. */
   isClosed(): boolean
 }
 
 export interface VersionSwap {
   /**
-   * The old version sees no more events, until the new one has seen all that it has; from then on new questions wait for
-   * the new one, the old one answers what it has begun, and the new read model takes the place of the old. What was read
-   * is never older than what was read before. Says whether it was done: if not, the old one goes on.
+   * Swaps the versions so that an answer is never older than an earlier one:
+   * 1. The old version stops processing events until the new one has reached its positions.
+   * 2. New questions wait for the new version, while the old one finishes those that it has started.
+   * 3. The new read model replaces the old one.
+   *
+   * Returns whether the swap happened. If it did not, the old version resumes.
    */
   swap(
     versions: { readonly old: QuerySupervisor; readonly next: QuerySupervisor },
     options: {
-      /** The old one is held: is this still to be done? */
+      /** Called once the old version is held. Returns whether the swap is still wanted. */
       isWanted(): boolean
-      /** The new one is that which serves, from now on. */
+      /** Makes the new version the serving one. */
       exchange(): void
     },
   ): Promise<boolean>
-  /** A version has moved, or the query is closing. */
+  /** Rechecks a waiting swap. Call it when a version has advanced or the query is closing. */
   maybeGoOn(): void
 }
 
 export function createVersionSwap({ clock, limits, isClosed }: VersionSwapInit): VersionSwap {
   let onMove: (() => void) | undefined
 
-  /** Waits a while until `next` has seen all that `old` has. */
-  const isAbreast = async (next: QuerySupervisor, old: QuerySupervisor): Promise<boolean> => {
-    // What the old one has seen and the store has lost, the next one never sees.
-    const isThere = (): boolean => next.isCaughtUp() && (old.isTruncated || next.isAbreastOf(old))
+  /** Waits up to `swapMsMax` for `next` to reach the positions of `old`, and returns whether it has. */
+  const waitForCatchUp = async (next: QuerySupervisor, old: QuerySupervisor): Promise<boolean> => {
+    // The new version can never reach events that the old one processed and the store then lost.
+    const hasCaughtUp = (): boolean => next.isCaughtUp() && (old.isTruncated || next.isAbreastOf(old))
     const moved = new Promise<void>(resolve => {
       onMove = () => {
-        if (isThere() || isClosed() || !next.isCaughtUp()) resolve()
+        if (hasCaughtUp() || isClosed() || !next.isCaughtUp()) resolve()
       }
       onMove()
     })
     await within(clock, limits.swapMsMax, moved)
     onMove = undefined
-    return isThere() && !isClosed()
+    return hasCaughtUp() && !isClosed()
   }
 
   return {
     async swap({ old, next }, { isWanted, exchange }) {
       await old.hold('swap')
-      if (!isWanted() || !(await isAbreast(next, old))) {
+      if (!isWanted() || !(await waitForCatchUp(next, old))) {
         old.release('swap')
         return false
       }

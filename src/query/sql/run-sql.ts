@@ -1,4 +1,4 @@
-// Reads a read model with SQL, in a process of its own: no statement, however long, holds up the node or the query.
+// Runs SQL against a read model in a child process, so that a slow statement cannot block the node or the query.
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -18,7 +18,7 @@ import {
 export interface SqlCall {
   /** The query's name, for messages. */
   readonly name: string
-  /** Its database. */
+  /** The path of the query's database. */
   readonly path: string
   readonly text: string
   readonly parameters: Readonly<Record<string, unknown>>
@@ -28,25 +28,25 @@ export interface SqlCall {
 }
 
 /**
- * Throws INVALID_ARGUMENT for what is no single SELECT and for what SQLite says of it, TIMEOUT, OVERLOADED, QUERY_FAILED
- * when there is no read model yet, or the signal's reason. A statement that is given up is ended.
+ * Runs a statement, and kills it on timeout or abort. Throws INVALID_ARGUMENT if it is not a single SELECT or SQLite
+ * rejects it, QUERY_FAILED if there is no read model yet, TIMEOUT, OVERLOADED, or the signal's reason.
  */
 export type RunSql = (call: SqlCall) => Promise<SqlAnswer>
 
 export function createSqlRunner(limits: typeof sqlLimits = sqlLimits): RunSql {
-  let underWay = 0
+  let inFlight = 0
   return async call => {
     const request = check(call, limits)
-    if (underWay >= limits.atOnceMax) {
-      throw new GlynError('OVERLOADED', `${underWay} SQL statements are under way, the most at once`)
+    if (inFlight >= limits.atOnceMax) {
+      throw new GlynError('OVERLOADED', `${inFlight} SQL statements are under way, the most at once`)
     }
-    underWay += 1
+    inFlight += 1
     try {
       const reply = await runChild(request, call)
       if (reply.type === 'answer') return reply.answer
       throw refusal(reply.message, call.text)
     } finally {
-      underWay -= 1
+      inFlight -= 1
     }
   }
 }
@@ -75,14 +75,14 @@ function check(call: SqlCall, limits: typeof sqlLimits): SqlRequest {
   return { path, text, parameters: Object.fromEntries(parameters), rows, limits }
 }
 
-/** What may be said at all. SQLite itself sees to it that nothing is written. */
+/** Checks only the kind of statement. SQLite itself enforces that nothing is written. */
 function whyRefused(text: string): string | null {
   const bare = text.replace(/^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/|;)*/, '')
-  const word = /^[a-z]+/i.exec(bare)?.[0]?.toLowerCase()
-  if (word === undefined) return `there is no statement; ${whatIsAllowed}`
-  return ['select', 'with', 'values', 'explain'].includes(word)
+  const keyword = /^[a-z]+/i.exec(bare)?.[0]?.toLowerCase()
+  if (keyword === undefined) return `there is no statement; ${whatIsAllowed}`
+  return ['select', 'with', 'values', 'explain'].includes(keyword)
     ? null
-    : `${word} is not for read models: their query alone writes them; ${whatIsAllowed}`
+    : `${keyword} is not for read models: their query alone writes them; ${whatIsAllowed}`
 }
 
 const script = fileURLToPath(entryPointUrl('query/sql/sql-child'))
@@ -90,49 +90,49 @@ const script = fileURLToPath(entryPointUrl('query/sql/sql-child'))
 function runChild(request: SqlRequest, { timeoutMs, signal, text }: SqlCall): Promise<SqlReply> {
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted()
-    // What the process preloads, and what it was started with, is not for this one.
+    // The child must not inherit the preloads and options of this process.
     const { NODE_OPTIONS: _, ...env } = process.env
     const child = spawn(process.execPath, [script], { stdio: 'pipe', env })
     let output = ''
-    let complaints = ''
+    let stderr = ''
     child.stdout.setEncoding('utf8').on('data', chunk => (output += chunk))
     child.stderr.setEncoding('utf8').on('data', chunk => {
-      if (complaints.length < complaintCharactersMax) complaints += chunk
+      if (stderr.length < stderrCharactersMax) stderr += chunk
     })
-    const giveUp = (why: unknown): void => {
+    const abort = (why: unknown): void => {
       child.kill('SIGKILL')
       reject(why)
     }
     const cancelDeadline = startTimer(timeoutMs, () => {
-      const late = `the statement did not end within ${timeoutMs} ms, and was ended: ${inShort(text)}`
-      giveUp(new GlynError('TIMEOUT', late))
+      const late = `the statement did not end within ${timeoutMs} ms, and was ended: ${abbreviate(text)}`
+      abort(new GlynError('TIMEOUT', late))
     })
-    const onAbort = (): void => giveUp(signal?.reason)
+    const onAbort = (): void => abort(signal?.reason)
     signal?.addEventListener('abort', onAbort, { once: true })
-    child.on('error', error => giveUp(failure(error.message)))
-    // It may end without having read anything.
-    child.stdin.on('error', error => (complaints ||= error.message))
+    child.on('error', error => abort(failure(error.message)))
+    // The child may exit before it has read its input.
+    child.stdin.on('error', error => (stderr ||= error.message))
     child.on('close', (code, killedBy) => {
       cancelDeadline()
       signal?.removeEventListener('abort', onAbort)
       const overMemory = tooMuchMemory(request.limits)
       if (code === 0) resolve(JSON.parse(output) as SqlReply)
-      else if (complaints.includes(overMemory)) resolve({ type: 'refused', message: overMemory })
-      else reject(failure(complaints.trim() || `it ended with ${code ?? killedBy}`))
+      else if (stderr.includes(overMemory)) resolve({ type: 'refused', message: overMemory })
+      else reject(failure(stderr.trim() || `it ended with ${code ?? killedBy}`))
     })
     child.stdin.end(JSON.stringify(request))
   })
 }
 
-const complaintCharactersMax = 10_000
+const stderrCharactersMax = 10_000
 const statementShownMax = 200
 
 const refusal = (why: string, text: string): GlynError =>
-  new GlynError('INVALID_ARGUMENT', `sql: ${why}${text.trim() === '' ? '' : `; in: ${inShort(text)}`}`)
+  new GlynError('INVALID_ARGUMENT', `sql: ${why}${text.trim() === '' ? '' : `; in: ${abbreviate(text)}`}`)
 
 const failure = (why: string): GlynError => new GlynError('QUERY_FAILED', `sql: its process failed: ${why}`)
 
-const inShort = (text: string): string => {
+const abbreviate = (text: string): string => {
   const line = text.trim().replaceAll(/\s+/g, ' ')
   return line.length > statementShownMax ? `${line.slice(0, statementShownMax)}…` : line
 }

@@ -1,4 +1,5 @@
-// A process that runs one SELECT on one read model, and ends: a statement of SQLite can be ended in no other way.
+// A child process that runs one SELECT on one read model and exits. Killing the process is the only way to cancel the
+// statement.
 import { text as readAll } from 'node:stream/consumers'
 import { Worker } from 'node:worker_threads'
 import Sqlite, { type Database } from 'better-sqlite3'
@@ -54,7 +55,7 @@ function select(
   let bytes = 0
   for (const values of statement.raw().iterate(bound)) {
     if (rows.length >= rowsMax || bytes >= bytesMax) return { columns, rows, truncated: true }
-    const row = Object.fromEntries(columns.map((name, place) => [name, show(values[place])]))
+    const row = Object.fromEntries(columns.map((name, index) => [name, show(values[index])]))
     const rowBytes = Buffer.byteLength(JSON.stringify(row))
     if (rowBytes > bytesMax) {
       throw new RangeError(

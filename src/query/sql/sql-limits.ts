@@ -1,30 +1,30 @@
-// The bounds of reading a read model with SQL, and what goes to and fro.
+// The limits of SQL statements on read models, and the messages exchanged with the child process.
 
 export const sqlLimits = {
-  /** Rows of one answer, when nobody says how many. */
+  /** The default number of rows in a result. */
   rowsDefault: 1000,
   rowsMax: 100_000,
-  /** An answer ends with the row that reaches this size, as JSON; a row that is larger by itself is refused. */
+  /** A result ends with the row that reaches this size as JSON. A single row that is larger is rejected. */
   bytesMax: 8 * 1024 * 1024,
-  /** What the process of a statement may take, beyond what it has when it begins. */
+  /** How much the memory of the child process may grow after it has started. */
   heapBytesMax: 256 * 1024 * 1024,
   statementCharactersMax: 100_000,
   timeoutMs: 10_000,
-  /** Statements at once, per node. */
+  /** The maximum number of concurrent statements per node. */
   atOnceMax: 4,
-  /** For a lock that a checkpoint of the write-ahead log holds. */
+  /** How long to wait for a lock that a checkpoint of the write-ahead log holds. */
   busyMs: 2000,
 }
 
-/** A value as JSON has it: an integer beyond 2^53 is its text, a blob is `{ base64 }`, an infinite number is its text. */
+/** A SQL value in JSON. Integers beyond 2^53 and infinite numbers become strings, and a blob becomes `{ base64 }`. */
 export type SqlValue = string | number | null | { readonly base64: string }
 
-/** The rows of a select. */
+/** The result of a SELECT. */
 export interface SqlAnswer {
-  /** As the statement names them; a name that comes twice gets a number, `id`, `id_2`. */
+  /** The column names from the statement. A duplicate name gets a suffix: `id`, `id_2`. */
   readonly columns: readonly string[]
   readonly rows: readonly Readonly<Record<string, SqlValue>>[]
-  /** There are more rows than were asked for, or than an answer holds. */
+  /** Whether rows were omitted because of the row limit or the size limit. */
   readonly truncated: boolean
 }
 
@@ -38,10 +38,10 @@ export interface SqlRequest {
   readonly limits: typeof sqlLimits
 }
 
-/** What the thread that watches the memory of a statement is told. */
+/** The input of the thread that monitors the memory of a statement. */
 export interface MemoryWatch {
   readonly bytesMax: number
-  /** Written to stderr before the process is ended. */
+  /** The message that is written to stderr before the process is killed. */
   readonly complaint: string
 }
 
@@ -50,7 +50,7 @@ export const tooMuchMemory = ({ heapBytesMax }: typeof sqlLimits): string =>
 
 export type SqlReply =
   | { readonly type: 'answer'; readonly answer: SqlAnswer }
-  /** What is wrong with the statement. */
+  /** The statement was rejected for this reason. */
   | { readonly type: 'refused'; readonly message: string }
 
 export const whatIsAllowed = 'allowed: one select (or with … select, values, explain)'

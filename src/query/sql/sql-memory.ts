@@ -1,16 +1,16 @@
-// A thread beside a statement of SQLite, which holds the main thread of its process: ends the process when that takes too much memory.
-// SQLite has a limit of its own, but better-sqlite3 is built without the counting that it needs.
+// A thread that kills the process if a statement, which blocks the main thread, uses too much memory. SQLite has its
+// own limit, but better-sqlite3 is built without the memory accounting that the limit needs.
 import { writeSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import type { MemoryWatch } from './sql-limits.ts'
 
-const lookMs = 10
+const pollIntervalMs = 10
 const stderr = 2
 
 const { bytesMax, complaint } = workerData as MemoryWatch
 setInterval(() => {
   if (process.memoryUsage.rss() <= bytesMax) return
   writeSync(stderr, complaint)
-  // From here, exit() would only end this thread.
+  // In a worker, exit() would end only this thread.
   process.kill(process.pid, 'SIGKILL')
-}, lookMs)
+}, pollIntervalMs)

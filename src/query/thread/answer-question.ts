@@ -1,4 +1,4 @@
-// A question of the plugin meets its parameters: checked, answered, and nothing written.
+// Validates the parameters of a question and runs the plugin's answer function read-only.
 import { GlynError } from '../../core/errors.ts'
 import { toJsonSchema } from '../../core/json-schema.ts'
 import { schemaIssues } from '../../core/schema-issues.ts'
@@ -6,9 +6,9 @@ import type { NormalQuery, QueryQuestion } from '../define-query.ts'
 import type { ReadModel } from './read-model.ts'
 
 /**
- * The answer as JSON. Throws INVALID_ARGUMENT with `details.issues` for parameters that do not fit the question's schema,
- * else what the answer throws. What it does after it has returned a promise is not guarded; there is nothing to wait for
- * in SQLite.
+ * Returns the answer as JSON. Throws INVALID_ARGUMENT with `details.issues` if the parameters do not match the schema,
+ * and rethrows errors of the answer function. The read-only guard covers only the synchronous part of that function,
+ * since SQLite calls need no awaiting.
  */
 export async function answerQuestion(
   { query, model }: { readonly query: NormalQuery; model(): ReadModel | undefined },
@@ -29,14 +29,14 @@ export async function answerQuestion(
     }
     checked = result.value
   }
-  // Not before: the read model may have been opened anew while the schema was waited for.
+  // Get the read model only now, because it may have been reopened during validation.
   const open = model()
   if (open === undefined) throw new Error('the read model is closed')
   const answer = typeof found === 'function' ? found : found.answer.bind(found)
   return JSON.stringify(await open.readOnly(() => answer(open.db, checked as never))) ?? 'null'
 }
 
-/** What can be asked, as text that can go to another thread. */
+/** Describes the questions of a query as plain data that can be sent to another thread. */
 export const describeQuestions = ({ definition }: NormalQuery): readonly QueryQuestion[] =>
   Object.entries(definition?.answer ?? {}).map(([question, found]) => {
     const schema = typeof found === 'function' ? undefined : toJsonSchema(found.parameters)

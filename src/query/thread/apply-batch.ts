@@ -1,4 +1,5 @@
-// One batch of one partition meets a query: its events, grouped by aggregate, handled in order, and the checkpoint.
+// Applies a batch from one partition to a query: groups the events by aggregate, handles them in order, and writes the
+// checkpoint.
 import { InvariantError } from '../../core/assert.ts'
 import { passesFilter } from '../../core/event-filter.ts'
 import { type Forgotten, forgottenEventType } from '../../core/system-types.ts'
@@ -12,16 +13,18 @@ export interface Run {
   readonly query: NormalQuery
   readonly model: ReadModel
   readonly budget: Budget
-  /** Entries that may be parked. */
+  /** The maximum number of parked and held entries. */
   readonly parkedMax: number
   /** ISO 8601. */
   time(): string
 }
 
 /**
- * Full form: everything that succeeds before the first failure or the end of the budget is committed with its
- * checkpoint in one transaction; what failed is rolled back to before its entry. What belongs behind a parked entry is
- * held back in the same transaction. Function form: see {@link applyCalls}. Throws nothing that the plugin throws.
+ * Applies a batch, and returns the plugin's errors instead of throwing them.
+ *
+ * For the full form, everything before the first failure or the end of the time budget commits in one transaction with
+ * the checkpoint. A failed entry is rolled back. Entries behind a parked entry are held in the same transaction. For
+ * the function form, see {@link applyCalls}.
  */
 export async function applyBatch(run: Run, batch: Batch): Promise<Applied> {
   const { definition, call } = run.query
@@ -41,14 +44,17 @@ function applyInTransaction(run: FullRun, batch: Batch): Applied {
 }
 
 export interface AppliedInTurn {
-  /** Where the query stands now, in the partitions where it has moved. */
+  /** The new checkpoints of the partitions that advanced. */
   readonly reached: ReadonlyMap<number, number>
   readonly failure: BatchFailure | null
-  /** The partition whose turn it was at the end. */
+  /** The partition of the last batch that was attempted. */
   readonly lastPartition: number
 }
 
-/** Batches of several partitions, one after the other and in one transaction. What {@link applyBatch} says holds for all of them together. */
+/**
+ * Applies batches from several partitions in sequence, in one transaction. The guarantees of {@link applyBatch} hold
+ * for the whole sequence.
+ */
 export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInTurn {
   const { model, budget } = run
   const { db, transaction } = model
@@ -62,9 +68,9 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
       const { partition, throughIndex } = batch
       lastPartition = partition
       const start = reached.get(partition) ?? model.positions.get(partition) ?? 0
-      const met = meetBatch(run, batch, { start, untilMs })
+      const met = applyGroups(run, batch, { start, untilMs })
       failure = met.failure
-      // Some errors of SQLite end the transaction by themselves: then nothing of it is left.
+      // Some SQLite errors roll back the whole transaction automatically.
       if (!db.open || !db.inTransaction) {
         if (db.open) model.parked.refresh()
         return { reached: new Map(), failure: failure ?? lostTransaction(), lastPartition }
@@ -84,8 +90,8 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
   return { reached, failure, lastPartition }
 }
 
-/** In the transaction of the caller, who looks whether it is still there. */
-function meetBatch(
+/** Runs in the caller's transaction. The caller must check afterwards that the transaction is still open. */
+function applyGroups(
   run: FullRun,
   batch: Batch,
   { start, untilMs }: { readonly start: number; readonly untilMs: number },
@@ -95,19 +101,20 @@ function meetBatch(
   let index = start
   let failure: Applied['failure'] = null
   for (const group of groups) {
-    const met = meetGroup(run, group)
+    const met = applyGroup(run, group)
     failure = met.failure
     if (!model.db.open || !model.db.inTransaction) return { index: start, failure }
     index = met.lastIndex
     if (failure !== null || budget.now() > untilMs) break
   }
-  // After what this batch itself has put aside: a node whose log is ahead of its keys could still open it.
+  // Erase last, to cover entries that this batch has held: a node whose log is ahead of its keys could still decrypt
+  // them.
   forgetParked(model, batch)
   const isWhole = failure === null && (groups.length === 0 || index === groups.at(-1)?.lastIndex)
   return { index: isWhole ? batch.throughIndex : index, failure }
 }
 
-/** What is parked is a copy: it is forgotten with what it was copied from, whatever the filter lets through. */
+/** Parked entries are copies of events, so they are erased with the originals, regardless of the query's filter. */
 function forgetParked({ parked }: ReadModel, { events }: Batch): void {
   const { failed, held } = parked.counts()
   if (failed + held === 0) return
@@ -117,31 +124,31 @@ function forgetParked({ parked }: ReadModel, { events }: Batch): void {
 }
 
 /**
- * `lastIndex`: through where the query is done. After a failure that is just before the entry that failed, whatever lies
- * there (entries that the filter keeps out, for one): the next entry is the one that failed, and it alone may be parked.
+ * `lastIndex` is the index up to which the query is done. After a failure it is the index just before the failed entry,
+ * even if the filter excludes the entry there. The next entry is then the failed one, so only that entry can be parked.
  */
-interface Met {
+interface GroupResult {
   readonly lastIndex: number
   readonly failure: BatchFailure | null
 }
 
-const failedAt = ({ lastIndex }: EventGroup, failure: BatchFailure): Met => ({
+const failedAt = ({ lastIndex }: EventGroup, failure: BatchFailure): GroupResult => ({
   lastIndex: lastIndex - 1,
   failure,
 })
 
-/** A group that fails is met again entry by entry: what fails in the end is one entry, and those before it are kept. */
-function meetGroup(run: FullRun, group: EventGroup): Met {
+/** If a group fails, it is applied again entry by entry. This isolates the failing entry and keeps those before it. */
+function applyGroup(run: FullRun, group: EventGroup): GroupResult {
   const { parked, db } = run.model
   if (run.query.afterParked === 'hold' && parked.isHeld(group.aggregate)) return hold(run, group)
-  const failure = meet(run, group)
+  const failure = handleInSavepoint(run, group)
   if (failure === null) return { lastIndex: group.lastIndex, failure: null }
   const entries = entriesOf(group)
   if (entries.length === 1 || !db.open || !db.inTransaction) return failedAt(group, failure)
-  return inOrder(entries, entry => meet(run, entry))
+  return inOrder(entries, entry => handleInSavepoint(run, entry))
 }
 
-function meet(run: FullRun, group: EventGroup): BatchFailure | null {
+function handleInSavepoint(run: FullRun, group: EventGroup): BatchFailure | null {
   const { transaction, db } = run.model
   transaction.beginGroup()
   try {
@@ -154,14 +161,17 @@ function meet(run: FullRun, group: EventGroup): BatchFailure | null {
   return null
 }
 
-const hold = (run: FullRun, group: EventGroup): Met =>
+const hold = (run: FullRun, group: EventGroup): GroupResult =>
   inOrder(entriesOf(group), entry => {
-    if (isFull(run)) return fullOf(run)
+    if (isFull(run)) return parkedLimitFailure(run)
     run.model.parked.add(placeOf(entry), { events: entry.events, time: run.time() })
     return null
   })
 
-function inOrder(entries: readonly EventGroup[], each: (entry: EventGroup) => BatchFailure | null): Met {
+function inOrder(
+  entries: readonly EventGroup[],
+  each: (entry: EventGroup) => BatchFailure | null,
+): GroupResult {
   let lastIndex = 0
   for (const entry of entries) {
     const failure = each(entry)
@@ -172,8 +182,8 @@ function inOrder(entries: readonly EventGroup[], each: (entry: EventGroup) => Ba
 }
 
 /**
- * Puts the batch, one entry that failed, aside, and passes over it in the same transaction. Null when that is done.
- * Function form: never.
+ * Parks a batch that consists of one failed entry, and advances the checkpoint past it in the same transaction. Returns
+ * null on success. Must not be called for the function form.
  */
 export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFailure | null {
   const { model, query } = run
@@ -184,7 +194,7 @@ export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFail
     transaction.begin()
     for (const group of groupsFor(definition, batch)) {
       for (const entry of entriesOf(group)) {
-        if (isFull(run)) throw fullOf(run).error
+        if (isFull(run)) throw parkedLimitFailure(run).error
         parked.add(placeOf(entry), { events: entry.events, time: why.time }, why)
       }
     }
@@ -203,7 +213,7 @@ const isFull = ({ model, parkedMax }: Run): boolean => {
   return failed + held >= parkedMax
 }
 
-function fullOf({ query, parkedMax }: Run): BatchFailure {
+function parkedLimitFailure({ query, parkedMax }: Run): BatchFailure {
   const text =
     `${parkedMax} entries are parked, the most that is kept, and the next one waits; ` +
     `see \`glyn-node queries parked ${query.name}\`, then retry or drop them`
@@ -215,7 +225,10 @@ const lostTransaction = (): BatchFailure => ({
   by: 'read-model',
 })
 
-/** Calls the handler with the events of one aggregate. Throws what it throws, and for what it must not do. */
+/**
+ * Calls the handler with the events of one aggregate. Rethrows its errors, and throws if it returns a promise or ends
+ * the transaction.
+ */
 export function callHandle(
   run: Pick<Run, 'query' | 'model'>,
   group: Pick<EventGroup, 'aggregate' | 'events'>,
@@ -223,7 +236,7 @@ export function callHandle(
   const { model, query } = run
   const result: unknown = query.definition?.handle(group.aggregate.id, group.events, { db: model.db })
   if (typeof result === 'object' && result !== null && 'then' in result) {
-    // Its outcome is nobody's any more; the query fails for having returned it.
+    // Prevent an unhandled rejection. The query fails anyway for returning a promise.
     Promise.resolve(result).catch(() => undefined)
     throw new Error(`query ${query.name}: handle returned a promise; it must be synchronous`)
   }
@@ -232,20 +245,20 @@ export function callHandle(
   }
 }
 
-/** What the query is for, by aggregate. */
+/** Returns the events that pass the query's filter, grouped by aggregate. */
 const groupsFor = ({ filter }: AnyQuery, { events, renamed }: Batch): readonly EventGroup[] =>
   groupByAggregate(
     filter === undefined ? events : events.filter(event => passesFilter(filter, event, renamed)),
   )
 
-// The function form meets a batch: one call after the other, each awaited, and checkpoints behind them.
+// The following code applies a batch to the function form: sequential awaited calls, followed by checkpoints.
 
-/** What it has seen since its last checkpoint was made within this time, or in one call. */
+/** The work since the last checkpoint is limited to this time, or to one call. */
 const checkpointMs = 10
 
 /**
- * The checkpoint follows each call that takes time, and the calls of some milliseconds where they take none. Throws nothing
- * that the function throws.
+ * Writes the checkpoint after each slow call, and every few milliseconds if calls are fast. Returns the function's
+ * errors instead of throwing them.
  */
 async function applyCalls(
   run: { readonly call: AnyQueryFunction; readonly model: ReadModel; readonly budget: Budget },
@@ -270,7 +283,7 @@ async function applyCalls(
     let done = 0
     for (const { aggregate, events, lastIndex } of groups) {
       const result = call(aggregate.id, events)
-      // To wait for nothing costs as much as a quick call.
+      // A needless await costs as much as a fast call.
       if (result !== undefined) await result
       done += 1
       index = lastIndex

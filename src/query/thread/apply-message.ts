@@ -1,16 +1,16 @@
-// Hands one message to `onMessage` in a transaction of its own. There is no checkpoint; what was given is remembered for a
-// while, because a node that restarts is told again by its neighbours what they published some seconds ago.
+// Passes one message to `onMessage` in its own transaction. Messages have no checkpoint. Recent message ids are stored
+// for deduplication, because peers resend the last few seconds of messages to a node that restarts.
 import type { Database, Statement } from 'better-sqlite3'
 import type { QueryMessage } from '../../core/query-message.ts'
 import type { AnyQuery } from '../define-query.ts'
 import type { ReadModel } from './read-model.ts'
 
-/** Messages remembered: far more than come within the ten seconds for which gossip repeats them. */
+/** The number of message ids to keep. It is far more than arrive in the ten seconds for which gossip repeats them. */
 const rememberedMax = 10_000
 
 export type AppliedMessage = 'handled' | 'repeated' | { readonly error: unknown }
 
-/** What the plugin throws is in the answer; then the read model is as it was before. */
+/** Returns the plugin's error instead of throwing it. The plugin's writes are then rolled back. */
 export function applyMessage(
   { definition, model }: { readonly definition: AnyQuery; readonly model: ReadModel },
   message: QueryMessage,
@@ -18,7 +18,7 @@ export function applyMessage(
   const { db, transaction } = model
   const key = `${message.publisher}/${message.id}`
   try {
-    const { remember, forget } = memoryOf(db)
+    const { remember, forget } = dedupStatementsOf(db)
     transaction.begin()
     const { changes, lastInsertRowid } = remember.run(key)
     if (changes === 0) {
@@ -28,7 +28,7 @@ export function applyMessage(
     forget.run(Number(lastInsertRowid) - rememberedMax)
     const result: unknown = definition.onMessage?.(message, { db })
     if (typeof result === 'object' && result !== null && 'then' in result) {
-      // Its outcome is nobody's any more; the message fails for having returned it.
+      // Prevent an unhandled rejection. The message fails anyway, because the handler returned a promise.
       Promise.resolve(result).catch(() => undefined)
       throw new Error('onMessage returned a promise; it must be synchronous')
     }
@@ -41,35 +41,35 @@ export function applyMessage(
   }
 }
 
-/** One that failed is not given again either. Returns what is wrong with the database, if that is why. */
+/** Records a failed message so that it is not redelivered. Returns the database error if that fails too. */
 function rememberFailed(db: Database, key: string): unknown {
   try {
-    memories.get(db)?.remember.run(key)
+    dedupStatements.get(db)?.remember.run(key)
     return undefined
   } catch (error) {
     return error
   }
 }
 
-interface Memory {
+interface DedupStatements {
   readonly remember: Statement<[string]>
   readonly forget: Statement<[number]>
 }
 
-const memories = new WeakMap<Database, Memory>()
+const dedupStatements = new WeakMap<Database, DedupStatements>()
 
-/** The table comes with the first message, outside of its transaction: it stays when that is rolled back. */
-function memoryOf(db: Database): Memory {
-  const known = memories.get(db)
+/** Creates the table on the first message, outside that message's transaction, so that it survives a rollback. */
+function dedupStatementsOf(db: Database): DedupStatements {
+  const known = dedupStatements.get(db)
   if (known !== undefined) return known
   db.exec(`
     create table if not exists glyn_message
       (place integer primary key autoincrement, message text not null unique) strict;
   `)
-  const memory = {
+  const statements = {
     remember: db.prepare<[string]>('insert or ignore into glyn_message (message) values (?)'),
     forget: db.prepare<[number]>('delete from glyn_message where place <= ?'),
   }
-  memories.set(db, memory)
-  return memory
+  dedupStatements.set(db, statements)
+  return statements
 }

@@ -1,18 +1,18 @@
-// How many events a query reads at once: many small ones, or few large ones, so that what it holds in memory is bounded.
+// Adapts the number of events per read to their size, so that a query's memory use stays bounded.
 import type { StoredEvent } from '../../core/record.ts'
 
 export interface BatchSize {
-  /** Events to read next. */
+  /** The number of events to read next. */
   limit(): number
-  /** These were read. */
+  /** Adjusts the limit to the size of the events that were just read. */
   learn(events: readonly StoredEvent[]): void
 }
 
-/** Of data and metadata, about; more only when one entry is larger. */
+/** The target size of a batch's data and metadata. Only a single large entry exceeds it. */
 const bytesWanted = 1024 * 1024
-/** Before it is known how large they are. */
+/** The limit until the size of the events is known. */
 const firstEvents = 200
-/** What an event costs beside its data and metadata, about. */
+/** The approximate overhead of an event, apart from its data and metadata. */
 const eventBytes = 200
 
 export function createBatchSize({ eventsMax }: { readonly eventsMax: number }): BatchSize {
@@ -24,7 +24,7 @@ export function createBatchSize({ eventsMax }: { readonly eventsMax: number }): 
       let bytes = 0
       for (const { data, metadata } of events) bytes += eventBytes + data.length + metadata.length
       const fitting = Math.floor((bytesWanted * events.length) / bytes)
-      // It may double, and is cut at once.
+      // The limit at most doubles per read, but shrinks immediately.
       limit = Math.max(1, Math.min(eventsMax, fitting, 2 * limit))
     },
   }

@@ -1,4 +1,4 @@
-// One batch of one partition, and how it went.
+// A batch of events from one partition, and the result of applying it.
 import type { EventEnvelope } from '../../core/event.ts'
 import type { RenamedTypes } from '../../core/event-filter.ts'
 import { type EntryRef, entryRefOf } from '../../core/record.ts'
@@ -7,15 +7,15 @@ import { isReadModelFailure } from './read-model.ts'
 export interface Batch {
   readonly partition: number
   readonly events: readonly EventEnvelope[]
-  /** Where the query stands when all of the batch is handled. */
+  /** The checkpoint after the whole batch is handled. */
   readonly throughIndex: number
-  /** Types of events that the filter of the query may know by a former name. */
+  /** Renamed event types, which the query's filter may list under a former name. */
   readonly renamed?: RenamedTypes | undefined
-  /** The last entry that was read, where the source may lose entries. */
+  /** The last entry that was read. Present only if the source can lose entries. */
   readonly last?: EntryRef | undefined
 }
 
-/** The entry at this index, where the source may lose entries and it is known. */
+/** Returns a reference to the entry at this index, if the source can lose entries and the entry is known. */
 export function entryOf({ events, last }: Batch, index: number): EntryRef | undefined {
   if (last === undefined || last.index === index) return last
   const event = events.findLast(({ position }) => position.index === index)
@@ -26,20 +26,20 @@ export function entryOf({ events, last }: Batch, index: number): EntryRef | unde
 }
 
 export interface Applied {
-  /** Where the query stands now. Less than `throughIndex` after a failure, or when the time was up. */
+  /** The new checkpoint. It is below `throughIndex` after a failure, or if the time budget ran out. */
   readonly index: number
   readonly failure: BatchFailure | null
 }
 
 export interface BatchFailure {
   readonly error: unknown
-  /** `read-model`: the events are not to blame; it is tried again, whatever `onError` says. */
+  /** `read-model` means that the events are not the cause, so the batch is retried regardless of `onError`. */
   readonly by: 'handler' | 'read-model'
 }
 
 export interface Budget {
   now(): number
-  /** No further aggregate is begun after so many milliseconds. */
+  /** No further aggregate is started after this many milliseconds. */
   readonly batchMs: number
 }
 
@@ -48,10 +48,10 @@ export const failureOf = (error: unknown): BatchFailure => ({
   by: isReadModelFailure(error) ? 'read-model' : 'handler',
 })
 
-/** Links of a span. */
+/** The maximum number of links in a span. */
 const traceparentsMax = 32
 
-/** Of traces that its events belong to, through this index. */
+/** Returns the distinct trace parents of the batch's events, up to this index. */
 export function traceparentsOf({ events }: Batch, index: number): readonly string[] {
   const found = new Set<string>()
   for (const { position, metadata } of events) {
@@ -61,7 +61,7 @@ export function traceparentsOf({ events }: Batch, index: number): readonly strin
   return [...found]
 }
 
-/** What of a batch was handled when the query stands at `index`. */
+/** Returns the number of events up to `index`, and the time of the last of them. */
 export function handledOf({ events }: Batch, index: number): { events: number; timeMs: number | null } {
   const isWhole = (events.at(-1)?.position.index ?? 0) <= index
   const count = isWhole ? events.length : events.findLastIndex(({ position }) => position.index <= index) + 1

@@ -1,47 +1,47 @@
-// Handlers prepare the same few statements for every aggregate: they are kept, and cost their compilation once.
+// Caches prepared statements, because handlers prepare the same few statements for every aggregate.
 import type { Database, Statement } from 'better-sqlite3'
 import { LRUCache } from 'lru-cache'
 import { uninterrupted } from '../../plugin/end-thread.ts'
 
-/** Statements kept per read model. */
+/** The maximum number of cached statements per read model. */
 const statementsMax = 200
 
 /**
- * Lets `db.prepare` give the same statement again for the same text. One that was changed by a call of its own (`pluck`,
- * `bind`, …), or that somebody is iterating over, is not given to others.
+ * Makes `db.prepare` return the same statement for the same SQL text. A statement is not reused after a call that
+ * modifies it (`pluck`, `bind`, …), or while it is being iterated.
  */
 export function cachePrepare(db: Database): void {
-  const kept = new LRUCache<string, Statement>({ max: statementsMax })
+  const cache = new LRUCache<string, Statement>({ max: statementsMax })
   const prepare = db.prepare.bind(db)
   const defaultSafeIntegers = db.defaultSafeIntegers.bind(db)
 
-  const keep = (source: string): Statement => {
+  const prepareAndCache = (source: string): Statement => {
     const statement = prepare(source)
     for (const name of ['pluck', 'raw', 'expand', 'bind', 'safeIntegers'] as const) {
       const change = (statement[name] as (...values: unknown[]) => unknown).bind(statement)
       Object.defineProperty(statement, name, {
         value: (...values: unknown[]) => {
-          if (kept.peek(source) === statement) kept.delete(source)
+          if (cache.peek(source) === statement) cache.delete(source)
           if (name === 'expand') guardRows(statement)
           return change(...values)
         },
       })
     }
-    kept.set(source, statement)
+    cache.set(source, statement)
     return statement
   }
 
   db.prepare = ((source: string) => {
-    const known = kept.get(source)
-    return known === undefined || known.busy ? keep(source) : known
+    const known = cache.get(source)
+    return known === undefined || known.busy ? prepareAndCache(source) : known
   }) as Database['prepare']
   db.defaultSafeIntegers = (toggle = true) => {
-    kept.clear()
+    cache.clear()
     return defaultSafeIntegers(toggle)
   }
 }
 
-/** Its thread must not be ended while an expanded row is made: see end-thread.ts. */
+/** The thread must not be terminated while an expanded row is being built. See end-thread.ts. */
 function guardRows(statement: Statement): void {
   const { get, all, iterate } = Object.getPrototypeOf(statement) as Statement
   const guarded: Pick<Statement, 'get' | 'all' | 'iterate'> = {

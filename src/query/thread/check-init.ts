@@ -1,13 +1,14 @@
-// The `init` of a query runs each time its code is loaded, and from the second time on it finds its own tables, with what was counted so far. One that
-// works on an empty database only is found before it makes a read model, and not at the next start of the node.
+// Checks that the `init` of a query is idempotent. It runs on every load, and from the second time on it finds its own
+// tables and data. An `init` that works only on an empty database is detected before it creates a read model, rather
+// than at the next start of the node.
 import Sqlite, { type Database } from 'better-sqlite3'
 
-/** Whoever fills in more is not made to do it again. */
+/** An `init` that writes more rows than this is not run a second time. */
 const rowsMax = 10_000
 
-/** Throws what `init` throws, and an Error that says what to write. Touches no read model: it has a database of its own. */
+/** Runs `init` on a scratch database. Rethrows its errors, and throws an Error with advice if it is not idempotent. */
 export function checkInit(init: (db: Database) => void): void {
-  // A temporary file, whose size is no memory of this thread.
+  // An empty path opens a temporary file, which does not count against this thread's memory.
   const db = new Sqlite('')
   try {
     init(db)
@@ -33,7 +34,9 @@ export function checkInit(init: (db: Database) => void): void {
 
 const mark = 'glyn_mark'
 
-/** A table that has lost a column which `init` does not know was dropped in between. */
+/**
+ * Adds a marker column to every table and runs `init` again. A table that loses the marker was dropped and recreated.
+ */
 function findDropped(db: Database, init: (db: Database) => void): string | undefined {
   const tables = db
     .prepare<[], string>(
@@ -45,7 +48,7 @@ function findDropped(db: Database, init: (db: Database) => void): string | undef
   try {
     init(db)
   } catch {
-    // It may insert rows by the number of their columns. Tables are made before that.
+    // The marker can break an insert without a column list. Tables are created before that, so the check still works.
   }
   const hasMark = db.prepare(`select 1 from pragma_table_info(?) where name = '${mark}'`)
   const isThere = db.prepare(`select 1 from pragma_table_info(?)`)

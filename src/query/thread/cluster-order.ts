@@ -1,39 +1,40 @@
-// What a query with `order: 'cluster'` reads next: see `core/event-order.ts`. Its places in the partitions say all about where it is.
+// Decides what a query with `order: 'cluster'` reads next (see `core/event-order.ts`). The query's partition
+// checkpoints fully determine its position in the global order.
 import { cutsPartition, type Reach } from '../../core/event-order.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { createEventTurns } from '../../store/event-turns.ts'
 import type { Batch } from './batch.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
 
-/** Batches in one transaction: the turns of an order are short. */
+/** The maximum number of batches in one transaction. Each partition's turn in the global order is short. */
 export const turnsMax = 256
 
 export interface ClusterOrder {
   /**
-   * The partition whose turn it is, and through which index. Undefined: there is no further cut yet, or all wait for a partition that failed,
-   * or whose entries have not come here. Rejects with what `readCuts` does.
+   * Returns the next partition and the index up to which to read it. Returns undefined if there is no further cut yet,
+   * if a partition has failed, or if the next entries have not reached this node. Rejects if `readCuts` does.
    */
   next(): Promise<Reach | undefined>
-  /** Nothing is next because it waits in the middle of a cut, or for the first one. */
+  /** Whether `next` found nothing because the query is waiting in the middle of a cut, or for the first cut. */
   readonly isEarly: boolean
-  /** Where the query will stand when what was gathered is handled. */
+  /** The checkpoint that the query will have once the gathered batches are handled. */
   positionOf(partition: number): number
-  /** This batch and those that follow, to be handled together. `settle` follows. */
+  /** Returns this batch and the following ones, to be handled together. The caller must call `settle` afterwards. */
   gather(first: Batch): Promise<readonly Batch[]>
-  /** They were handled, or some of them. */
+  /** Call this after all or some of the gathered batches were handled. */
   settle(batches: readonly Batch[]): void
-  /** The query stands elsewhere now. */
+  /** Discards the cached state, because the query's checkpoints have changed. */
   forget(): void
 }
 
 export function createClusterOrder(init: {
-  /** Where the query stands. */
+  /** The query's checkpoint in a partition. */
   positionOf(partition: number): number
   readonly partitions: () => Pick<RunnerPartitions, 'headOf' | 'isDue' | 'isResting' | 'limitOf'>
-  /** After this index of partition 1. */
+  /** Reads the cuts after this index of partition 1. */
   readCuts(afterIndex: number): Promise<EventPage>
   read(reach: Reach, limit: number): Promise<Batch>
-  /** Gathered at most, about. */
+  /** The approximate maximum number of events to gather. */
   eventsMax(): number
 }): ClusterOrder {
   const { partitions } = init
@@ -43,7 +44,7 @@ export function createClusterOrder(init: {
   const positionOf = (partition: number): number => ahead.get(partition) ?? init.positionOf(partition)
   const turns = createEventTurns({
     positionOf,
-    // The host is not asked for what is not there.
+    // Avoid a request to the host if the partition has no new entries.
     readCuts: async afterIndex =>
       partitions().headOf(cutsPartition) <= afterIndex
         ? { events: [], throughIndex: afterIndex }
@@ -82,12 +83,12 @@ export function createClusterOrder(init: {
         while (events < init.eventsMax() && batches.length < turnsMax) {
           const reach = await next()
           const limit = reach === undefined ? 0 : partitions().limitOf(reach[0])
-          // One that is taken in small steps is handled by itself.
+          // A partition that is limited to one entry per batch gets its own transaction.
           if (reach === undefined || limit === 1) break
           take(await init.read(reach, limit))
         }
       } catch {
-        // What cannot be read now is the first one next time, and fails by itself.
+        // The batch that could not be read comes first next time, and its failure is reported then.
       }
       return batches
     },

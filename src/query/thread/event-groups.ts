@@ -1,4 +1,4 @@
-// The events of a batch as a handler gets them: neighbours of one aggregate together.
+// Groups the events of a batch as a handler receives them: consecutive events of one aggregate together.
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import type { Position } from '../../core/position.ts'
@@ -6,11 +6,11 @@ import type { Position } from '../../core/position.ts'
 export interface EventGroup {
   readonly aggregate: AggregateKey
   readonly events: readonly EventEnvelope[]
-  /** An entry never reaches beyond its group: all its events are of one aggregate. */
+  /** An entry never spans groups, because all its events belong to one aggregate. */
   readonly lastIndex: number
 }
 
-/** The order of the partition is kept. */
+/** Preserves the partition order. */
 export function groupByAggregate(events: readonly EventEnvelope[]): readonly EventGroup[] {
   const groups: EventGroup[] = []
   let last: { aggregate: AggregateKey; events: EventEnvelope[]; lastIndex: number } | undefined
@@ -27,7 +27,7 @@ export function groupByAggregate(events: readonly EventEnvelope[]): readonly Eve
   return groups
 }
 
-/** The group, a group per entry. */
+/** Splits a group into one group per entry. */
 export const entriesOf = ({ aggregate, events }: EventGroup): readonly EventGroup[] =>
   [...Map.groupBy(events, event => event.position.index)].map(([lastIndex, own]) => ({
     aggregate,
@@ -35,7 +35,7 @@ export const entriesOf = ({ aggregate, events }: EventGroup): readonly EventGrou
     lastIndex,
   }))
 
-/** Of a group that is one entry. */
+/** Returns the position of a group that consists of one entry. */
 export const placeOf = ({ events, lastIndex }: EventGroup): Position => ({
   partition: events[0]?.position.partition ?? 0,
   index: lastIndex,

@@ -1,34 +1,38 @@
-// The dead letters of a query, in its own read model: entries that its handler failed at, and those held back behind them.
+// Stores the dead letters of a query in its read model: entries on which the handler failed, and entries held behind
+// them.
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import type { Position } from '../../core/position.ts'
 import { type Forgotten, forgottenEventType } from '../../core/system-types.ts'
 
-/** How many entries are parked: `failed` by themselves, `held` because an earlier one of their aggregate is. */
+/**
+ * The number of parked entries (dead letters). `failed` entries failed themselves, and `held` entries wait behind an
+ * earlier entry of their aggregate.
+ */
 export interface ParkedCounts {
   readonly failed: number
   readonly held: number
 }
 
 /**
- * One entry (the events of one command), as far as the query's filter lets it through. Its position names it, for people
- * as `3:17`, as in tokens.
+ * A parked entry: the events of one command that pass the query's filter. It is identified by its position, which is
+ * written as `3:17`, as in position tokens.
  */
 export interface ParkedEntry extends Position {
   readonly aggregate: AggregateKey
   readonly events: readonly EventEnvelope[]
   readonly state: 'failed' | 'held'
-  /** What the handler threw; null for one that is held. */
+  /** The message of the handler's error, or null for a held entry. */
   readonly message: string | null
   readonly stack: string | null
-  /** How often the handler was called with it, in vain. */
+  /** The number of failed handler calls for this entry. */
   readonly attempts: number
-  /** ISO 8601: when it was parked, or failed again. */
+  /** When the entry was parked or last failed, in ISO 8601. */
   readonly time: string
 }
 
-/** What the handler threw, and how often. */
+/** The handler's error and the number of attempts. */
 export interface ParkedFailure {
   readonly message: string
   readonly stack: string | null
@@ -36,35 +40,35 @@ export interface ParkedFailure {
   readonly time: string
 }
 
-/** Every writing method belongs into an open transaction; after one was rolled back, `refresh` is called. */
+/** Methods that write must run in an open transaction. Call `refresh` after a rollback. */
 export interface ParkedEntries {
   counts(): ParkedCounts
   refresh(): void
   isHeld(aggregate: AggregateKey): boolean
-  /** One without a failure is held back. */
+  /** Adds the entry as failed, or as held if `failure` is omitted. */
   add(
-    place: Position,
+    position: Position,
     entry: { readonly events: readonly EventEnvelope[]; readonly time: string },
     failure?: ParkedFailure,
   ): void
-  remove(place: Position): void
-  /** The data of this aggregate that rested encrypted with this key are gone; so is what the handler said of them. */
+  remove(position: Position): void
+  /** Erases the aggregate's event data that was stored encrypted with this key, and the related error messages. */
   forget(aggregate: AggregateKey, key: string): void
-  fail(place: Position, failure: ParkedFailure): void
-  /** What failed comes first, then by place. */
+  fail(position: Position, failure: ParkedFailure): void
+  /** Lists failed entries before held ones, each in position order. */
   list(limit: number): readonly ParkedEntry[]
-  /** Aggregates with parked entries, by place. */
+  /** The aggregates that have parked entries, in position order. */
   aggregates(): readonly AggregateKey[]
-  /** Those whose first entry has not failed: it was about to be handled when something ended. */
+  /** The aggregates that have only held entries, because the query stopped just before handling them. */
   released(): readonly AggregateKey[]
-  /** The first entry of an aggregate after an index. */
+  /** Returns the aggregate's first parked entry after an index. */
   next(aggregate: AggregateKey, afterIndex: number): ParkedEntry | undefined
-  find(place: Position): ParkedEntry | undefined
-  /** The aggregates with this id, of whatever type. */
+  find(position: Position): ParkedEntry | undefined
+  /** The aggregates of any type that have this id. */
   aggregatesWithId(id: string): readonly AggregateKey[]
 }
 
-/** Makes the table, in a transaction of the caller. */
+/** The SQL that creates the table. The caller runs it in a transaction. */
 export const parkedTables = `
   create table if not exists glyn_parked (
     partition integer not null, position integer not null, aggregate_type text not null, aggregate_id text not null,
@@ -140,7 +144,8 @@ export function createParkedEntries(db: Database): ParkedEntries {
     'select distinct aggregate_type as type, aggregate_id as id from glyn_parked where aggregate_id = ?',
   )
   const read = (): ParkedCounts => count.get() ?? { failed: 0, held: 0 }
-  // Invariant: as the table is, so that a query without dead letters pays nothing for them.
+  // Invariant: these counts match the table. They are cached so that a query without dead letters pays nothing for
+  // them.
   let counts = read()
   const move = (from: 'failed' | 'held' | undefined, to: 'failed' | 'held' | undefined): void => {
     const change = (state: 'failed' | 'held'): number => Number(state === to) - Number(state === from)
@@ -199,7 +204,7 @@ export function createParkedEntries(db: Database): ParkedEntries {
   }
 }
 
-/** As other readers get it. */
+/** Returns an erased event in the form that other readers receive. */
 const withoutData = (event: EventEnvelope, key: string): EventEnvelope =>
   event.type === forgottenEventType
     ? event

@@ -1,5 +1,5 @@
-// What people do with dead letters: list them, have them handled again, drop them. Each entry leaves the table in the
-// transaction of what its handling wrote, and the entries held back behind it follow in order.
+// Operations on dead letters: list, retry and drop. A retried entry is deleted in the same transaction as the handler's
+// writes, and the entries held behind it follow in order.
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Position } from '../../core/position.ts'
@@ -10,32 +10,35 @@ import { failureOf } from './batch.ts'
 import type { ParkedCounts, ParkedEntry, ParkedFailure } from './parked-entries.ts'
 import type { ReadModel } from './read-model.ts'
 
-/** All, an entry (`3:17`), or an aggregate (`acc-1`, or `bank_account/acc-1` when several types have that id). */
+/**
+ * Selects all dead letters, one entry (`3:17`), or one aggregate (`acc-1`, or `bank_account/acc-1` if several types
+ * have that id).
+ */
 export type ParkedSelection = { readonly all: true } | { readonly of: string }
 
-/** An entry that is parked, as lists show it: its events by name only. */
+/** A parked entry as lists show it, with only the ids and types of its events. */
 export interface ParkedSummary extends Omit<ParkedEntry, 'partition' | 'index' | 'events'> {
   /** `<partition>:<index>`. */
   readonly entry: string
   readonly events: readonly { readonly id: string; readonly type: string }[]
 }
 
-/** What is put aside, the oldest first. */
+/** The parked entries (dead letters) of a query, oldest first. */
 export interface ParkedList {
   readonly counts: ParkedCounts
-  /** Those that failed first; at most as many as asked for. */
+  /** Failed entries come before held ones. The list is cut at the requested limit. */
   readonly entries: readonly ParkedSummary[]
 }
 
-/** What came of handling or discarding what was put aside. */
+/** The result of retrying or dropping parked entries. */
 export interface ParkedOutcome {
-  /** Entries discarded. */
+  /** The number of discarded entries. */
   readonly dropped: number
-  /** Entries handled, and parked no more. */
+  /** The number of entries that were handled and are no longer parked. */
   readonly handled: number
-  /** Entries at which the handler failed again, the first 100 of them. */
+  /** The first 100 entries on which the handler failed again. */
   readonly failed: readonly Pick<ParkedSummary, 'entry' | 'aggregate' | 'message' | 'stack'>[]
-  /** What is parked now. */
+  /** The counts after the operation. */
   readonly counts: ParkedCounts
 }
 
@@ -43,15 +46,15 @@ const failuresMax = 100
 
 export interface ParkedOperationsInit {
   readonly query: NormalQuery
-  /** Undefined when it is closed. */
+  /** Returns undefined if the read model is closed. */
   model(): ReadModel | undefined
-  /** Around each call of the handler: it is timed. */
+  /** Wraps each handler call in a deadline. */
   guard<Result>(action: () => Result): Result
-  /** Goes on after what else waits. */
+  /** Yields to the event loop. */
   pause(): Promise<void>
   /** ISO 8601. */
   time(): string
-  /** Counts may have changed. */
+  /** Called when the counts may have changed. */
   changed(): void
 }
 
@@ -59,11 +62,14 @@ export interface ParkedOperations {
   list(limit: number): ParkedList
   /** The aggregates that have parked entries, optionally only those `among` a list. Loads no events. */
   aggregates(among?: readonly AggregateKey[]): readonly AggregateKey[]
-  /** Throws ENTITY_NOT_FOUND for what is not parked, INVALID_ARGUMENT for an entry that is held behind another. */
+  /**
+   * Throws ENTITY_NOT_FOUND if the selection is not parked, and INVALID_ARGUMENT for an entry that is held behind
+   * another.
+   */
   retry(selection: ParkedSelection): Promise<ParkedOutcome>
-  /** Discards; what was held behind a single entry is handled. Throws as `retry`. */
+  /** Discards the selection. If it is a single entry, the entries held behind it are handled. Throws like `retry`. */
   drop(selection: ParkedSelection): Promise<ParkedOutcome>
-  /** Goes on with entries that were released when the query ended. */
+  /** Handles the entries that were released but not yet handled when the query stopped. */
   resume(): Promise<void>
 }
 
@@ -89,7 +95,7 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     counts: opened().parked.counts(),
   })
 
-  /** Through a transaction: all of the action, or nothing. */
+  /** Runs the action atomically. */
   const inTransaction = (model: ReadModel, action: () => void): void => {
     const { transaction, db, parked } = model
     transaction.begin()
@@ -103,13 +109,13 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     }
   }
 
-  /** True when it is done with. What fails for reasons of the database is thrown. */
-  const handleAgain = (entry: ParkedEntry, tally: Tally): boolean => {
+  /** Returns whether the handler succeeded. Throws if the database itself fails. */
+  const retryEntry = (entry: ParkedEntry, tally: Tally): boolean => {
     const model = opened()
     const { aggregate, events } = entry
     const fail = (failure: Pick<ParkedFailure, 'message' | 'stack'>): void =>
       model.parked.fail(entry, { ...failure, attempts: entry.attempts + 1, time: init.time() })
-    // First, that it failed: a handler that ends the thread is not called again by itself.
+    // Record a failure first, so that a handler that crashes the thread is not called again automatically.
     inTransaction(model, () => fail({ message: 'the thread ended while it was handled again', stack: null }))
     try {
       init.guard(() =>
@@ -132,13 +138,16 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     return true
   }
 
-  /** From an entry on, until one fails, or to the last when later ones do not wait. New ones may come behind meanwhile. */
-  const goThrough = async (aggregate: AggregateKey, tally: Tally, afterIndex = 0): Promise<void> => {
+  /**
+   * Retries the aggregate's entries in order. With `hold`, it stops at the first failure. New entries may be appended
+   * meanwhile.
+   */
+  const retryAggregate = async (aggregate: AggregateKey, tally: Tally, afterIndex = 0): Promise<void> => {
     let index = afterIndex
     for (;;) {
       const entry = opened().parked.next(aggregate, index)
       if (entry === undefined) return
-      const isDone = handleAgain(entry, tally)
+      const isDone = retryEntry(entry, tally)
       if (!isDone && isHolding) return
       index = entry.index
       await init.pause()
@@ -184,12 +193,12 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     async retry(selection) {
       const tally: Tally = { dropped: 0, handled: 0, failed: [] }
       if ('all' in selection) {
-        for (const aggregate of opened().parked.aggregates()) await goThrough(aggregate, tally)
+        for (const aggregate of opened().parked.aggregates()) await retryAggregate(aggregate, tally)
         return outcome(tally)
       }
       const found = find(selection.of)
       if ('aggregate' in found) {
-        await goThrough(found.aggregate, tally)
+        await retryAggregate(found.aggregate, tally)
         return outcome(tally)
       }
       const { entry } = found
@@ -198,8 +207,8 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
         const text = `${nameOf(entry)} is held behind ${nameOf(head)} of the same aggregate; retry that one`
         throw new GlynError('INVALID_ARGUMENT', text, { details: { allowed: [nameOf(head)] } })
       }
-      const isDone = handleAgain(entry, tally)
-      if (isDone && isHolding) await goThrough(entry.aggregate, tally)
+      const isDone = retryEntry(entry, tally)
+      if (isDone && isHolding) await retryAggregate(entry.aggregate, tally)
       return outcome(tally)
     },
     async drop(selection) {
@@ -215,29 +224,29 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
         init.changed()
       }
       if ('all' in selection) {
-        discard(everyOf(model, model.parked.aggregates()))
+        discard(allEntriesOf(model, model.parked.aggregates()))
         return outcome(tally)
       }
       const found = find(selection.of)
       if ('aggregate' in found) {
-        discard(everyOf(model, [found.aggregate]))
+        discard(allEntriesOf(model, [found.aggregate]))
         return outcome(tally)
       }
       const wasFirst = first(found.entry.aggregate)?.index === found.entry.index
       discard([found.entry])
-      if (wasFirst && isHolding) await goThrough(found.entry.aggregate, tally)
+      if (wasFirst && isHolding) await retryAggregate(found.entry.aggregate, tally)
       return outcome(tally)
     },
     async resume() {
       if (!isHolding) return
       const tally: Tally = { dropped: 0, handled: 0, failed: [] }
-      for (const aggregate of opened().parked.released()) await goThrough(aggregate, tally)
+      for (const aggregate of opened().parked.released()) await retryAggregate(aggregate, tally)
     },
   }
 }
 
-/** One after the other, as the table is now. */
-function* everyOf({ parked }: ReadModel, aggregates: readonly AggregateKey[]): Iterable<ParkedEntry> {
+/** Iterates lazily, so each step sees the current state of the table. */
+function* allEntriesOf({ parked }: ReadModel, aggregates: readonly AggregateKey[]): Iterable<ParkedEntry> {
   for (const aggregate of aggregates) {
     let entry = parked.next(aggregate, 0)
     while (entry !== undefined) {

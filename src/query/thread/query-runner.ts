@@ -1,4 +1,5 @@
-// Runs one query: pulls batches, applies them, answers questions. The same code in a worker thread and on the main one.
+// Runs one query: pulls batches, applies them, and answers questions. The same code runs in a worker thread and on the
+// main thread.
 
 import { cutsPartition, type Reach } from '../../core/event-order.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
@@ -22,30 +23,33 @@ import { createRunnerReads, type RunnerReads } from './runner-reads.ts'
 
 export interface RunnerInit {
   readonly port: RunnerPort
-  /** Imports the file, or has the definition already. */
+  /** Imports the query's file, or returns a definition that was passed in code. */
   load(): Promise<NormalQuery>
-  /** What `load` has loaded, from files. */
+  /** Returns the source files that `load` has loaded. */
   code?(): KeptCode
-  /** Goes on after what is waiting (messages, I/O) was taken in. */
+  /** Runs the action after pending messages and I/O have been processed. */
   soon(action: () => void): void
   now(): number
   /** Milliseconds since 1970. */
   wallTime(): number
   openReader(localLog: { readonly path: string; readonly readerModule: string }): Promise<LogFileReader>
-  /** Files when left out. */
+  /** Defaults to opening files. */
   readonly connect?: ConnectReadModel | undefined
 }
 
 type Open = Extract<ToRunner, { type: 'open' }>
 
-/** What the plugin's code is called for: a batch, an ask, or a message; none of them when dead letters follow by themselves. */
+/**
+ * The purpose of a call into the plugin: a batch, a request or a message. None is set when released dead letters are
+ * handled automatically.
+ */
 interface Work {
   readonly batch: BatchUnderWay | null
   readonly ask: number | null
   readonly isMessage?: boolean
 }
 
-/** Says `loaded` or `load-failed`; then waits for `open`, and works until `close`. */
+/** Loads the query and sends `loaded` or `load-failed`. It then waits for `open`, and runs until `close`. */
 export function startQueryRunner(init: RunnerInit): void {
   const { port } = init
   let runner: Runner | undefined
@@ -95,15 +99,15 @@ class Runner {
   readonly #partitions: RunnerPartitions
   readonly #reads: RunnerReads
   readonly #asks: RunnerAsks
-  /** Undefined: partitions are read side by side. */
+  /** Undefined if the query reads its partitions independently. */
   readonly #order: ClusterOrder | undefined
   #lastId = 0
   #isPumping = false
   #isClosed = false
   #isApplying = false
-  /** So many batches are handled one by one. */
+  /** The number of batches that must still get a transaction each. */
   #steps: number
-  /** Begins no batch until it is released. */
+  /** While true, no new batch starts. */
   #isHeld = false
 
   constructor(init: RunnerInit, query: NormalQuery, settings: Open) {
@@ -147,7 +151,7 @@ class Runner {
       begin: ask => this.#begin({ batch: null, ask }),
       soon: init.soon,
       time: () => this.#time(),
-      changed: () => this.#tellParked(),
+      changed: () => this.#reportParked(),
       repair: error => this.#model.repair(error),
     })
   }
@@ -210,7 +214,7 @@ class Runner {
     }
   }
 
-  /** Invariant: at most one runs, so batches of one query never overlap. */
+  /** Invariant: at most one call runs at a time, so the batches of a query never overlap. */
   async #pump(): Promise<void> {
     if (this.#isPumping || this.#isClosed || this.#isHeld || this.#model.is === undefined) return
     this.#isPumping = true
@@ -219,7 +223,7 @@ class Runner {
       if (this.#isClosed) return
       if (reach === undefined || this.#isHeld) break
       await this.#advance(...reach)
-      // With nothing more to do it says so in the same breath: each time that the host is woken costs it more than the message.
+      // If no work is left, report `idle` without yielding. Waking the host again costs more than the message.
       if (this.#partitions.hasWork()) await new Promise<void>(resolve => this.#init.soon(resolve))
       if (this.#isClosed) return
     }
@@ -231,7 +235,7 @@ class Runner {
     )
   }
 
-  /** What is read next: without an order, all that there is of the partition. */
+  /** Returns the range to read next. Without a global order, that is the whole rest of a partition. */
   #nextReach(): Reach | undefined | Promise<Reach | undefined> {
     if (this.#isHeld) return undefined
     if (this.#order !== undefined) return this.#nextInOrder(this.#order)
@@ -277,13 +281,15 @@ class Runner {
     return this.#reads.read(partition, { afterIndex, readable, limit, last, turn })
   }
 
-  /** One batch in each transaction, while it is not known which of them has ended the thread; and where somebody wants to see each. */
+  /**
+   * Each batch gets its own transaction while it is unknown which batch crashed the thread, and while tracing is on.
+   */
   #isTakingSteps(): boolean {
     this.#steps -= 1
     return this.#steps >= 0 || this.#settings.isTracing
   }
 
-  /** Of an order, each turn is short: many share a transaction, and what the host is told. */
+  /** Turns in the global order are short, so many of them share a transaction and a progress report. */
   async #applyInTurn(run: FullRun, first: Batch, order: ClusterOrder): Promise<void> {
     const batches = await order.gather(first)
     if (this.#isClosed) return
@@ -300,7 +306,7 @@ class Runner {
       const handled = handledOf({ partition: id, throughIndex: index, events }, index)
       this.#post({ type: 'progress', partition: id, index, ...handled })
     }
-    if (db.open && parked.counts().held !== held) this.#tellParked()
+    if (db.open && parked.counts().held !== held) this.#reportParked()
     if (failure === null) for (const id of reached.keys()) this.#partitions.grow(id)
     else this.#failAt(lastPartition, failure)
   }
@@ -325,7 +331,7 @@ class Runner {
         traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: this.#init.now() - begunAt } }
       this.#post({ type: 'progress', partition, index, ...handledOf(batch, index), ...traces })
     }
-    if (model.db.open && model.parked.counts().held !== held) this.#tellParked()
+    if (model.db.open && model.parked.counts().held !== held) this.#reportParked()
     if (failure === null) {
       this.#partitions.grow(partition)
     } else {
@@ -333,7 +339,7 @@ class Runner {
     }
   }
 
-  /** The next entry, at which the handler fails for good, becomes a dead letter. */
+  /** Parks the next entry, on which the handler keeps failing, as a dead letter. */
   #park(model: ReadModel, batch: Batch, why: ParkedFailure): void {
     const { partition, throughIndex, events } = batch
     this.#partitions.forgetToPark(partition)
@@ -346,7 +352,7 @@ class Runner {
     const first = events[0]
     const name = nameOf({ partition, index: throughIndex })
     const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
-    this.#tellParked(`${name}${of} is parked after ${why.attempts} attempts: ${why.message}`)
+    this.#reportParked(`${name}${of} is parked after ${why.attempts} attempts: ${why.message}`)
   }
 
   #run(model: ReadModel) {
@@ -359,7 +365,7 @@ class Runner {
     this.#post(await this.#asks.reply(message))
   }
 
-  /** Comes between batches: a batch of the full form holds the thread. */
+  /** Always runs between batches, because a batch of the full form is synchronous. */
   #handleMessage({ id, message }: Extract<ToRunner, { type: 'message' }>): void {
     const { definition } = this.#query
     const model = this.#model.is
@@ -394,14 +400,14 @@ class Runner {
     return new Error(`cannot read partition ${partition}: ${why}`, { cause: error })
   }
 
-  /** Returns how to say that it is over. */
+  /** Reports the start of a call into the plugin, and returns a function that reports its end. */
   #begin(what: Work): () => void {
     const work = this.#nextId()
     this.#post({ type: 'begin', work, ...what })
     return () => this.#post({ type: 'end', work })
   }
 
-  #tellParked(note: string | null = null): void {
+  #reportParked(note: string | null = null): void {
     const model = this.#model.is
     if (model?.db.open === true) this.#post({ type: 'parked', counts: model.parked.counts(), note })
   }

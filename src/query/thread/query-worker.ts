@@ -1,4 +1,4 @@
-// The thread of one query that came as a file.
+// The entry point of the worker thread that runs one query file.
 import { insideThread } from '../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../plugin/release-memory.ts'
 import { type KeptCode, recordParts } from '../../plugin/resolve-hook.ts'
@@ -8,25 +8,25 @@ import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { startQueryRunner } from './query-runner.ts'
 
 export interface QueryThreadData {
-  /** Loads this, not what is on the disk. */
+  /** If set, the thread loads this code instead of the files on disk. */
   readonly kept: KeptCode | null
 }
 
 const thread = insideThread<ToRunner, FromRunner, QueryThreadData>()
 const code = recordParts(thread.data.kept)
-/** Events, without having seen everything in between. */
-const longWay = 10_000
+/** A catch-up of at least this many events is followed by a release of memory. */
+const longCatchUpEvents = 10_000
 let handled = 0
-let hasRested = false
+let hasBeenIdle = false
 
 startQueryRunner({
   port: {
     ...thread,
     post(message) {
-      // Given away, not copied.
+      // The answer's buffer is transferred, not copied.
       thread.post(message, message.type === 'answer' ? [message.json.buffer] : [])
       if (message.type === 'progress') handled += message.events
-      else if (message.type === 'idle') rest()
+      else if (message.type === 'idle') onIdle()
     },
   },
   load: () => thread.load('query', normalizeQuery),
@@ -40,13 +40,13 @@ startQueryRunner({
   },
 })
 
-/** It has seen everything: what it needed to load, or for a long way, it does not need any more. */
-function rest(): void {
-  if (hasRested && handled < longWay) {
+/** Releases the memory that loading or a long catch-up needed, once the query has caught up. */
+function onIdle(): void {
+  if (hasBeenIdle && handled < longCatchUpEvents) {
     handled = 0
     return
   }
-  hasRested = true
+  hasBeenIdle = true
   handled = 0
   releaseMemory()
 }

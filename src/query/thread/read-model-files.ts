@@ -1,6 +1,6 @@
-// Where read models rest, and how one that was built beside another takes its place. The rule: the file `<name>.db` is what
-// answers, `<name>.next.db` what is built beside it; that the old `<name>.db` is gone is the moment of the swap. A crash at
-// any moment leaves both files, or the next one alone, or the new one in its place, and the next start goes on from there.
+// The files of read models, and how a rebuilt one replaces the old one. `<name>.db` is the serving read model, and
+// `<name>.next.db` is the one being built. The swap takes effect when the old `<name>.db` is gone. A crash leaves both
+// files, only the next one, or the new one under the final name, and the next start recovers from each of these states.
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import Sqlite from 'better-sqlite3'
@@ -19,13 +19,16 @@ export interface ReadModelPlaces {
   readonly nextPath: string
 }
 
-/** No query is named like this: names have no dots. */
+/** Query names contain no dots, so `<name>.next.db` cannot belong to another query. */
 export const placesOf = (folder: string, name: string): ReadModelPlaces => ({
   path: join(folder, `${name}.db`),
   nextPath: join(folder, `${name}.next.db`),
 })
 
-/** Names of the read models in a folder, also of those that are only being built. Empty when there is no folder. */
+/**
+ * Lists the names of the read models in a folder, including those that are only being built. Empty if the folder does
+ * not exist.
+ */
 export function listReadModels(folder: string): readonly string[] {
   if (!existsSync(folder)) return []
   const names = readdirSync(folder).flatMap(
@@ -34,25 +37,26 @@ export function listReadModels(folder: string): readonly string[] {
   return [...new Set(names)]
 }
 
-/** Both read models of a name, with whatever SQLite has beside them. */
+/** Deletes both read models of a name, with their SQLite side files. */
 export function removeReadModels({ path, nextPath }: ReadModelPlaces): void {
   removeFiles(nextPath)
   removeFiles(path)
 }
 
 /**
- * Before the read model of this identity is opened at `path`: what an earlier process was building beside it takes its
- * place if it is of this identity and the old one is not, and is removed if it is of another. True when both are of this
- * identity: a rebuild was under way. Throws what SQLite and the file system throw, but not for damage.
+ * Recovers from an interrupted build, before the read model with this identity is opened at `path`. The file at
+ * `nextPath` is deleted if it has another identity, and replaces the old file if only it has this identity. Returns
+ * true if both files have this identity, which means that a rebuild was in progress. Throws SQLite and file system
+ * errors, except for corruption.
  */
 export function settleReadModels(found: ReadModelPlaces & { readonly identity: ReadModelIdentity }): boolean {
   const { path, nextPath, identity } = found
   if (path === ':memory:' || !existsSync(nextPath)) return false
-  if (!isOf(nextPath, identity)) {
+  if (!hasIdentity(nextPath, identity)) {
     removeFiles(nextPath)
     return false
   }
-  if (isOf(path, identity)) return true
+  if (hasIdentity(path, identity)) return true
   const db = new Sqlite(nextPath, { fileMustExist: true })
   try {
     emptyWal(db, nextPath)
@@ -63,17 +67,16 @@ export function settleReadModels(found: ReadModelPlaces & { readonly identity: R
   return false
 }
 
-/** Closes the read model, and moves its file over that of the old one. Nobody else may have the old one open for writing. */
-export function moveReadModel(
-  model: ReadModel,
-  places: { readonly from: string; readonly to: string },
-): void {
-  emptyWal(model.db, places.from)
+/**
+ * Closes the read model and moves its file over the old one. No other connection may have the old one open for writing.
+ */
+export function moveReadModel(model: ReadModel, paths: { readonly from: string; readonly to: string }): void {
+  emptyWal(model.db, paths.from)
   model.close()
-  replaceFile(places)
+  replaceFile(paths)
 }
 
-function isOf(path: string, identity: ReadModelIdentity): boolean {
+function hasIdentity(path: string, identity: ReadModelIdentity): boolean {
   if (!existsSync(path)) return false
   let db: Sqlite.Database | undefined
   try {
@@ -88,20 +91,20 @@ function isOf(path: string, identity: ReadModelIdentity): boolean {
   }
 }
 
-/** A database that is moved must be whole in its own file. */
+/** Checkpoints the write-ahead log, because only the database file is moved. */
 function emptyWal(db: Sqlite.Database, path: string): void {
   const [result] = db.pragma('wal_checkpoint(truncate)') as { readonly busy: number }[]
   if (result?.busy !== 0)
     throw new Error(`${path} is being read by another program; it takes its place later`)
 }
 
-function replaceFile(places: { readonly from: string; readonly to: string }): void {
+function replaceFile(paths: { readonly from: string; readonly to: string }): void {
   try {
-    replace(places)
+    replace(paths)
   } catch (cause) {
     const { code = '' } = cause as NodeJS.ErrnoException
     if (!['EBUSY', 'EPERM', 'EACCES'].includes(code)) throw cause
-    const text = `${places.to} cannot be replaced (${code}): on Windows no file can that another program has open`
+    const text = `${paths.to} cannot be replaced (${code}): on Windows no file can that another program has open`
     throw new Error(`${text}. Close that program; the new read model then takes its place by itself`, {
       cause,
     })
@@ -109,8 +112,9 @@ function replaceFile(places: { readonly from: string; readonly to: string }): vo
 }
 
 function replace({ from, to }: { readonly from: string; readonly to: string }): void {
-  // A write-ahead log beside another database than its own would destroy that: where the old one has left its log, because
-  // some program still reads it, the database goes first. Else there is no moment without one.
+  // A write-ahead log next to the wrong database would corrupt it. If the old database left its log behind because
+  // another program still reads it, delete the database and then its log. Otherwise the rename replaces the database
+  // atomically.
   if (existsSync(`${to}-wal`)) {
     rmSync(to, { force: true })
     syncDirectory(dirname(to))
@@ -118,7 +122,7 @@ function replace({ from, to }: { readonly from: string; readonly to: string }): 
     syncDirectory(dirname(to))
   }
   renameSync(from, to)
-  // Programs that still read it may have left them there.
+  // Programs that still read the database may have left its side files behind.
   removeFiles(from)
   syncDirectory(dirname(to))
 }

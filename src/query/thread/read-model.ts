@@ -1,4 +1,4 @@
-// One query's own database: its tables, and beside them how far it is. Both move in one transaction, or not at all.
+// The database of one query. It holds the query's tables and its checkpoints, which change in the same transaction.
 import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
@@ -8,52 +8,56 @@ import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-
 
 export interface ReadModel {
   readonly db: Database
-  /** How far the query is. Invariant: equals the checkpoint table, once a transaction has committed. */
+  /** The checkpoints by partition. Invariant: they equal the checkpoint table after every commit. */
   readonly positions: Map<number, number>
-  /** The entry at its position, where that was written. */
+  /** Returns the entry at the partition's checkpoint, if it was recorded. */
   lastEntryOf(partition: number): EntryRef | undefined
   /**
-   * Writes the table, not `positions`: the caller moves those when the transaction is committed. `entry` is the one at this
-   * index, where a store may lose entries.
+   * Writes the checkpoint table. The caller updates `positions` after the commit. `entry` is the entry at this index,
+   * and is needed only if the store can lose entries.
    */
   writeCheckpoint(partition: number, index: number, entry?: EntryRef): void
   readonly parked: ParkedEntries
   readonly transaction: {
     begin(): void
     commit(): void
-    /** Closes a database that cannot even do this. */
+    /** Closes the database if the rollback fails. */
     rollback(): void
-    /** One savepoint at a time: the group of events under way. */
+    /** Starts a savepoint for the current group of events. There is only one at a time. */
     beginGroup(): void
     releaseGroup(): void
     rollbackGroup(): void
   }
-  /** Runs what may only read. Throws, with nothing changed, when it wrote. */
+  /** Runs an action that must not write. If it writes, its changes are rolled back and this throws. */
   readOnly<Result>(action: () => Result): Result
   close(): void
 }
 
-/** A read model made by other code, or from another history, is made again. */
+/**
+ * Identifies the code and the history that a read model was built from. If either differs, the read model is rebuilt.
+ */
 export interface ReadModelIdentity {
   readonly name: string
   readonly version: number
   readonly contentHash: string
-  /** Of the linked parts of its code. Left out of a read model that an earlier release has made: it is taken for that of today. */
+  /**
+   * The hash of the linked parts of the code. A read model from an earlier release has none, and is assumed to match.
+   */
   readonly linkedHash?: string
-  /** Names the history: the cluster. */
+  /** Identifies the event history, that is, the cluster. */
   readonly history: string
 }
 
 export interface OpenedReadModel {
   readonly model: ReadModel
-  /** Why the read model starts from nothing though there was one, for the log; null otherwise. */
+  /** Why an existing read model was discarded, for the log. Null if none was. */
   readonly note: string | null
 }
 
 /**
- * Opens or makes the database at `path` (`:memory:` keeps it in memory). One with another identity is deleted; a
- * damaged one is renamed to `<path>.damaged` and made again. Throws what SQLite throws, and what `beforeNew` throws: it is called before
- * a file is made, or replaced.
+ * Opens or creates the database at `path`, which may be `:memory:`. A database with another identity is deleted. A
+ * damaged one is renamed to `<path>.damaged` and recreated. `beforeNew` is called before a read model is created or
+ * replaced. Throws the errors of SQLite and of `beforeNew`.
  */
 export function openReadModel(
   path: string,
@@ -86,7 +90,10 @@ export function openReadModel(
   }
 }
 
-/** Renames the database to `<path>.damaged`, over an older one, and makes a new one. Its connection must be closed. */
+/**
+ * Renames the database to `<path>.damaged`, replacing any older file of that name, and creates a new one. Its
+ * connection must be closed.
+ */
 export function replaceDamaged(
   path: string,
   why: { readonly identity: ReadModelIdentity; readonly error: unknown },
@@ -105,14 +112,14 @@ export const isDamage = (error: unknown): boolean =>
   error instanceof Sqlite.SqliteError && /^SQLITE_(CORRUPT|NOTADB)/.test(error.code)
 
 /**
- * The database failed, and not the code that used it: a full disk, a lock held by another program. Such a failure passes by
- * itself or with help, and says nothing about the events.
+ * Whether the database failed rather than the code that used it, as with a full disk or a lock held by another program.
+ * Such a failure is transient or needs an operator, and the events are not its cause.
  */
 export const isReadModelFailure = (error: unknown): boolean =>
   error instanceof Sqlite.SqliteError &&
   /^SQLITE_(FULL|IOERR|CORRUPT|NOTADB|CANTOPEN|READONLY|NOMEM|BUSY|PROTOCOL)/.test(error.code)
 
-/** Where databases are: files, unless somebody simulates them. */
+/** Opens a database. The default opens a file, and the simulator substitutes its own. */
 export type ConnectReadModel = (path: string) => Database
 
 function connectFile(path: string): Database {
@@ -120,8 +127,8 @@ function connectFile(path: string): Database {
   const db = new Sqlite(path)
   try {
     db.pragma('journal_mode = wal')
-    // No fsync per transaction: after a power failure the newest transactions may be missing, each as a whole, and the
-    // checkpoint with them, so their events come again. The history that they come from is what is fsynced.
+    // There is no fsync per transaction. A power failure may lose the newest transactions, but each is lost together
+    // with its checkpoint, so its events are redelivered. The event log itself is fsynced.
     db.pragma('synchronous = normal')
     db.pragma('journal_size_limit = 67108864')
     return db
@@ -131,7 +138,7 @@ function connectFile(path: string): Database {
   }
 }
 
-/** Null for a new database. Damage throws, after the connection is closed. */
+/** Returns null for a new database. If the database is damaged, closes the connection and throws. */
 export function readIdentity(db: Database): ReadModelIdentity | null {
   try {
     const tables = db
@@ -150,7 +157,7 @@ export function readIdentity(db: Database): ReadModelIdentity | null {
   }
 }
 
-/** In words; null when they are the same. */
+/** Describes how two identities differ, or returns null if they match. */
 export function differenceOf(found: ReadModelIdentity, wanted: ReadModelIdentity): string | null {
   if (found.history !== wanted.history) return `it was built from another history (${found.history})`
   if (found.version !== wanted.version) return `version ${wanted.version} replaces version ${found.version}`
@@ -207,7 +214,7 @@ function prepare(db: Database, identity: ReadModelIdentity): ReadModel {
           rollBack()
           parked.refresh()
         } catch {
-          // Why the transaction failed is known already. Closing rolls back too, and whoever finds it closed opens it anew.
+          // The original error is already known. Closing also rolls back, and the runner reopens a closed database.
           db.close()
         }
       },
@@ -225,7 +232,8 @@ function prepare(db: Database, identity: ReadModelIdentity): ReadModel {
       positions,
       lastEntryOf(partition) {
         const entry = lastEntries.get(partition)
-        // Another one: the transaction that wrote it was rolled back, or an earlier release has gone on from it.
+        // The indexes differ if the transaction that wrote the entry was rolled back, or if an earlier release advanced
+        // the checkpoint.
         return entry?.index === positions.get(partition) ? entry : undefined
       },
       writeCheckpoint(partition, index, entry) {
@@ -250,7 +258,7 @@ function statement(db: Database, source: string): () => void {
   return () => void prepared.run()
 }
 
-/** Not by `pragma query_only`: that makes SQLite compile every statement again. */
+/** This avoids `pragma query_only`, which makes SQLite recompile every statement. */
 function prepareReadOnly(db: Database): ReadModel['readOnly'] {
   const begin = statement(db, 'begin')
   const rollback = statement(db, 'rollback')

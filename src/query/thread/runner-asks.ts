@@ -1,4 +1,4 @@
-// What a runner is asked, and its replies: questions of the plugin, and what people want done with dead letters.
+// Serves the requests that a runner receives: questions for the plugin, and operations on dead letters.
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, isGlynError, toErrorBody } from '../../core/errors.ts'
 import { encodeJson } from '../../core/json.ts'
@@ -15,25 +15,28 @@ type Json = Extract<FromRunner, { type: 'answer' }>['json']
 
 export interface RunnerAsksInit {
   readonly query: NormalQuery
-  /** Larger ones are refused here, before anybody else holds them. */
+  /** Larger answers are rejected here, before they reach another thread. */
   readonly answerBytesMax: number
-  /** Undefined when it is closed. */
+  /** Returns undefined if the read model is closed. */
   model(): ReadModel | undefined
-  /** The plugin's code gets the thread for this ask, or by itself; the result says that it has returned. */
+  /**
+   * Reports the start of a call into the plugin for this request, or for no request if null. Returns a function that
+   * reports the end.
+   */
   begin(ask: number | null): () => void
   soon(action: () => void): void
   /** ISO 8601. */
   time(): string
-  /** More or fewer may be parked. */
+  /** Called when the parked counts may have changed. */
   changed(): void
-  /** Something failed, and the read model may be no use any more. */
+  /** Reopens the read model if this error has made it unusable. */
   repair(error: unknown): void
 }
 
 export interface RunnerAsks {
-  /** Never rejects: a failure is a reply too. */
+  /** Never rejects: a failure is returned as a reply. */
   reply(message: AskMessage): Promise<Reply>
-  /** Goes on with dead letters that were about to be handled when the query ended. Never rejects. */
+  /** Handles the dead letters that were about to be handled when the query stopped. Never rejects. */
   resume(): Promise<void>
 }
 

@@ -1,4 +1,4 @@
-// The read model that a runner has open: opened, moved to another place, and opened anew when it is damaged or was closed.
+// Manages the read model of a runner: opens it, moves it to another path, and reopens it if it is damaged or closed.
 import { toErrorText } from '../../plugin/error-text.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -19,24 +19,24 @@ export interface RunnerModelInit {
     Extract<ToRunner, { type: 'open' }>,
     'path' | 'nextPath' | 'contentHash' | 'linkedHash' | 'history' | 'cacheBytes'
   >
-  /** Files when left out. */
+  /** Defaults to opening files. */
   readonly connect?: ConnectReadModel | undefined
-  /** Hears `opened`, and `load-failed` of one that could not be opened anew. */
+  /** Receives `opened`, or `load-failed` if the read model could not be reopened. */
   post(message: FromRunner): void
-  /** Another one is open now. */
+  /** Called whenever a read model was opened or reopened. */
   onOpened(): void
 }
 
 export interface RunnerModel {
-  /** Undefined until the first one is open, and when none could be opened anew. */
+  /** The open read model. Undefined before the first open, and after reopening has failed. */
   readonly is: ReadModel | undefined
-  /** 0 where nothing was seen. */
+  /** Returns 0 if the query has processed nothing in the partition. */
   positionOf(partition: number): number
-  /** Throws when it cannot, or when the `init` of the query does. */
+  /** Throws if opening fails or the query's `init` throws. */
   open(): void
-  /** It takes this place, whatever is there. No batch is under way. */
+  /** Moves the read model to this path, replacing any file there. No batch may be in progress. */
   adopt(path: string): void
-  /** After this error: a damaged or closed database does not heal by a retry, it is opened anew. */
+  /** Reopens the database if it is closed or this error shows damage, because a retry cannot fix either. */
   repair(error: unknown): void
   close(): void
 }
@@ -47,15 +47,14 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const identity = { name: query.name, version: query.version, contentHash, linkedHash, history }
   let model: ReadModel | undefined
   let hasNext = false
-  /** Where it is. */
-  let place = init.settings.path
+  let currentPath = init.settings.path
 
-  const tellOpened = (opened: ReadModel, note: string | null): void => {
+  const reportOpened = (opened: ReadModel, note: string | null): void => {
     const positions = [...opened.positions]
     post({ type: 'opened', positions, note, parked: opened.parked.counts(), hasNext })
   }
 
-  const take = (opened: OpenedReadModel): void => {
+  const activate = (opened: OpenedReadModel): void => {
     try {
       opened.model.db.pragma(`cache_size = -${Math.ceil(init.settings.cacheBytes / 1024)}`)
       query.definition?.init?.(opened.model.db)
@@ -64,7 +63,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       throw error
     }
     model = opened.model
-    tellOpened(model, opened.note)
+    reportOpened(model, opened.note)
     init.onOpened()
   }
 
@@ -74,24 +73,24 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
     },
     positionOf: partition => model?.positions.get(partition) ?? 0,
     open() {
-      if (nextPath !== null) hasNext = settleReadModels({ path: place, nextPath, identity })
-      // Before anything is replaced: the old read model fits the old code, if somebody brings that back.
+      if (nextPath !== null) hasNext = settleReadModels({ path: currentPath, nextPath, identity })
+      // Check before replacing anything, so that the old read model survives if the old code is restored.
       const beforeNew = (): void => checkInit(db => query.definition?.init?.(db))
-      take(openReadModel(place, identity, { connect, beforeNew }))
+      activate(openReadModel(currentPath, identity, { connect, beforeNew }))
     },
     adopt(path) {
       const moving = model
       if (moving === undefined) return
-      // A thread that was started again in the meantime has found its place by itself.
-      if (path === ':memory:' || path === place) {
-        tellOpened(moving, null)
+      // A thread that restarted in the meantime has already opened the final path.
+      if (path === ':memory:' || path === currentPath) {
+        reportOpened(moving, null)
         return
       }
       model = undefined
       try {
-        moveReadModel(moving, { from: place, to: path })
-        place = path
-        take(openReadModel(path, identity))
+        moveReadModel(moving, { from: currentPath, to: path })
+        currentPath = path
+        activate(openReadModel(path, identity))
       } catch (error) {
         moving.close()
         post({ type: 'load-failed', error: toErrorText(error) })
@@ -101,10 +100,10 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       if (model === undefined || (model.db.open && !isDamage(error))) return
       model.close()
       try {
-        take(
+        activate(
           isDamage(error)
-            ? replaceDamaged(place, { identity, error })
-            : openReadModel(place, identity, { connect }),
+            ? replaceDamaged(currentPath, { identity, error })
+            : openReadModel(currentPath, identity, { connect }),
         )
       } catch (cause) {
         model = undefined

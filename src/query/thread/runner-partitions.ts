@@ -1,71 +1,71 @@
-// Where a runner has work, and how much of it is taken at once: which partitions have something to see, which of them rest,
-// and which are taken in smaller steps, because something in them failed.
+// Schedules a runner's work. It tracks which partitions have new entries, which are backing off, and which use smaller
+// batches after a failure.
 
 import type { Head } from '../runner-messages.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 
 export interface RunnerPartitionsInit {
   readonly batchEventsMax: number
-  /** Partitions that failed before this runner was there. */
+  /** The partitions that failed before this runner started. */
   readonly resting: readonly number[]
-  /** Through which index entries are handled one by one, because a batch with them ended the thread. */
+  /** Entries up to these indexes are handled one at a time, because a batch with them crashed the thread. */
   readonly suspects: readonly (readonly [partition: number, throughIndex: number])[]
-  /** Where the query stands. */
+  /** The query's checkpoint in a partition. */
   positionOf(partition: number): number
 }
 
 export interface RunnerPartitions {
-  /** What changed. */
+  /** Records the heads that changed. */
   learn(heads: readonly Head[]): void
-  /** One with something to see that does not rest; in turn, so that none starves the others. */
+  /** Returns a partition that is due. It picks round-robin, so that no partition starves. */
   next(): number | undefined
-  /** Whether there is such a one. */
+  /** Whether any partition is due. */
   hasWork(): boolean
-  /** Whether there is something to see in this one, and it does not rest. */
+  /** Whether this partition has unprocessed entries and is not backing off. */
   isDue(partition: number): boolean
-  /** Whether one rests. */
+  /** Whether any partition is backing off. */
   isResting(): boolean
-  /** How far it is, as far as was heard. */
+  /** The last head that was received for the partition. */
   headOf(partition: number): number
   count(): number
-  /** Through which index it can be read in the log file. */
+  /** The index up to which the partition can be read from the log file. */
   readableOf(partition: number): number
-  /** Events for the next batch; 1 is one entry. */
+  /** The number of events for the next batch. A limit of 1 means one entry. */
   limitOf(partition: number): number
-  /** A batch was handled. */
+  /** Doubles the batch size after a successful batch. */
   grow(partition: number): void
-  /** It failed: it is left alone until `wake`, and begins with one entry then. */
+  /** Suspends a failed partition until `wake`. It then starts with one entry. */
   rest(partition: number): void
   wake(partition: number): void
-  /** Wakes it; the entry after this index is put aside instead of handled, if it is next. */
+  /** Wakes the partition. If the entry after this index is next, it will be parked instead of handled. */
   park(partition: number, afterIndex: number, failure: ParkedFailure): void
-  /** Why what is next in it is to be put aside. */
+  /** Returns the failure for which the partition's next entry is to be parked, if any. */
   toPark(partition: number): ParkedFailure | undefined
-  /** It was, or failed to be. */
+  /** Call this once parking has been attempted. */
   forgetToPark(partition: number): void
 }
 
 export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartitions {
   const { batchEventsMax, positionOf } = init
   const heads = new Map<number, Head>()
-  const resting = new Set<number>()
-  /** Events per batch, 1 after a failure, doubled by each success; the maximum when missing. */
+  const backingOff = new Set<number>()
+  /** Events per batch: 1 after a failure, doubled by each success. A missing entry means the maximum. */
   const batchEvents = new Map<number, number>()
   const suspects = new Map(init.suspects)
   const toPark = new Map<number, ParkedFailure>()
-  /** Where the search for work goes on. */
+  /** The round-robin cursor. */
   let lastPartition = -1
 
-  const rest = (partition: number): void => {
-    resting.add(partition)
+  const backOff = (partition: number): void => {
+    backingOff.add(partition)
     batchEvents.set(partition, 1)
   }
   const eventsOf = (partition: number): number => batchEvents.get(partition) ?? batchEventsMax
 
-  for (const partition of init.resting) rest(partition)
+  for (const partition of init.resting) backOff(partition)
 
   const isDue = ({ partition, index }: Head): boolean =>
-    index > positionOf(partition) && !resting.has(partition)
+    index > positionOf(partition) && !backingOff.has(partition)
 
   return {
     learn(changed) {
@@ -90,7 +90,7 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
       const head = heads.get(partition)
       return head !== undefined && isDue(head)
     },
-    isResting: () => resting.size > 0,
+    isResting: () => backingOff.size > 0,
     headOf: partition => heads.get(partition)?.index ?? 0,
     count: () => heads.size,
     readableOf: partition => heads.get(partition)?.readable ?? 0,
@@ -104,12 +104,12 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
       if (doubled < batchEventsMax) batchEvents.set(partition, doubled)
       else batchEvents.delete(partition)
     },
-    rest,
-    wake: partition => void resting.delete(partition),
+    rest: backOff,
+    wake: partition => void backingOff.delete(partition),
     park(partition, afterIndex, failure) {
-      // Not another entry than the one that failed.
+      // Only the entry that failed may be parked.
       if (afterIndex === positionOf(partition)) toPark.set(partition, failure)
-      resting.delete(partition)
+      backingOff.delete(partition)
     },
     toPark: partition => toPark.get(partition),
     forgetToPark: partition => void toPark.delete(partition),

@@ -1,4 +1,4 @@
-// Where a runner gets its batches: from the log file where it can read that by itself, and else from the host.
+// Reads batches for a runner: directly from the log file if possible, and otherwise through the host.
 
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../core/event-filter.ts'
 import { HistoryElsewhere } from '../../core/history-elsewhere.ts'
@@ -11,11 +11,11 @@ import type { Batch } from './batch.ts'
 import { createBatchSize } from './batch-size.ts'
 
 export interface RunnerReads {
-  /** From now on what is readable there is read there. It is closed with these reads. */
+  /** Uses this reader for everything that the log file holds. `close` also closes the reader. */
   use(reader: LogFileReader): void
   /**
-   * The next entries of a partition, about `limit` events, one entry for 1. What is up to `readable` is in the log file.
-   * Rejects with what the source failed with, or when these reads are closed.
+   * Reads the next entries of a partition: about `limit` events, or one entry if `limit` is 1. Entries up to `readable`
+   * are in the log file. Rejects if the source fails or the reads are cancelled.
    */
   read(
     partition: number,
@@ -23,27 +23,27 @@ export interface RunnerReads {
       readonly afterIndex: number
       readonly readable: number
       readonly limit: number
-      /** The entry at `afterIndex`, where a source may lose entries. */
+      /** The entry at `afterIndex`, if the source can lose entries. */
       readonly last: EntryRef | undefined
-      /** Only for one that reads all partitions in turn. */
+      /** Set only for a query that reads in global order. */
       readonly turn?: Turn | undefined
     },
   ): Promise<Batch>
-  /** Events that may be held at once, as large as they were lately. */
+  /** The number of events that fit in memory at once, based on their recent size. */
   eventsMax(): number
-  /** After this index of partition 1. */
+  /** Reads the cuts after this index of partition 1. */
   readCuts(afterIndex: number): Promise<Pick<Range, 'events' | 'throughIndex'>>
-  /** What the host says. */
+  /** Handles the host's reply to a read. */
   receive(message: Extract<ToRunner, { type: 'events' | 'read-failed' }>): void
-  /** Nothing is read any more. */
+  /** Rejects all pending reads. */
   cancel(): void
   close(): void
 }
 
 export interface Turn {
-  /** Not further. */
+  /** The last index of this turn. */
   readonly throughIndex: number
-  /** What is read of each is kept for its next turn, and shares the room. */
+  /** The number of partitions. They share the memory for events that are read ahead for later turns. */
   readonly partitions: number
 }
 
@@ -54,15 +54,15 @@ interface Range {
   readonly last?: EntryRef
 }
 
-/** Events asked of the host at once: it may have to get them from another node. */
+/** The maximum number of events per request to the host, which may have to fetch them from another node. */
 const askedEventsMax = 500
 
-/** Of each partition that is read in turn, however many there are … */
+/** The minimum read-ahead per partition in global order, subject to `keptBatchesMax`. */
 const keptEventsMin = 20
-/** … unless they are large: what is kept of all of them is about so many batches. */
+/** The approximate limit of the read-ahead of all partitions together, in batches. It matters for large events. */
 const keptBatchesMax = 16
 
-/** Entries looked through at once for what a filter lets pass. */
+/** The maximum number of entries that one filtered read scans. */
 const filteredEntriesMax = 100_000
 
 export function createRunnerReads(init: {
@@ -97,7 +97,7 @@ export function createRunnerReads(init: {
         const page = reader.readPartition(partition, { afterIndex, throughIndex, limit, filter: stored })
         if (page.throughIndex > afterIndex) return page
       } catch (error) {
-        // The host fetches it: what follows is in the log file then.
+        // The range is archived, so the host fetches it. Later entries are in the log file again.
         if (!(error instanceof HistoryElsewhere)) throw error
       }
     }
@@ -150,7 +150,7 @@ export function createRunnerReads(init: {
   }
 }
 
-/** A batch of one entry has no second one, however generous the source was. */
+/** With a limit of 1, the batch is cut to one entry even if the source returned more. */
 function toBatch(partition: number, { events, throughIndex, renamed, last }: Range, limit: number): Batch {
   const firstIndex = events[0]?.index
   const isCut = limit === 1 && firstIndex !== undefined
