@@ -1,4 +1,4 @@
-// One question that every member of a cluster answers for itself: whoever is asked asks all others, and names those that say nothing.
+// Sends one request to every member of the cluster, collects the answers, and names the members that did not answer.
 
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
@@ -10,34 +10,34 @@ export interface MembersInit {
   readonly rpc: Rpc
   readonly log: Log
   readonly state: () => ClusterState
-  /** Whether it can be reached. */
+  /** Whether the member is reachable. */
   readonly isThere: (peerId: string) => boolean
 }
 
 export interface MembersAnswer<Answer> {
-  /** Null: it did not answer in time. */
+  /** An answer is null if the member did not answer in time. */
   readonly answers: readonly { readonly name: string; readonly answer: Answer | null }[]
-  /** Names of those. */
+  /** The names of the members that did not answer. */
   readonly silent: readonly string[]
 }
 
-/** Answers others from now on, and returns how to ask all members, this one included. `body` is JSON. */
+/** Serves the method, and returns a function that calls it on all members, including this one. `body` must be JSON. */
 export function askMembers<Answer, Body = undefined>(
   init: MembersInit,
   method: string,
-  here: (body: Body) => Answer | Promise<Answer>,
+  answerLocally: (body: Body) => Answer | Promise<Answer>,
 ): (timeoutMs: number, body: Body) => Promise<MembersAnswer<Answer>> {
   const { self, rpc } = init
   rpc.serve(method, async (from, bytes) => {
     checkMember(init.state(), from)
-    return encodeJson(await here((bytes.length === 0 ? undefined : decodeJson(bytes)) as Body))
+    return encodeJson(await answerLocally((bytes.length === 0 ? undefined : decodeJson(bytes)) as Body))
   })
   return async (timeoutMs, body) => {
     const members = [...init.state().nodes.values()].filter(({ state }) => state !== 'removed')
     const question = { method, body, timeoutMs, silence: `${method}: a member did not answer` }
     const answers = await Promise.all(
       members.map(async ({ peerId, name }) => {
-        if (peerId === self) return { name, answer: await here(body) }
+        if (peerId === self) return { name, answer: await answerLocally(body) }
         return { name, answer: init.isThere(peerId) ? await answerOf<Answer>(init, peerId, question) : null }
       }),
     )

@@ -1,5 +1,5 @@
-// What somebody changed through another node a moment ago: a member that misses it asks how far the controller's log is, before it says that
-// something does not exist.
+// Catches up with the controller's log. A change may have been made through another node a moment ago, so a member asks
+// the leader for its index before it reports that something does not exist.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -10,10 +10,13 @@ import { type ControllerLog, isPassing } from './controller-log.ts'
 
 const method = 'controller.through'
 const retryMs = 20
-/** A leader of an older release cannot say. Its members hear of a commit within a heartbeat. */
+/** A leader of an older release cannot report its index. Its followers learn of a commit within one heartbeat. */
 const olderLeaderMs = 200
 
-/** Resolves when this node knows all that the controller had committed at the call. Throws UNAVAILABLE when that cannot be known in time. */
+/**
+ * Resolves when this node has applied everything that the controller had committed at the time of the call. Throws
+ * UNAVAILABLE if that cannot be confirmed in time.
+ */
 export type CatchUp = (options: { readonly timeoutMs: number }) => Promise<void>
 
 export function createCatchUp(init: {

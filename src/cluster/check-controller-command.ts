@@ -1,4 +1,5 @@
-// What may enter the controller's log. Every node folds each entry of it, for ever: one that cannot be folded would stop them all.
+// Validates commands before they enter the controller's log. Every node replays every entry, so one malformed entry
+// would stop all of them permanently.
 import { z } from 'zod'
 import { GlynError } from '../core/errors.ts'
 import { schemaIssues } from '../core/schema-issues.ts'
@@ -8,7 +9,9 @@ const name = z.string().min(1)
 const count = z.int().positive()
 const peers = z.array(name)
 
-/** Loose, and with any role and state: a newer node may write more, and what is not known is passed over. */
+/**
+ * The schemas are loose and accept any role and state, because a newer node may write more. Unknown fields are ignored.
+ */
 const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   form: z.looseObject({
     settings: z.looseObject({
@@ -54,7 +57,7 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   }),
 }
 
-/** Throws INVALID_ARGUMENT that names what is wrong. A type that is not known here is let through, as it is in the fold. */
+/** Throws INVALID_ARGUMENT for a malformed command. An unknown type is accepted, as it is when the log is applied. */
 export function checkControllerCommand(command: ControllerCommand): void {
   const { type } = command
   const found = Object.hasOwn(schemas, type) ? schemas[type].safeParse(command) : undefined

@@ -1,5 +1,5 @@
-// What the controller's log says: the settings of the cluster, its nodes, and the wanted replicas of every partition.
-// A pure fold over the committed entries of group 0; every node holds the same state at the same index.
+// The state in the controller's log: the cluster's settings, its nodes, and the desired replicas of every partition. It
+// is a pure fold over the committed entries of group 0, so every node has the same state at the same index.
 import { GlynError } from '../core/errors.ts'
 import { firstLevel, levelOf } from '../core/level.ts'
 import type { Placement } from '../core/placement.ts'
@@ -11,21 +11,27 @@ export interface ClusterSettings {
   readonly topic: string
   readonly scope: string
   readonly partitions: number
-  /** Wanted replicas of each partition. */
+  /** The desired number of replicas per partition. */
   readonly replicas: number
   /**
-   * After a member has been missed for so long, its replicas go to others, where there are enough: see `replace-members.ts`. 0: never.
-   * Left out: `replaceAfterMsDefault`.
+   * How long a member may be missing before its replicas move to other nodes, if there are enough (see
+   * `replace-members.ts`). 0 means never. Defaults to `replaceAfterMsDefault`.
    */
   readonly replaceAfterMs?: number
   /**
-   * Types of aggregates that are declared as grouped: true where each is in the partition of its group, see `groupOf`; false where they had
-   * events before, which are not. Never changes.
+   * The aggregate types that were declared as grouped. The value is true if each aggregate lives in the partition of
+   * its group (see `groupOf`), and false if the type already had ungrouped events. A value never changes.
    */
   readonly groupedTypes?: Readonly<Record<string, boolean>>
-  /** Events rest in a store that all nodes reach, and Raft only elects. Left out: on the disks of the nodes. */
+  /**
+   * Set if events are kept in a store that all nodes share, and Raft only elects leaders. If omitted, events are stored
+   * on the nodes' disks.
+   */
   readonly store?: 'shared'
-  /** The list of cuts that makes one order of all events: see `core/event-order.ts`. Left out until somebody asks for the order. */
+  /**
+   * The list of cuts that defines the global order (see `core/event-order.ts`). Absent until a reader asks for that
+   * order.
+   */
   readonly cuts?: string
   /** Present if `restore` made this cluster. `takenAt` is the time of the restore point. Releases up to 0.4.0 do not record it. */
   readonly restoredFrom?: {
@@ -43,79 +49,94 @@ export interface ClusterNode {
   readonly state: 'active' | 'draining' | 'removed'
   /** Multiaddrs with `/p2p/<peer id>`. */
   readonly addresses: readonly string[]
-  /** The highest level that its release understands. Left out by the first release, which knows of none: see `levelOf`. */
+  /**
+   * The highest feature level that the node's release understands. The first release has no levels and omits it (see
+   * `levelOf`).
+   */
   readonly level?: number
-  /** What fails at once with it: see `NodeTraits`. */
+  /** The node's failure domain (see `NodeTraits`). */
   readonly zone?: string
   /**
-   * Left out: it keeps all events, or its release does not say (see `full-copy.ts`). `offloaded`: it leaves old events to the archive, or
-   * did so before, and relies on another voter for a full copy. `archive-alone`: it offloads, and the archive is enough.
+   * How the node treats old events (see `full-copy.ts`):
+   * - If omitted, it keeps all events, or its release does not report this.
+   * - `offloaded`: it offloads old events to the archive, or did so earlier, and relies on another voter for a full
+   *   copy.
+   * - `archive-alone`: it offloads them, and the archive may be the only copy.
    */
   readonly oldEvents?: 'offloaded' | 'archive-alone'
-  /** Said by the controller's leader, as what follows: others take its replicas until it is back. */
+  /** Set by the controller's leader, like `replaces`. Other nodes take over this node's replicas until it is back. */
   readonly isMissing?: boolean
-  /** The peer id of a member whose name it has, and whose place it takes when that one is missing. */
+  /** The peer id of a member with the same name, which this node replaces if that member is missing. */
   readonly replaces?: string
 }
 
-/** Undefined for a type that nobody has declared as grouped. */
+/** Returns undefined for a type that was never declared as grouped. */
 export const isGroupedType = ({ groupedTypes }: ClusterSettings, type: string): boolean | undefined =>
   groupedTypes !== undefined && Object.hasOwn(groupedTypes, type) ? groupedTypes[type] : undefined
 
-/** What a member tells of its cluster. */
+/** A member's description of its cluster. */
 export interface ClusterDescription {
   readonly settings: ClusterSettings
   readonly nodes: readonly ClusterNode[]
 }
 
-/** What a node without a cluster thinks that its cluster is. */
+/** The settings that a node without a cluster expects its cluster to have. */
 export type WantedCluster = Pick<ClusterSettings, 'topic' | 'scope'> & {
   readonly store?: 'shared' | undefined
 }
 
 export const replaceAfterMsDefault = 600_000
 
-/** The commands of the controller's log, as JSON. Unknown types are passed over: a newer node may write them. */
+/** The JSON commands of the controller's log. Unknown types are ignored, because a newer node may write them. */
 export type ControllerCommand =
   | { readonly type: 'form'; readonly settings: ClusterSettings }
   | { readonly type: 'put-node'; readonly node: ClusterNode }
-  /** `isLeaving`: only if it still wants to go; it may have been told to stay in the meantime. */
+  /** With `isLeaving`, the node is removed only if it is still leaving, since its departure may have been cancelled. */
   | { readonly type: 'remove-node'; readonly peerId: string; readonly isLeaving?: boolean }
-  /** The node leaves: nothing new is placed on it, and what it has moves away. False calls that off. */
+  /** Drains a node: its replicas move away, and it gets no new ones. `isDraining: false` cancels that. */
   | { readonly type: 'drain-node'; readonly peerId: string; readonly isDraining: boolean }
   | { readonly type: 'place'; readonly wanted: Readonly<Record<string, Placement>> }
-  /** Replaces those that are given. */
+  /** Replaces only the settings that are present. */
   | {
       readonly type: 'change-settings'
       readonly settings: Partial<Pick<ClusterSettings, 'replicas' | 'replaceAfterMs'>>
     }
-  /** Whether the aggregates of a type are grouped, which they can only be before its first event. The first one counts. */
+  /** Records whether a type is grouped, which is possible only before its first event. The first such command wins. */
   | { readonly type: 'group-type'; readonly aggregateType: string; readonly isGrouped: boolean }
-  /** From now on this list of cuts counts, if the one before was `replaces`, or there was none. */
+  /** Switches to this list of cuts, provided that the current list equals `replaces`, or both are absent. */
   | { readonly type: 'begin-cuts'; readonly list: string; readonly replaces?: string }
-  /** What the controller's leader has found out about a member. `replaces: null`: it is one more, after all. */
+  /**
+   * Records the leader's findings about a member. `replaces: null` means that it is an additional node and not a
+   * replacement.
+   */
   | {
       readonly type: 'mark-node'
       readonly peerId: string
       readonly isMissing?: boolean
       readonly replaces?: null
     }
-  /** Of two that are created under one name, the first one counts, until it has expired. */
+  /** If two access tokens are created under one name, the first one wins until it expires. */
   | { readonly type: 'create-token'; readonly token: AccessToken }
-  /** It may do this, too. */
+  /** Adds permissions to an access token. */
   | { readonly type: 'extend-token'; readonly name: string; readonly may: readonly string[] }
   | { readonly type: 'revoke-token'; readonly name: string }
-  /** A backup was written whole and is durable. Whoever does not know this passes it over, and loses nothing but the time of it. */
+  /**
+   * Records a complete and durable backup. An older release ignores this command, and loses only the time of the
+   * backup.
+   */
   | { readonly type: 'note-backup'; readonly backup: BackupNote }
-  /** From here on, what this level allows may be written. Without effect while a member understands less. */
+  /**
+   * Allows the features of this level to be written. It has no effect while any member understands only a lower level.
+   */
   | { readonly type: 'raise-level'; readonly level: number }
 
-/** From this level on, all events can have one order: earlier releases do not know who hides its cuts from readers. */
+/** The level that the global order needs. Earlier releases do not hide its cuts from readers. */
 export const levelForCuts = 4
 
 /**
- * From which level of the cluster on a command may be written: below it, a member would pass it over and hold another state than the
- * others. Raising the level is itself harmless: whoever does not know it understands nothing that follows either, and is shut out.
+ * The cluster level that each command needs. Below it, some member would ignore the command and diverge from the
+ * others. `raise-level` itself is safe: a node that does not know it cannot understand what follows either, and is shut
+ * out.
  */
 export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> = {
   form: 1,
@@ -134,40 +155,43 @@ export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> 
   'begin-cuts': levelForCuts,
 }
 
-/** From this level on, zones count, and members are replaced. Before, a leader of an older release would place otherwise. */
+/**
+ * The level that zones and the replacement of members need. Below it, a leader of an older release would compute
+ * another placement.
+ */
 export const levelForReplacing = 3
 
-/** From this level on, every member understands what claims of aggregates send and write. */
+/** The level at which every member understands the messages and events of claims (unique values). */
 export const levelForClaims = 3
 
-/** Earlier releases would give `glyn.Removed` to the code of the aggregate, and go on reading what is gone. */
+/** Earlier releases would pass `glyn.Removed` to the aggregate's code, and would try to read removed events. */
 export const levelForRemovals = 4
 
-/** Earlier releases would give a process a rejection without its details. */
+/** Earlier releases would give a process manager a rejection without its details. */
 export const levelForSealedRejections = 4
 
-/** What the cluster remembers of a backup. */
+/** The cluster's record of a backup. */
 export interface BackupNote {
-  /** ISO 8601: when it was begun. */
+  /** When the backup started, in ISO 8601. */
   readonly takenAt: string
-  /** It is one of a series: whoever made it wanted a name with the date. */
+  /** Whether the backup is part of a series, which is assumed if its name was requested with a date. */
   readonly isRepeated: boolean
 }
 
-/** So many are remembered: the time between them says when the next one is due. */
+/** The number of backups to remember. The interval between them predicts when the next one is due. */
 const backupsMax = 2
 
 export interface ClusterState {
   readonly settings: ClusterSettings | undefined
-  /** By peer id; removed ones stay, so that they are refused for ever. */
+  /** The nodes by peer id. Removed nodes stay in the map, so that they are refused permanently. */
   readonly nodes: ReadonlyMap<string, ClusterNode>
-  /** By partition; the members are replica ids. */
+  /** The desired placement of each partition, as replica ids. */
   readonly wanted: ReadonlyMap<number, Placement>
-  /** Of callers of the HTTP API, by name. */
+  /** The access tokens of the HTTP API, by name. */
   readonly tokens: ReadonlyMap<string, AccessToken>
-  /** The last ones, newest first. */
+  /** The most recent backups, newest first. */
   readonly backups: readonly BackupNote[]
-  /** What every member understands, and so may be written. Only rises. */
+  /** The feature level that every member understands, and that may therefore be written. It never decreases. */
   readonly level: number
 }
 
@@ -187,10 +211,10 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
     case 'put-node': {
       const known = state.nodes.get(command.node.peerId)
       if (known?.state === 'removed') return state
-      // It was let in while the level rose.
+      // The node was admitted while the level was being raised.
       if (known === undefined && levelOf(command.node) < state.level) return state
       if (known === undefined) return withNode(state, command.node)
-      // Where a node is says nothing about whether it leaves, or is missed.
+      // A node's own record must not change whether it is leaving or marked as missing.
       const { isMissing: _, replaces: __, ...node } = command.node
       return withNode(state, { ...node, ...marksOf(known), state: known.state })
     }
@@ -277,13 +301,13 @@ const marksOf = ({ isMissing, replaces }: ClusterNode): Pick<ClusterNode, 'isMis
   ...(replaces === undefined ? {} : { replaces }),
 })
 
-/** All that were not removed. */
+/** Returns all nodes that were not removed. */
 export const members = ({ nodes }: ClusterState): readonly ClusterNode[] =>
   [...nodes.values()].filter(({ state }) => state !== 'removed')
 
 /**
- * For what only members may ask. Throws MEMBER_REMOVED for one that was removed, and UNAVAILABLE for one that this node has not
- * heard of: it may have joined a moment ago.
+ * Guards requests that only members may make. Throws MEMBER_REMOVED for a removed peer, and UNAVAILABLE for an unknown
+ * one, which may have joined a moment ago.
  */
 export function checkMember({ nodes }: ClusterState, peerId: string): void {
   const node = nodes.get(peerId)
@@ -295,21 +319,21 @@ export function checkMember({ nodes }: ClusterState, peerId: string): void {
 
 export const replicaIdOfNode = (node: ClusterNode): ReplicaId => `${node.peerId}/${node.storageId}`
 
-/** It is missing, and another node has come to take its place. */
+/** Whether the node is missing and another node has joined to replace it. */
 export const isReplaced = (state: ClusterState, { peerId, isMissing }: ClusterNode): boolean =>
   isMissing === true && members(state).some(({ replaces }) => replaces === peerId)
 
-/** It wants to go, or is replaced: it is removed once it holds nothing. */
+/** Whether the node is draining or replaced. Such a node is removed once it holds no replicas. */
 export const isLeaving = (state: ClusterState, node: ClusterNode): boolean =>
   node.state === 'draining' || isReplaced(state, node)
 
-/** It waits until the member whose place it takes is missing for certain, or comes back. */
+/** Whether the node is a replacement that must wait until the original member is marked as missing or comes back. */
 function isWaiting(state: ClusterState, { replaces }: ClusterNode): boolean {
   const other = replaces === undefined ? undefined : state.nodes.get(replaces)
   return other?.state === 'active' && other.isMissing !== true
 }
 
-/** Nodes that hold replicas, or will. */
+/** Returns the nodes on which replicas may be placed. */
 export const placeableNodes = (state: ClusterState): readonly ClusterNode[] =>
   [...state.nodes.values()].filter(
     node =>

@@ -1,4 +1,5 @@
-// The controller's log on this node: folds what is committed into the cluster state, and takes new commands.
+// This node's view of the controller's log. It folds committed entries into the cluster state, and accepts new
+// commands.
 import type { Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError, hasCode } from '../core/errors.ts'
 import { encodeJson } from '../core/json.ts'
@@ -21,7 +22,7 @@ import {
 import type { Obstacle } from './decommission/removal-obstacle.ts'
 import { createLevelLeft, type LevelLeft, levelError } from './level-wait.ts'
 
-/** Bytes of the log that are read at a time. */
+/** The number of bytes to read from the log at a time. */
 const pageBytesMax = 1024 * 1024
 const retryMs = 100
 const attemptMsMax = 2000
@@ -30,15 +31,18 @@ export interface ControllerLogInit {
   readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
-  /** The group of the controller, when this node has it. */
+  /** The controller's Raft group, if this node has a replica of it. */
   readonly group: () => Raft | undefined
   readonly touch: () => void
-  /** Asked on the controller's leader before a node is removed, or starts to leave: why it must not, or null. */
+  /**
+   * Called on the controller's leader before a node is removed or starts to leave. Returns the reason to refuse, or
+   * null.
+   */
   readonly obstacleTo: (
     command: Extract<ControllerCommand, { readonly type: 'remove-node' | 'drain-node' }>,
   ) => Promise<Obstacle | null>
-  /** Voters of the controller that this node does not reach, by name, for people. */
-  /** On the controller's leader: until the level of the cluster rises, in milliseconds; null when it does not. */
+  /** On the controller's leader: the milliseconds until the cluster level rises, or null if it will not. */
+  /** The number of the controller's voters, and the names of those that this node cannot reach, for messages. */
   readonly levelLeftMs: () => number | null
   readonly missingVoters: () => { readonly voters: number; readonly missing: readonly string[] }
 }
@@ -48,24 +52,27 @@ export interface ControllerLog {
   onChange(listener: () => void): void
   /** True when this node leads the controller and may decide. */
   isLeader(): boolean
-  /** The index of the last entry that is in the state. */
+  /** The index of the last applied entry. */
   through(): number
-  /** Such a command is in the log here, and not in the state. After a start it may have been committed long ago. */
+  /**
+   * Whether the local log has an unapplied command of this type. After a restart, it may have been committed long ago.
+   */
   isAhead(type: ControllerCommand['type']): boolean
-  /** Peer id. */
+  /** The peer id of the controller's leader. */
   leader(): string | null
-  /** Who leads it, or why nobody does: for errors that people read. */
+  /** Says which node leads the controller, or why none does, for error messages. */
   leaderInWords(): string
   /**
-   * Resolves when the command is committed, here or through the controller's leader. Throws UNAVAILABLE after the
-   * deadline; the command may take effect all the same, so commands are written to be repeated. Throws
-   * INVALID_ARGUMENT for a command that a member does not understand yet, for the removal of a node that is needed, and for
-   * the last one that wants to leave. A node that is needed only until replicas have moved is waited for.
+   * Resolves when the command is committed, locally or through the controller's leader.
+   *
+   * Throws UNAVAILABLE after the deadline. The command may still take effect, so commands must be idempotent. Throws
+   * INVALID_ARGUMENT for a command that a member does not understand yet, for the removal of a node that is needed, and
+   * if the last node wants to leave. If a node is needed only until replicas have moved, the call waits for that.
    */
   submit(command: ControllerCommand, options: { readonly timeoutMs: number }): Promise<void>
   /**
-   * Throws while the cluster has not reached the level that `what` needs: UNAVAILABLE with the time that is left, or `olderCode` with the
-   * names of members that are older.
+   * Throws if the cluster has not reached the level that `what` needs: `olderCode` with the names of the members that
+   * run an older release, or else UNAVAILABLE with the remaining time.
    */
   requireLevel(needed: number, what: string, olderCode?: ErrorCode): Promise<void>
   readonly levelLeftMs: LevelLeft
@@ -89,12 +96,15 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
   let through = 0
   let canServe = false
   let term = 0
-  /** Of the last applied command: the controller's log is the history of one aggregate, and can be read like any. */
+  /**
+   * The sequence of the last applied command. The controller's log is the history of one aggregate, and can be read
+   * like any other.
+   */
   let sequence = 0
   const pending = new Map<number, PendingCommand>()
   const listeners: (() => void)[] = []
-  /** Nodes go one at a time: what the next one leaves behind is judged when this one's going is known. */
-  let isJudging = false
+  /** Nodes are removed one at a time, because the safety of a removal depends on the outcome of the previous one. */
+  let isCheckingRemoval = false
 
   const leader = (): string | null => {
     const id = init.group()?.status().leader
@@ -110,7 +120,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
       const entries = init.group()?.entries(next, range.to, pageBytesMax) ?? []
       if (entries.length === 0) throw new Error(`controller: committed entry ${next} cannot be read`)
       for (const entry of entries) {
-        if (entry.kind === 'command') take(entry.payload)
+        if (entry.kind === 'command') applyPayload(entry.payload)
         pending.get(entry.index)?.resolve()
         pending.delete(entry.index)
         next = entry.index + 1
@@ -130,7 +140,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     )
   }
 
-  function take(payload: Uint8Array): void {
+  function applyPayload(payload: Uint8Array): void {
     const record = decodeRecord(payload)
     for (const event of record.events) state = applyControllerCommand(state, parseCommand(event.data))
     sequence = record.firstSequence + record.events.length - 1
@@ -151,18 +161,20 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
 
   async function proposeHere(command: ControllerCommand): Promise<void> {
     checkControllerCommand(command)
-    const takesAway = command.type === 'remove-node' || (command.type === 'drain-node' && command.isDraining)
-    if (!takesAway) return await append(command)
+    const removesNode =
+      command.type === 'remove-node' || (command.type === 'drain-node' && command.isDraining)
+    if (!removesNode) return await append(command)
     if (!isLeader()) throw notLeader()
-    if (isJudging) throw new GlynError('UNAVAILABLE', 'another node is being removed, or starts to leave')
-    isJudging = true
+    if (isCheckingRemoval)
+      throw new GlynError('UNAVAILABLE', 'another node is being removed, or starts to leave')
+    isCheckingRemoval = true
     try {
       const obstacle = await init.obstacleTo(command)
       if (obstacle !== null)
         throw new GlynError(obstacle.isPassing ? 'UNAVAILABLE' : 'INVALID_ARGUMENT', obstacle.text)
       await append(command)
     } finally {
-      isJudging = false
+      isCheckingRemoval = false
     }
   }
 
@@ -193,9 +205,9 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
   }
 
   const notLeader = (): GlynError =>
-    new GlynError('NOT_LEADER', leaderInWords(), { details: { leader: leader() } })
+    new GlynError('NOT_LEADER', describeLeader(), { details: { leader: leader() } })
 
-  function leaderInWords(): string {
+  function describeLeader(): string {
     const known = leader()
     if (known !== null) return `this node does not lead the controller, ${known} does`
     const { voters, missing } = init.missingVoters()
@@ -222,7 +234,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     let last: unknown
     while (clock.now() < deadline) {
       try {
-        // Asked here, and not by the leader: that may be of an older release, and let through what it does not know.
+        // Check the level here, because a leader of an older release would accept a command that it does not know.
         await requireLevel(commandLevels[command.type] ?? firstLevel, command.type)
         const target = leader()
         if (isLeader()) return await proposeWithin(command, deadline - clock.now())
@@ -236,7 +248,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
         if (!(error instanceof GlynError) || !error.retryable) throw error
         const { leftMs = null } = (error.details ?? {}) as { readonly leftMs?: number | null }
         if (leftMs !== null && clock.now() + leftMs > deadline) throw error
-        // An attempt that the deadline cut off says less than the one before it.
+        // Keep the previous error, which says more than a timeout caused by the overall deadline.
         const isCutOff = clock.now() >= deadline && hasCode(error, 'TIMEOUT')
         if (last === undefined || !isCutOff) last = error
       }
@@ -266,7 +278,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     through: () => through,
     isLeader,
     leader,
-    leaderInWords,
+    leaderInWords: describeLeader,
     submit,
     isAhead,
     requireLevel,
@@ -276,6 +288,6 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
   }
 }
 
-/** True for failures that another attempt may cure. */
+/** Whether the failure is transient, so that a retry may succeed. */
 export const isPassing = (error: unknown): boolean =>
   hasCode(error, 'NOT_LEADER', 'UNAVAILABLE', 'TIMEOUT', 'PEER_UNREACHABLE', 'OUTCOME_UNKNOWN', 'OVERLOADED')

@@ -1,23 +1,26 @@
-// How much the replicas that come still have to copy from the groups that this node leads, and whether another group has room. Who has
-// caught up takes none, and who is stuck holds up no other node.
+// Limits how much new replicas copy at once from the groups that this node leads. A replica that has caught up does not
+// count, and the limits apply per node, so a stuck node blocks no other.
 import type { Placement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 
-/** Groups that copy to one node at the same time; or more of them, while it lacks no more entries than this of all together. */
+/**
+ * At most `groupsMax` groups copy to one node at once. More may do so while that node lacks at most `entriesMax`
+ * entries in total.
+ */
 export interface CopyLimits {
   readonly groupsMax: number
   readonly entriesMax: number
 }
 
-/** So that a move does not crowd out commands. */
+/** These limits keep a move from crowding out commands. */
 export const copyLimits: CopyLimits = { groupsMax: 8, entriesMax: 10_000 }
 
 export interface Copying {
   hasRoom(id: ReplicaId, status: RaftStatus): boolean
-  /** It begins to copy. */
+  /** Records that a replica has started to copy. */
   add(id: ReplicaId, status: RaftStatus): void
-  /** Entries that the node of this replica lacks, also of groups that have not begun. */
+  /** The number of entries that this replica's node lacks, including groups that have not started to copy. */
   entriesLeft(id: ReplicaId): number
 }
 
@@ -25,16 +28,16 @@ export function copyingOf(
   groups: readonly { readonly status: RaftStatus; readonly wanted: Placement }[],
   limits: CopyLimits,
 ): Copying {
-  /** By peer id. */
+  /** The receiving nodes by peer id. */
   const receivers = new Map<string, { groups: number; entries: number; left: number }>()
-  const of = (id: ReplicaId) => {
+  const receiverOf = (id: ReplicaId) => {
     const peerId = peerIdOf(id)
     const known = receivers.get(peerId) ?? { groups: 0, entries: 0, left: 0 }
     receivers.set(peerId, known)
     return known
   }
   const add = (id: ReplicaId, entries: number): void => {
-    const receiver = of(id)
+    const receiver = receiverOf(id)
     receiver.groups += 1
     receiver.entries += entries
   }
@@ -43,16 +46,16 @@ export function copyingOf(
       if (id === status.id) continue
       const follower = status.progress.find(one => one.id === id)
       const entries = status.lastIndex - (follower?.match ?? 0)
-      of(id).left += entries
+      receiverOf(id).left += entries
       if (follower?.caughtUp === false) add(id, entries)
     }
   }
   return {
     hasRoom(id, { lastIndex }) {
-      const { groups: count, entries } = of(id)
+      const { groups: count, entries } = receiverOf(id)
       return count < limits.groupsMax || entries + lastIndex <= limits.entriesMax
     },
     add: (id, { lastIndex }) => add(id, lastIndex),
-    entriesLeft: id => of(id).left,
+    entriesLeft: id => receiverOf(id).left,
   }
 }

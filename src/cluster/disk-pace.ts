@@ -1,21 +1,25 @@
-// Whether the disk of this node is slow, not for a moment but for good: a disk that dies, or that others keep busy. It is looked at a few
-// times a second, and what counts is in how many looks a sync was slow: a process that was paused, or one long sync, is one look.
+// Detects a disk that is persistently slow, because it is failing or busy with other work. The disk is sampled a few
+// times per second, and the detector counts the samples with a slow sync. A paused process or one long sync therefore
+// counts only once.
 import { type SyncTimes, slowSyncMs, slowSyncsOf } from '../store/sync-times.ts'
 
 export interface PaceLimits {
-  /** So many looks are remembered, one each `lookMs`; if so many of them found a slow sync, the disk is slow. */
+  /**
+   * The window has `samplesMax` samples, one per `sampleIntervalMs`. The disk is slow if `slowSamplesMax` of them had a
+   * slow sync.
+   */
   readonly looksMax: number
   readonly slowLooksMax: number
-  /** Without a slow sync for so long, it is as good as others. */
+  /** The disk counts as healthy again after this long without a slow sync. */
   readonly goodMsMin: number
-  /** Each time that it was slow again within `forgivenMs`, it has to be good for twice as long, but no longer than this. */
+  /** The recovery time doubles with each relapse within `forgivenMs`, up to this limit. */
   readonly goodMsMax: number
   readonly forgivenMs: number
 }
 
 export const lookMs = 250
 
-/** 6 s of the last 30. */
+/** The disk is slow if its syncs were slow for 6 of the last 30 seconds. */
 export const paceLimits: PaceLimits = {
   looksMax: 120,
   slowLooksMax: 24,
@@ -25,24 +29,24 @@ export const paceLimits: PaceLimits = {
 }
 
 export interface SlowDisk {
-  /** By the clock's `now`. */
+  /** When the disk became slow, on the clock's `now` scale. */
   readonly sinceMs: number
-  /** Of a slow sync in the last half minute, on average; of the one under way, if that is longer. */
+  /** The mean duration of slow syncs in the last 30 seconds, or the duration of the current sync if that is longer. */
   readonly syncMs: number
 }
 
 export interface DiskPace {
-  /** To be called every `lookMs`. */
+  /** Must be called every `sampleIntervalMs`. */
   look(times: SyncTimes): void
-  /** Null: it is good enough. */
+  /** Returns null if the disk is healthy. */
   slow(): SlowDisk | null
 }
 
 export function createDiskPace(now: () => number, limits: PaceLimits = paceLimits): DiskPace {
-  /** Oldest first. `slowMs` and `slowSyncs`: all until then. */
-  const looks: { readonly isSlow: boolean; readonly slowMs: number; readonly slowSyncs: number }[] = []
+  /** The samples, oldest first. `slowMs` and `slowSyncs` are cumulative. */
+  const samples: { readonly isSlow: boolean; readonly slowMs: number; readonly slowSyncs: number }[] = []
   let slowSyncs = 0
-  let lastLookMs = Number.NEGATIVE_INFINITY
+  let lastSampleMs = Number.NEGATIVE_INFINITY
   let lastSlowMs = Number.NEGATIVE_INFINITY
   let slowSinceMs: number | null = null
   let goodMs = limits.goodMsMin
@@ -58,22 +62,22 @@ export function createDiskPace(now: () => number, limits: PaceLimits = paceLimit
   return {
     look(times) {
       const atMs = now()
-      // A process that stood still finds its sync under way for as long.
-      const isLate = atMs - lastLookMs > 4 * lookMs
-      lastLookMs = atMs
+      // After a pause of the process, the current sync appears to have lasted for the whole pause.
+      const isLate = atMs - lastSampleMs > 4 * lookMs
+      lastSampleMs = atMs
       const slowNow = slowSyncsOf(times)
       const isSlow = slowNow > slowSyncs || (!isLate && times.underWayMs > slowSyncMs)
       slowSyncs = slowNow
-      looks.push({ isSlow, slowMs: times.slowMs, slowSyncs })
-      if (looks.length > limits.looksMax) looks.shift()
+      samples.push({ isSlow, slowMs: times.slowMs, slowSyncs })
+      if (samples.length > limits.looksMax) samples.shift()
       if (isSlow) lastSlowMs = atMs
-      const first = looks[0] ?? { slowMs: 0, slowSyncs: 0 }
+      const first = samples[0] ?? { slowMs: 0, slowSyncs: 0 }
       const ended = slowSyncs - first.slowSyncs
       const meanMs = ended === 0 ? 0 : (times.slowMs - first.slowMs) / ended
-      // While it is good again for a moment, what was slow is still what it is about.
+      // Keep the last slow duration during fast samples, because that is what the warning reports.
       if (isSlow) syncMs = Math.max(meanMs, isLate ? 0 : times.underWayMs)
       if (slowSinceMs === null) {
-        if (looks.filter(look => look.isSlow).length >= limits.slowLooksMax) begin(atMs)
+        if (samples.filter(sample => sample.isSlow).length >= limits.slowLooksMax) begin(atMs)
       } else if (atMs - lastSlowMs >= goodMs) {
         slowSinceMs = null
         goodSinceMs = atMs

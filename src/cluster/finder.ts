@@ -1,22 +1,22 @@
-// Looks for others at addresses that somebody named. An address may lack a peer id, and a name may stand for several hosts, other
-// ones a minute later: names are resolved and dialled again and again, and no host waits for another one that does not answer.
+// Discovers peers at a list of addresses. An address may lack a peer id, and a DNS name may resolve to several hosts
+// that change over time. Names are therefore resolved and dialled repeatedly, and an unresponsive host delays no other.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { backoffMs, withDeadline, withHardDeadline } from '../time/waiting.ts'
 
-/** For one address: a host that drops what it is sent says nothing. */
+/** The deadline for one address. A host that drops packets never reports an error. */
 const dialMsMax = 5000
 const resolveMsMax = 5000
-/** Between two looks at one name. */
-const lookAgain = { backoffMsMin: 500, backoffMsMax: 5000 }
+/** The backoff between two attempts for one name. */
+const retryBackoff = { backoffMsMin: 500, backoffMsMax: 5000 }
 
 export interface Finder {
-  /** Peer ids of those that were found there and are connected, in the order of the addresses. */
+  /** The ids of the discovered peers that are connected, in the order of the addresses. */
   peers(): readonly string[]
-  /** Every address has answered or failed at least once. */
+  /** Whether every address has answered or failed at least once. */
   hasTriedAll(): boolean
-  /** What keeps this node from those that did not answer, an address each, for people. */
+  /** An error message for each address that could not be reached. */
   obstacles(): readonly string[]
   stop(): void
 }
@@ -25,14 +25,14 @@ export interface FinderInit {
   readonly mesh: Pick<Mesh, 'peerId' | 'connect' | 'resolve' | 'isConnected'>
   readonly clock: Clock
   readonly addresses: readonly string[]
-  /** Asked before each look but the first. Always when left out. */
+  /** Checked before each attempt but the first. Defaults to always true. */
   readonly isNeeded?: () => boolean
-  /** Somebody is connected who was not a moment ago. */
+  /** Called when a peer has just been connected. */
   readonly onFound: (peerId: string) => void
 }
 
-/** One host behind an address. */
-interface Place {
+/** One host that an address resolves to. */
+interface Host {
   peerId: string | undefined
   obstacle: string | undefined
   isDialling: boolean
@@ -40,35 +40,35 @@ interface Place {
 
 export function createFinder(init: FinderInit): Finder {
   const { mesh, clock, addresses, isNeeded = () => true, onFound } = init
-  const ending = new AbortController()
+  const stopping = new AbortController()
   const names = addresses.map(address => ({
     address,
-    places: new Map<string, Place>(),
+    hosts: new Map<string, Host>(),
     obstacle: undefined as string | undefined,
-    looks: 0,
+    attempts: 0,
     stop: (() => {}) as Cancel,
   }))
   type Named = (typeof names)[number]
 
-  async function dial(address: string, place: Place): Promise<void> {
-    place.isDialling = true
+  async function dial(address: string, host: Host): Promise<void> {
+    host.isDialling = true
     try {
       const connect = (signal: AbortSignal): Promise<string> => mesh.connect(address, { signal })
-      place.peerId = await withDeadline(clock, dialMsMax, connect, ending.signal)
-      place.obstacle = undefined
-      if (place.peerId !== mesh.peerId && !ending.signal.aborted) onFound(place.peerId)
+      host.peerId = await withDeadline(clock, dialMsMax, connect, stopping.signal)
+      host.obstacle = undefined
+      if (host.peerId !== mesh.peerId && !stopping.signal.aborted) onFound(host.peerId)
     } catch (error) {
-      place.peerId = undefined
-      place.obstacle = textOf(error)
+      host.peerId = undefined
+      host.obstacle = textOf(error)
     }
-    place.isDialling = false
+    host.isDialling = false
   }
 
-  const isDone = ({ peerId }: Place): boolean =>
+  const isDone = ({ peerId }: Host): boolean =>
     peerId !== undefined && (peerId === mesh.peerId || mesh.isConnected(peerId))
 
-  async function look(name: Named): Promise<void> {
-    if (name.looks > 0 && !isNeeded()) return
+  async function resolveAndDial(name: Named): Promise<void> {
+    if (name.attempts > 0 && !isNeeded()) return
     const late = (): GlynError =>
       new GlynError('PEER_UNREACHABLE', `${name.address}: its name was not resolved in ${resolveMsMax} ms`)
     let found: readonly string[] = []
@@ -78,47 +78,50 @@ export function createFinder(init: FinderInit): Finder {
     } catch (error) {
       name.obstacle = textOf(error)
     }
-    if (ending.signal.aborted) return
-    name.looks += 1
-    for (const address of name.places.keys()) if (!found.includes(address)) name.places.delete(address)
+    if (stopping.signal.aborted) return
+    name.attempts += 1
+    for (const address of name.hosts.keys()) if (!found.includes(address)) name.hosts.delete(address)
     for (const address of found) {
-      const place = name.places.get(address) ?? {
+      const host = name.hosts.get(address) ?? {
         peerId: undefined,
         obstacle: undefined,
         isDialling: false,
       }
-      name.places.set(address, place)
-      if (!place.isDialling && !isDone(place)) void dial(address, place)
+      name.hosts.set(address, host)
+      if (!host.isDialling && !isDone(host)) void dial(address, host)
     }
   }
 
   for (const name of names) {
-    const again = (): void => {
-      if (ending.signal.aborted) return
-      name.stop = clock.after(backoffMs(name.looks, lookAgain), () => void look(name).finally(again))
+    const scheduleRetry = (): void => {
+      if (stopping.signal.aborted) return
+      name.stop = clock.after(
+        backoffMs(name.attempts, retryBackoff),
+        () => void resolveAndDial(name).finally(scheduleRetry),
+      )
     }
-    void look(name).finally(again)
+    void resolveAndDial(name).finally(scheduleRetry)
   }
 
   return {
     peers: () => {
-      const found = names.flatMap(({ places }) => [...places.values()].map(({ peerId }) => peerId))
+      const found = names.flatMap(({ hosts }) => [...hosts.values()].map(({ peerId }) => peerId))
       return [...new Set(found)].filter(
         peerId => peerId !== undefined && mesh.isConnected(peerId),
       ) as string[]
     },
     hasTriedAll: () =>
       names.every(
-        ({ looks, places }) =>
-          looks > 0 &&
-          [...places.values()].every(({ peerId, obstacle }) => (peerId ?? obstacle) !== undefined),
+        ({ attempts, hosts }) =>
+          attempts > 0 &&
+          [...hosts.values()].every(({ peerId, obstacle }) => (peerId ?? obstacle) !== undefined),
       ),
     obstacles: () =>
-      names.flatMap(({ obstacle, places }) =>
-        [obstacle, ...[...places.values()].map(place => place.obstacle)].filter(text => text !== undefined),
+      names.flatMap(({ obstacle, hosts }) =>
+        [obstacle, ...[...hosts.values()].map(host => host.obstacle)].filter(text => text !== undefined),
       ),
     stop() {
-      ending.abort(new GlynError('SHUTTING_DOWN', 'nobody is looked for any more'))
+      stopping.abort(new GlynError('SHUTTING_DOWN', 'nobody is looked for any more'))
       for (const name of names) name.stop()
     },
   }

@@ -1,46 +1,48 @@
-// How empty nodes that were told how many they are form one cluster, and never two. The one with the smallest peer id stands for it,
-// and needs a promise from every one of them. A promise is on disk before it is given, and binds until the candidate has given up,
-// which is on disk before it is said. So a second cluster would need as many new disks as the first one.
+// The protocol by which empty nodes that know their expected number form exactly one cluster. The node with the
+// smallest peer id becomes the candidate, and needs a promise from all the others.
+//
+// A promise is durable before it is sent, and is binding until the candidate withdraws. A withdrawal is also durable
+// before it is sent. A second cluster would therefore need as many new disks as the first one.
 
-/** What a node has promised, on its disk. */
+/** The durable record of a node's promise. */
 export interface PromiseRecord {
-  /** Rises with every change: of two reports of one node the later one is known by it. */
+  /** Increases with every change, which orders the reports of one node. */
   readonly version: number
-  /** Who may form the cluster, as far as this node goes: itself when it is a candidate. */
+  /** The node that this node allows to form the cluster. A candidate names itself. */
   readonly promise: {
     readonly to: string
-    /** The version in which that node became a candidate: what was promised to an earlier candidacy is over. */
+    /** The record version at which that node became a candidate. Promises to an earlier candidacy are void. */
     readonly candidacy: number
   } | null
 }
 
 export const noPromise: PromiseRecord = { version: 0, promise: null }
 
-/** What a node that waits says of itself. Late reports and lost ones do no harm. */
+/** The report that a waiting node sends about itself. Late and lost reports are harmless. */
 export interface WaitingNode {
   readonly peerId: string
-  /** How many form the cluster. */
+  /** The number of nodes that are expected to form the cluster. */
   readonly expect: number
-  /** Of those that expect as many it is in contact with so many, itself included. */
+  /** The number of connected nodes with the same `expect`, including this one. */
   readonly present: number
   readonly record: PromiseRecord
 }
 
 export interface FormingView {
   readonly self: Omit<WaitingNode, 'present'>
-  /** The latest report of every other node that was heard. */
+  /** The latest report received from each other node. */
   readonly others: readonly (WaitingNode & { readonly isConnected: boolean })[]
-  /** Somebody here belongs to a cluster already: that is the one to join. */
+  /** Whether a connected node already belongs to a cluster. This node must then join that cluster. */
   readonly hasMetCluster: boolean
 }
 
 export type FormingStep =
-  /** To disk, before anybody hears of it and before the next step. */
+  /** The record must be durable before it is reported, and before the next step. */
   | { readonly type: 'write'; readonly record: PromiseRecord }
   | { readonly type: 'form' }
   | { readonly type: 'wait' }
 
-/** What the node is to do now. Asked again after every step, and whenever something was heard. */
+/** Returns the node's next step. Call it again after every step, and whenever a report arrives. */
 export function nextFormingStep({ self, others, hasMetCluster }: FormingView): FormingStep {
   const { promise, version } = self.record
   const write = (next: PromiseRecord['promise']): FormingStep => ({
@@ -49,7 +51,7 @@ export function nextFormingStep({ self, others, hasMetCluster }: FormingView): F
   })
   if (promise !== null && promise.to !== self.peerId) {
     const candidate = others.find(({ peerId }) => peerId === promise.to)
-    return candidate !== undefined && hasGivenUp(candidate, promise.candidacy) ? write(null) : wait
+    return candidate !== undefined && hasWithdrawn(candidate, promise.candidacy) ? write(null) : wait
   }
   if (hasMetCluster) return promise === null ? wait : write(null)
   const alike = others.filter(({ expect }) => expect === self.expect)
@@ -65,8 +67,8 @@ export function nextFormingStep({ self, others, hasMetCluster }: FormingView): F
   }
   if (present.length + 1 < self.expect) return wait
   if (isBest) return write({ to: self.peerId, candidacy: version + 1 })
-  const standing = best.record.promise
-  return standing?.to === best.peerId ? write(standing) : wait
+  const bestPromise = best.record.promise
+  return bestPromise?.to === best.peerId ? write(bestPromise) : wait
 }
 
 const wait: FormingStep = { type: 'wait' }
@@ -74,6 +76,6 @@ const wait: FormingStep = { type: 'wait' }
 const isFor = ({ promise }: PromiseRecord, to: string, candidacy: number): boolean =>
   promise?.to === to && promise.candidacy === candidacy
 
-/** It is heard to be past that candidacy. A report from before it says nothing. */
-const hasGivenUp = ({ peerId, record }: WaitingNode, candidacy: number): boolean =>
+/** Whether the report shows that the node has withdrawn that candidacy. An older report proves nothing. */
+const hasWithdrawn = ({ peerId, record }: WaitingNode, candidacy: number): boolean =>
   record.version >= candidacy && !isFor(record, peerId, candidacy)

@@ -15,8 +15,8 @@ export const placesFullCopies = (state: ClusterState): boolean =>
 const keepsAll = ({ oldEvents }: ClusterNode): boolean => oldEvents === undefined
 
 /**
- * Changes a ranking so that a node that keeps all events is among the voters, if one of the replicas relies on that. It changes places
- * with the voter in its own zone, or else with the last voter. A missing node is not brought in.
+ * Adjusts a ranking so that a node that keeps all events is among the voters, if any replica relies on that. The node
+ * swaps ranks with the voter in its own zone, or else with the last voter. A missing node is never promoted.
  */
 export function rankWithFullCopy(
   ranked: readonly ReplicaId[],
@@ -35,8 +35,8 @@ export function rankWithFullCopy(
 }
 
 /**
- * The missing node that has the last full copy of a partition, if other nodes take its vote. It stays a learner, because a node deletes
- * a replica that has moved away as soon as it comes back.
+ * Returns the missing node that has the last full copy of a partition, if other nodes take over its vote. It must stay
+ * a learner, because a returning node deletes the replicas that have moved away.
  */
 export function missingKeeper(
   before: readonly ReplicaId[],

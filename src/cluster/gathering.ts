@@ -1,5 +1,5 @@
-// An empty node among others that wait to form a cluster with it: it tells them what it has promised, hears what they have, and keeps
-// its own promises on disk. `forming.ts` decides.
+// Runs cluster formation on an empty node. It exchanges promises with the other waiting nodes, and stores its own on
+// disk. `forming.ts` makes the decisions.
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -10,36 +10,36 @@ import { type FormingView, nextFormingStep, type PromiseRecord, type WaitingNode
 import { describeMethod } from './known-peers.ts'
 
 const waitingMethod = 'cluster.waiting'
-const meetMsMax = 1000
+const requestMsMax = 1000
 
-/** How many form the cluster, and where this node keeps what it promises. */
+/** The expected number of nodes, and the storage for this node's promise. */
 export interface FormingOptions {
   readonly expect: number
   readonly record: PromiseRecord
-  /** Resolves when it is durable. */
+  /** Resolves when the record is durable. */
   write(record: PromiseRecord): Promise<void>
 }
 
-/** What a waiting node tells others of itself. */
+/** The report that a waiting node sends to the others. */
 interface WaitingReport extends WaitingNode, WantedCluster {
   readonly node: ClusterNode
 }
 
 export interface Gathering {
-  /** Asks all who are connected who they are, and goes a step further. */
+  /** Queries all connected peers, and advances the formation protocol. */
   look(finder: Pick<Finder, 'peers' | 'hasTriedAll'>): Promise<{
-    /** This node is the one to form the cluster, now. */
+    /** Whether this node must form the cluster now. */
     readonly isFounder: boolean
     /** Members of a cluster that this node may join. */
     readonly members: readonly string[]
   }>
-  /** Who is here and who is missing, for people. */
+  /** Describes which nodes are present and which are missing, for progress messages. */
   inWords(): string
 }
 
 export interface Gatherings {
-  /** For as long as this node belongs to no cluster. */
-  begin(forming: FormingOptions, wanted: WantedCluster, onNews: () => void): Gathering
+  /** Starts a gathering, which lasts while this node belongs to no cluster. */
+  begin(forming: FormingOptions, wanted: WantedCluster, onChange: () => void): Gathering
 }
 
 export function createGatherings(init: {
@@ -49,18 +49,18 @@ export function createGatherings(init: {
   readonly settings: () => ClusterSettings | undefined
 }): Gatherings {
   const { mesh, rpc } = init
-  let hear: ((report: WaitingReport) => WaitingReport) | undefined
+  let receive: ((report: WaitingReport) => WaitingReport) | undefined
 
   rpc.serve(waitingMethod, (from, body) => {
-    if (init.settings() !== undefined || hear === undefined)
+    if (init.settings() !== undefined || receive === undefined)
       throw new GlynError('UNAVAILABLE', 'this node does not wait to form a cluster')
-    return encodeJson(hear({ ...decodeJson<WaitingReport>(body), peerId: from }))
+    return encodeJson(receive({ ...decodeJson<WaitingReport>(body), peerId: from }))
   })
 
-  /** `silent`: it may belong to a cluster, and is too busy to say so, or went away before it did. */
+  /** `silent` means no answer. The peer may belong to a cluster, and be too busy to say so or have disconnected. */
   async function describe(peerId: string): Promise<ClusterDescription | 'none' | 'unknown' | 'silent'> {
     try {
-      const answer = await rpc.request(peerId, describeMethod, new Uint8Array(), { timeoutMs: meetMsMax })
+      const answer = await rpc.request(peerId, describeMethod, new Uint8Array(), { timeoutMs: requestMsMax })
       return decodeJson<ClusterDescription>(answer)
     } catch (error) {
       if (!isGlynError(error)) throw error
@@ -71,17 +71,17 @@ export function createGatherings(init: {
 
   async function askWaiting(peerId: string, report: WaitingReport): Promise<WaitingReport | undefined> {
     try {
-      const answer = await rpc.request(peerId, waitingMethod, encodeJson(report), { timeoutMs: meetMsMax })
+      const answer = await rpc.request(peerId, waitingMethod, encodeJson(report), { timeoutMs: requestMsMax })
       return { ...decodeJson<WaitingReport>(answer), peerId }
     } catch (error) {
-      // It only joins, or belongs to a cluster by now, which the next look tells.
+      // The peer only joins, or has joined a cluster meanwhile, which the next poll will show.
       if (!isGlynError(error)) throw error
       return undefined
     }
   }
 
   return {
-    begin(forming, wanted, onNews) {
+    begin(forming, wanted, onChange) {
       const { expect } = forming
       const reports = new Map<string, WaitingReport>()
       let { record } = forming
@@ -94,15 +94,15 @@ export function createGatherings(init: {
         ...{ peerId: mesh.peerId, node: init.self(), expect, present: present().length + 1, record },
         ...{ topic: wanted.topic, scope: wanted.scope, store: wanted.store },
       })
-      const take = (report: WaitingReport): void => {
+      const recordReport = (report: WaitingReport): void => {
         if (report.topic !== wanted.topic || report.store !== wanted.store) return
         const known = reports.get(report.peerId)
         if (known !== undefined && known.record.version > report.record.version) return
         reports.set(report.peerId, report)
-        if (known?.record.version !== report.record.version || known.present !== report.present) onNews()
+        if (known?.record.version !== report.record.version || known.present !== report.present) onChange()
       }
-      hear = report => {
-        take(report)
+      receive = report => {
+        recordReport(report)
         return ownReport()
       }
 
@@ -113,11 +113,11 @@ export function createGatherings(init: {
           if (step.type !== 'write') return step.type === 'form'
           await forming.write(step.record)
           record = step.record
-          onNews()
+          onChange()
         }
       }
 
-      /** Who let another node form the cluster joins none that this one does not belong to. */
+      /** A node that has promised to another node joins only a cluster that includes that node. */
       const mayJoin = (peerId: string, { nodes }: ClusterDescription): boolean => {
         const to = record.promise?.to
         return to === undefined || to === peerId || nodes.some(node => node.peerId === to)
@@ -128,21 +128,21 @@ export function createGatherings(init: {
           const named = finder.peers()
           const members: { readonly peerId: string; readonly cluster: ClusterDescription }[] = []
           const silent: string[] = []
-          const meet = async (peerId: string): Promise<void> => {
+          const queryPeer = async (peerId: string): Promise<void> => {
             const found = await describe(peerId)
             if (found === 'silent') silent.push(peerId)
             if (found === 'unknown' || found === 'silent') return
             if (found === 'none') {
               const report = await askWaiting(peerId, ownReport())
-              if (report !== undefined) take(report)
+              if (report !== undefined) recordReport(report)
               return
             }
-            // One that nobody named, such as mdns finds, may belong to something else.
+            // A peer that was not configured, such as one found by mDNS, may belong to an unrelated cluster.
             const fits = found.settings.topic === wanted.topic && found.settings.store === wanted.store
             if (fits || named.includes(peerId)) members.push({ peerId, cluster: found })
           }
-          await Promise.all(mesh.connectedPeers().map(meet))
-          // Those that were named to one of them only meet all others.
+          await Promise.all(mesh.connectedPeers().map(queryPeer))
+          // Dial all known nodes, so that nodes that were given only one address still meet all the others.
           mesh.setMembers(
             [...reports.values()].map(({ peerId, node }) => ({ peerId, addresses: node.addresses })),
           )
@@ -161,8 +161,8 @@ export function createGatherings(init: {
           }
           const here = present().map(({ node }) => node.name)
           const unlike = [...reports.values()].filter(report => report.expect !== expect)
-          const told = unlike.map(({ node, expect: other }) => `; ${node.name} expects ${other}`)
-          return `waiting for nodes to form a cluster: ${here.length + 1} of ${expect} are here: ${[init.self().name, ...here].join(', ')}${told.join('')}`
+          const mismatches = unlike.map(({ node, expect: other }) => `; ${node.name} expects ${other}`)
+          return `waiting for nodes to form a cluster: ${here.length + 1} of ${expect} are here: ${[init.self().name, ...here].join(', ')}${mismatches.join('')}`
         },
       }
     },

@@ -1,5 +1,5 @@
-// How a node that belongs to no cluster comes to one: it looks for members, and asks them until one takes it in. One that was told
-// how many nodes form the cluster also waits for others like it.
+// Joins a cluster: discovers members, and asks them until one admits this node. A node that was told how many nodes
+// form the cluster also waits for the other empty nodes.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -14,14 +14,14 @@ import type { FormingOptions, Gatherings } from './gathering.ts'
 export const joinMethod = 'cluster.join'
 export const joinAttemptMs = 5000
 const joinRetryMs = 500
-/** For one of several addresses of the controller's leader. */
+/** The deadline for dialling one of the leader's addresses. */
 const addressMsMax = 3000
-/** Redirects followed in one attempt to join. */
+/** The maximum number of redirects in one attempt to join. */
 const redirectsMax = 5
-/** Between two lines about one wait: twice as long each time. Who waits for hours does not fill a log. */
-const tellAgainMsMin = 1000
-const tellAgainMsMax = 60_000
-/** Reasons in one line. */
+/** The interval between progress messages doubles each time, so that a wait of hours does not fill the log. */
+const reportIntervalMsMin = 1000
+const reportIntervalMsMax = 60_000
+/** The maximum number of reasons in one message. */
 const reasonsMax = 5
 
 export interface JoinRequest extends WantedCluster {
@@ -31,13 +31,13 @@ export interface JoinRequest extends WantedCluster {
 export interface JoinOptions {
   readonly signal: AbortSignal
   readonly onProgress: (text: string) => void
-  /** Left out: the cluster is there, and this node never forms one. */
+  /** If omitted, this node only joins an existing cluster and never forms one. */
   readonly forming?: FormingOptions | undefined
 }
 
 /**
- * Asks the clusters at these addresses to take this node in, until one does. Undefined: there is none, and this node is the one that
- * has to form it, now. Throws what cannot be cured by waiting.
+ * Asks the members at these addresses to admit this node, until one does. Resolves with undefined if there is no
+ * cluster and this node must form it now. Throws errors that a retry cannot fix.
  */
 export type Join = (
   addresses: readonly string[],
@@ -54,7 +54,7 @@ export function createJoin(init: {
 }): Join {
   const { mesh, rpc, clock } = init
 
-  /** Of this member, or of the one that leads the controller, if that is another one. */
+  /** Asks this member, and follows its redirect to the controller's leader. */
   async function askToJoin(
     member: string,
     { topic, scope, store }: WantedCluster,
@@ -89,7 +89,7 @@ export function createJoin(init: {
   }
 
   return async (addresses, wanted, { signal, onProgress, forming }) => {
-    const tell = createGrowingNotes(clock, onProgress)
+    const report = createThrottledReporter(clock, onProgress)
     let wake = new AbortController()
     const wakeUp = (): void => wake.abort()
     signal.addEventListener('abort', wakeUp)
@@ -116,8 +116,8 @@ export function createJoin(init: {
         }
         const reasons = (refusals.length > 0 ? refusals : finder.obstacles()).slice(0, reasonsMax).join('; ')
         const state = refusals.length > 0 ? undefined : gathering?.inWords()
-        if (state !== undefined) tell(reasons === '' ? state : `${state}; ${reasons}`, state)
-        else if (reasons !== '') tell(`still joining: ${reasons}`)
+        if (state !== undefined) report(reasons === '' ? state : `${state}; ${reasons}`, state)
+        else if (reasons !== '') report(`still joining: ${reasons}`)
         await pause(clock, joinRetryMs, wake.signal)
       }
     } finally {
@@ -127,21 +127,21 @@ export function createJoin(init: {
   }
 }
 
-/** Passes a line on at growing intervals, and at once when it is about another state of things. */
-function createGrowingNotes(
+/** Forwards messages at growing intervals, and immediately when the state changes. */
+function createThrottledReporter(
   clock: Clock,
-  tell: (text: string) => void,
+  report: (text: string) => void,
 ): (text: string, state?: string) => void {
-  let againMs = tellAgainMsMin
+  let intervalMs = reportIntervalMsMin
   let nextAt = Number.NEGATIVE_INFINITY
   let last: string | undefined
   return (text, state) => {
     if (clock.now() < nextAt && state === last) return
-    if (state !== last) againMs = tellAgainMsMin
+    if (state !== last) intervalMs = reportIntervalMsMin
     last = state
-    nextAt = clock.now() + againMs
-    againMs = Math.min(2 * againMs, tellAgainMsMax)
-    tell(text)
+    nextAt = clock.now() + intervalMs
+    intervalMs = Math.min(2 * intervalMs, reportIntervalMsMax)
+    report(text)
   }
 }
 

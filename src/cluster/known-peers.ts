@@ -1,5 +1,5 @@
-// Whom this node takes for a member: those in the controller's log, and those that one of them, or the operator, vouches
-// for. A node that was away for long may know the log only up to a time when its present leaders had not joined yet.
+// The peers that this node treats as members: those in the controller's log, and those that a member or the operator
+// vouches for. After a long downtime, a node's log may end before the current leaders joined.
 import type { Clock } from '../core/clock.ts'
 import { decodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
@@ -10,21 +10,24 @@ import type { ControllerLog } from './controller-log.ts'
 
 export const describeMethod = 'cluster.describe'
 const vouchTimeoutMs = 1000
-/** A stranger that goes on speaking is asked about this often. */
-const askAgainMs = 1000
-/** Strangers remembered at once; past it they wait until others are forgotten. */
-const strangersMax = 1000
+/** The minimum interval between inquiries about one unknown peer. */
+const inquiryIntervalMs = 1000
+/** The maximum number of unknown peers to remember. The list is cleared when it is full. */
+const unknownPeersMax = 1000
 
 export interface KnownPeers {
-  /** What a peer says of itself; newer than the log's addresses. Strangers are not listened to. */
+  /** Records a peer's own description, whose addresses are newer than the log's. Unknown peers are ignored. */
   hear(node: ClusterNode): void
-  /** Nodes as a member told them, before our own copy of the log has come. */
+  /** Records the nodes that a member listed, before this node's copy of the log has arrived. */
   learn(nodes: readonly ClusterNode[]): void
-  /** The operator named this peer. */
+  /** Trusts a peer that the operator configured. */
   trust(peerId: string): void
-  /** A member, or one of whom a member or the operator says that it is. Asks about a stranger, for the next time. */
+  /**
+   * Whether the peer is a member, or a member or the operator vouches for it. For an unknown peer, it starts an inquiry
+   * that later calls benefit from.
+   */
   maySpeak(peerId: string): boolean
-  /** All but this node and those that were removed, with every address that is known. */
+  /** Returns all known addresses of all members other than this node. */
   addresses(): readonly PeerAddress[]
 }
 
@@ -37,21 +40,21 @@ export function createKnownPeers(init: {
   readonly onChange: () => void
 }): KnownPeers {
   const { mesh, rpc, clock, log, controller } = init
-  const heard = new Map<string, ClusterNode>()
+  const reported = new Map<string, ClusterNode>()
   const trusted = new Set<string>()
-  /** When they were last asked about. */
-  const strangers = new Map<string, number>()
+  /** The time of the last inquiry about each unknown peer. */
+  const unknownPeers = new Map<string, number>()
 
   const isKnown = (peerId: string): boolean => {
     const node = controller.state().nodes.get(peerId)
-    return node === undefined ? heard.has(peerId) || trusted.has(peerId) : node.state !== 'removed'
+    return node === undefined ? reported.has(peerId) || trusted.has(peerId) : node.state !== 'removed'
   }
 
   function maybeAskAbout(peerId: string): void {
     const now = clock.now()
-    if (now - (strangers.get(peerId) ?? Number.NEGATIVE_INFINITY) < askAgainMs) return
-    if (strangers.size >= strangersMax) strangers.clear()
-    strangers.set(peerId, now)
+    if (now - (unknownPeers.get(peerId) ?? Number.NEGATIVE_INFINITY) < inquiryIntervalMs) return
+    if (unknownPeers.size >= unknownPeersMax) unknownPeers.clear()
+    unknownPeers.set(peerId, now)
     const others = mesh.connectedPeers().filter(other => other !== peerId && isKnown(other))
     for (const other of others) {
       rpc.request(other, describeMethod, new Uint8Array(), { timeoutMs: vouchTimeoutMs }).then(
@@ -62,8 +65,8 @@ export function createKnownPeers(init: {
           const node = nodes.find(one => one.peerId === peerId && one.state !== 'removed')
           if (node === undefined) return
           log.info({ peer: peerId, vouchedBy: other }, 'cluster: a member that is new to us')
-          heard.set(peerId, node)
-          strangers.delete(peerId)
+          reported.set(peerId, node)
+          unknownPeers.delete(peerId)
           init.onChange()
         },
         (error: unknown) => {
@@ -79,24 +82,24 @@ export function createKnownPeers(init: {
   return {
     hear(node) {
       if (!isKnown(node.peerId)) return
-      heard.set(node.peerId, node)
+      reported.set(node.peerId, node)
       init.onChange()
     },
     learn(nodes) {
-      for (const node of nodes) if (node.state !== 'removed') heard.set(node.peerId, node)
+      for (const node of nodes) if (node.state !== 'removed') reported.set(node.peerId, node)
       init.onChange()
     },
     trust: peerId => trusted.add(peerId),
     maySpeak(peerId) {
-      // While this node joins, it knows nobody.
+      // A joining node knows no members yet, so it accepts every peer.
       if (isKnown(peerId) || controller.state().nodes.size === 0) return true
       if (!controller.state().nodes.has(peerId)) maybeAskAbout(peerId)
       return false
     },
     addresses() {
-      const nodes = new Map<string, ClusterNode>(heard)
+      const nodes = new Map<string, ClusterNode>(reported)
       for (const [peerId, node] of controller.state().nodes) {
-        const addresses = [...new Set([...(heard.get(peerId)?.addresses ?? []), ...node.addresses])]
+        const addresses = [...new Set([...(reported.get(peerId)?.addresses ?? []), ...node.addresses])]
         nodes.set(peerId, { ...node, addresses })
       }
       return [...nodes.values()]

@@ -1,5 +1,5 @@
-// What is new waits until the level of the cluster rises. Whoever is refused meanwhile is told who is in the way, or how long it takes: only the
-// controller's leader knows since when all members run a newer release.
+// New features are refused until the cluster level rises. The error names the members that block the rise, or the
+// remaining time. Only the controller's leader knows since when all members have run the newer release.
 import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 import { formatDuration } from '../core/format.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -10,7 +10,10 @@ import { type ClusterState, checkMember, members } from './cluster-state.ts'
 const method = 'cluster.level-left'
 const askMsMax = 1000
 
-/** Until the level rises, in milliseconds; null while a member is older, where nothing needs it, and where nobody can say. */
+/**
+ * Returns the milliseconds until the level rises. Returns null if a member runs an older release, if no rise is needed,
+ * or if the time is unknown.
+ */
 export type LevelLeft = () => Promise<number | null>
 
 export function createLevelLeft(init: {
@@ -18,7 +21,7 @@ export function createLevelLeft(init: {
   readonly state: () => ClusterState
   readonly isLeader: () => boolean
   readonly leader: () => string | null
-  /** On the leader. */
+  /** Returns the remaining time if this node is the leader. */
   readonly here: () => number | null
 }): LevelLeft {
   const { rpc, state, isLeader, leader, here } = init
@@ -28,27 +31,30 @@ export function createLevelLeft(init: {
   })
   return async () => {
     const peerId = leader()
-    // The level never gets beyond what all members understand.
+    // The level never exceeds what all members understand.
     if (Math.min(...members(state()).map(levelOf)) <= state().level) return null
     if (isLeader() || peerId === null) return here()
     try {
       const answer = await rpc.request(peerId, method, new Uint8Array(), { timeoutMs: askMsMax })
       return decodeJson<{ readonly leftMs: number | null }>(answer).leftMs
     } catch (error) {
-      // One of an older release does not know the question, and one that is away says nothing.
+      // The leader may run an older release without this method, or be unreachable.
       if (isGlynError(error)) return null
       throw error
     }
   }
 }
 
-/** The error for `what` while the cluster has not reached the level that it needs. `olderCode`: while a member is older. */
+/**
+ * Creates the error for a feature, `what`, whose level the cluster has not reached. `olderCode` is used while a member
+ * runs an older release.
+ */
 export function levelError(
   state: ClusterState,
   needed: number,
-  facts: { readonly what: string; readonly leftMs: number | null; readonly olderCode: ErrorCode },
+  context: { readonly what: string; readonly leftMs: number | null; readonly olderCode: ErrorCode },
 ): GlynError {
-  const { what, leftMs, olderCode } = facts
+  const { what, leftMs, olderCode } = context
   const older = members(state).filter(node => levelOf(node) < needed)
   if (older.length > 0) {
     const names = older.map(({ name, peerId }) => `${name} (${peerId})`).join(', ')

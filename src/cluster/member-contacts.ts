@@ -1,8 +1,8 @@
-// Who hears whom. That this node has no contact with a member says nothing about that member: the way between the two may be blocked, and
-// a third one may reach both. So members that miss another one tell the others whom they hear and whom they miss, and are told the same in
-// return. While everybody hears everybody, nothing is said.
+// Tracks which members can reach each other. If this node cannot reach a member, only the link between them may be
+// broken, while a third node reaches both. A member that misses a peer therefore exchanges reports with the others
+// about which peers each of them reaches and misses. No reports are sent while all links work.
 //
-// A member that does not answer has said nothing: it neither hears the missing one nor misses it.
+// A member that does not answer counts neither as reaching nor as missing the peer.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
@@ -12,31 +12,34 @@ import { repeat } from '../time/waiting.ts'
 import { type ClusterState, checkMember, members } from './cluster-state.ts'
 
 const contactsMethod = 'cluster.contacts'
-const lookMs = 1000
+const pollIntervalMs = 1000
 const answerMsMax = 1000
-/** That a member hears another one holds for so long: it is asked again meanwhile. */
+/** How long a report that a member reaches a peer stays valid. The member is asked again within this time. */
 const freshMs = 5000
 /**
- * A link that is away at so many looks in a row costs the two their leaderships. Looks are counted, not time: a node that stood still has not
- * yet read the answers that came meanwhile.
+ * A link that is down for this many consecutive polls costs both ends their leaderships. The unit is polls rather than
+ * time, because a node that was paused has not yet read the answers that arrived meanwhile.
  */
-const lostLooksMin = 3
-/** The same for a member that has just started: it dials and greets all others while it is busiest. */
-const firstLostLooksMin = 10
-/** Members of an older release do not count: what they miss for so long is lost. */
+const lostPollsMin = 3
+/** The threshold for a member that has just started. It dials and greets all others while it is busiest. */
+const firstLostPollsMin = 10
+/** Members of an older release do not report lost links. A peer that they miss for this long counts as lost. */
 const olderLostMsMin = 2000
-/** A link that is back for so long gives the leaderships back. */
+/** Leaderships return once the link has been back for this long. */
 const backMsMin = 10_000
 
-/** Peer ids of members, as one of them sees them. */
+/** One member's view of the others, as peer ids. */
 interface Report {
   readonly heard: readonly string[]
   readonly missed: readonly string[]
-  /** Those of the missed that are so for a while. Only it can tell: its next report may be late. An older release does not say. */
+  /**
+   * The missed peers that have been missed for a while. Only the reporter can judge that, because its next report may
+   * be late. Older releases omit it.
+   */
   readonly lost?: readonly string[] | undefined
 }
 
-/** Two members without contact, though both work. Peer ids, in the order of the alphabet. */
+/** Two working members that cannot reach each other, as peer ids in alphabetical order. */
 export type LostLink = readonly [string, string]
 
 const linkOf = (one: string, other: string): LostLink => (one < other ? [one, other] : [other, one])
@@ -44,81 +47,82 @@ const linkOf = (one: string, other: string): LostLink => (one < other ? [one, ot
 export interface MemberContacts {
   start(): void
   stop(): void
-  /** This node hears a peer again, or not any more. */
+  /** Call this when a peer has become reachable or unreachable from this node. */
   changed(peerId: string): void
-  /** Others that have just said that they hear this member. */
+  /** The other members that recently reported reaching this member. */
   hearersOf(peerId: string): readonly string[]
-  /** This node hears it, or somebody has just said so. */
+  /** Whether this node reaches the member, or another one recently reported that it does. */
   isThere(peerId: string): boolean
-  /** Between members that both work, as far as anybody has said. */
+  /** The broken links between working members, according to the reports. */
   lostLinks(): readonly LostLink[]
   /**
-   * How many of them a member has; what comes and goes within seconds does not count. Those that are back only just count for others, not for
-   * this node: they are a reason to give no leadership, and none to give one up.
+   * The number of a member's lost links, ignoring outages of a few seconds. A link that has only just recovered counts
+   * for other members but not for this node: it is a reason not to grant leadership, but not a reason to give it up.
    */
   lastingLossesOf(peerId: string): number
-  /** Grows when any answer here may be another, but for what `isHeard` says. */
+  /** Increases whenever a result of this interface may have changed, except through `isHeard`. */
   revision(): number
 }
 
 export function createMemberContacts(init: {
   readonly mesh: Pick<Mesh, 'peerId' | 'onPeerChange'>
-  /** Without detours: it is about the ways themselves. */
+  /** This RPC must not use detours, because the direct links are what is being tested. */
   readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
   readonly state: () => ClusterState
-  /** Whether a member is connected, and answers. */
+  /** Whether a member is connected and responsive. */
   readonly isHeard: (peerId: string) => boolean
 }): MemberContacts {
   const { mesh, rpc, clock, log, state, isHeard } = init
   const reports = new Map<string, Report & { readonly atMs: number }>()
-  /** By member: at how many more looks it has to be missed to be lost. */
-  let looksLeft = new Map<string, number>()
-  /** Links that are lost for a while, or have been lately. */
+  /** For each member, the number of further polls at which it must be missed to count as lost. */
+  let pollsLeft = new Map<string, number>()
+  /** The links that have been lost for a while, or were until recently. */
   const losses = new Map<string, { readonly link: LostLink; readonly lastAt: number }>()
-  /** What follows from the reports, as of the last review. */
-  let hearers: ReadonlyMap<string, readonly string[]> = new Map()
+  /** These values are derived from the reports by `review`. */
+  let reachedBy: ReadonlyMap<string, readonly string[]> = new Map()
   let links: readonly LostLink[] = []
   let linksSince: ReadonlyMap<string, number> = new Map()
   let lasting: readonly LostLink[] = []
   let revision = 0
   let cancel: Cancel = () => {}
   let isRunning = false
-  let isLooking = false
+  let isPolling = false
   let isDue = false
 
   const others = (): readonly string[] =>
     members(state()).flatMap(({ peerId }) => (peerId === mesh.peerId ? [] : [peerId]))
   const ownReport = (): Report => {
     const { true: heard = [], false: missed = [] } = Object.groupBy(others(), peerId => `${isHeard(peerId)}`)
-    return { heard, missed, lost: missed.filter(peerId => looksLeft.get(peerId) === 0) }
+    return { heard, missed, lost: missed.filter(peerId => pollsLeft.get(peerId) === 0) }
   }
   const isThere = (peerId: string): boolean =>
-    peerId === mesh.peerId || isHeard(peerId) || hearers.has(peerId)
+    peerId === mesh.peerId || isHeard(peerId) || reachedBy.has(peerId)
 
-  function take(from: string, { heard, missed, lost }: Report): void {
+  function recordReport(from: string, { heard, missed, lost }: Report): void {
     reports.set(from, { heard, missed, lost, atMs: clock.now() })
     review()
   }
 
   /**
-   * That a member hears another one counts for a while. That it misses one counts until it says otherwise, or is not in contact any more.
+   * Recomputes the derived values. A report of reaching a peer expires after `freshMs`. A report of missing a peer
+   * holds until the member says otherwise or becomes unreachable.
    */
   function review(): void {
     const now = clock.now()
     for (const peerId of reports.keys()) if (!isHeard(peerId)) reports.delete(peerId)
-    const before = JSON.stringify([...hearers, links])
+    const before = JSON.stringify([...reachedBy, links])
     const found = new Map<string, string[]>()
     for (const [peerId, { heard, atMs }] of reports)
       for (const other of now - atMs <= freshMs ? heard : [])
         found.set(other, [...(found.get(other) ?? []), peerId])
-    hearers = found
+    reachedBy = found
     links = linksTo(({ missed }) => missed)
     linksSince = new Map(links.map(link => [link.join(), linksSince.get(link.join()) ?? now]))
     const isOld = (link: LostLink): boolean => now - (linksSince.get(link.join()) ?? now) >= olderLostMsMin
     lasting = linksTo(({ missed, lost }, from) => lost ?? missed.filter(to => isOld(linkOf(from, to))))
-    if (JSON.stringify([...hearers, links]) !== before) revision += 1
+    if (JSON.stringify([...reachedBy, links]) !== before) revision += 1
     for (const link of lasting) {
       if (!losses.has(link.join())) log.debug({ link }, 'cluster: two members have lost each other')
       losses.set(link.join(), { link, lastAt: now })
@@ -126,7 +130,7 @@ export function createMemberContacts(init: {
     for (const [name, { lastAt }] of losses) if (now - lastAt >= backMsMin) losses.delete(name)
   }
 
-  /** From each member to those of its report that work. */
+  /** Returns the links from each member to the working peers that `endsOf` selects from its report. */
   function linksTo(endsOf: (report: Report, from: string) => readonly string[]): readonly LostLink[] {
     const found = new Map<string, LostLink>()
     for (const [peerId, report] of [[mesh.peerId, ownReport()] as const, ...reports])
@@ -140,59 +144,64 @@ export function createMemberContacts(init: {
   async function exchange(peerId: string, report: Report): Promise<void> {
     try {
       const answer = await rpc.request(peerId, contactsMethod, encodeJson(report), { timeoutMs: answerMsMax })
-      take(peerId, decodeJson(answer))
+      recordReport(peerId, decodeJson(answer))
     } catch (error) {
       log.debug({ peer: peerId, error: String(error) }, 'cluster: a member did not say whom it hears')
     }
   }
 
-  function countLook(): void {
+  function countPoll(): void {
     const leftOf = (peerId: string): number => {
-      if (isHeard(peerId)) return lostLooksMin
-      const left = looksLeft.get(peerId) ?? firstLostLooksMin
-      // The longer nobody hears it, the likelier it comes back by a start.
-      return isThere(peerId) ? Math.max(0, left - 1) : Math.min(firstLostLooksMin, left + 1)
+      if (isHeard(peerId)) return lostPollsMin
+      const left = pollsLeft.get(peerId) ?? firstLostPollsMin
+      // The longer no member reaches the peer, the more likely it is to return by restarting, which gets the higher
+      // threshold.
+      return isThere(peerId) ? Math.max(0, left - 1) : Math.min(firstLostPollsMin, left + 1)
     }
-    looksLeft = new Map(others().map(peerId => [peerId, leftOf(peerId)]))
+    pollsLeft = new Map(others().map(peerId => [peerId, leftOf(peerId)]))
   }
 
-  /** One at a time; what changes meanwhile is told at once after it. */
-  async function look(): Promise<void> {
+  /** Only one poll runs at a time. A change during a poll triggers another one right after it. */
+  async function poll(): Promise<void> {
     isDue = true
-    if (isLooking) return
-    isLooking = true
+    if (isPolling) return
+    isPolling = true
     while (isDue && isRunning) {
       isDue = false
       const report = ownReport()
-      // Whoever said that it misses somebody is asked until it says otherwise: that it could not tell may be why nobody heard it.
+      // A member that reported a missed peer is asked until it says otherwise, because it may be unable to send its own
+      // reports.
       const asked = report.heard.filter(
         peerId => report.missed.length > 0 || (reports.get(peerId)?.missed.length ?? 0) > 0,
       )
       await Promise.all(asked.map(peerId => exchange(peerId, report)))
       review()
     }
-    isLooking = false
+    isPolling = false
   }
 
-  /** They have met. An answer begins the count anew; a connection that is made and breaks between two looks does not. */
+  /**
+   * The peer has been in contact, so the normal threshold applies. An answer resets the count, but a connection that
+   * opens and breaks between two polls does not.
+   */
   function changed(peerId: string): void {
-    const left = isHeard(peerId) ? lostLooksMin : (looksLeft.get(peerId) ?? lostLooksMin)
-    looksLeft.set(peerId, Math.min(left, lostLooksMin))
-    void look()
+    const left = isHeard(peerId) ? lostPollsMin : (pollsLeft.get(peerId) ?? lostPollsMin)
+    pollsLeft.set(peerId, Math.min(left, lostPollsMin))
+    void poll()
   }
 
   rpc.serve(contactsMethod, (from, body) => {
     checkMember(state(), from)
-    take(from, decodeJson(body))
+    recordReport(from, decodeJson(body))
     return encodeJson(ownReport())
   })
 
   return {
     start() {
       isRunning = true
-      cancel = repeat(clock, lookMs, () => {
-        countLook()
-        void look()
+      cancel = repeat(clock, pollIntervalMs, () => {
+        countPoll()
+        void poll()
       })
       mesh.onPeerChange((peerId, isConnected) => {
         if (!isConnected) changed(peerId)
@@ -203,7 +212,7 @@ export function createMemberContacts(init: {
       cancel()
     },
     changed,
-    hearersOf: peerId => hearers.get(peerId) ?? [],
+    hearersOf: peerId => reachedBy.get(peerId) ?? [],
     isThere,
     lostLinks: () => links,
     lastingLossesOf(peerId) {

@@ -1,4 +1,4 @@
-// Who belongs to the cluster: forming, joining, coming back, saying hello, refusing strangers.
+// Cluster membership: forming, joining, rejoining, the hello handshake, and refusing unknown peers.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -21,11 +21,11 @@ import { createUndialablePeers, type UndialablePeers } from './undialable-peers.
 
 const helloMethod = 'cluster.hello'
 const goodbyeMethod = 'cluster.goodbye'
-const putSelfAgainMs = 500
+const putSelfRetryMs = 500
 const helloTimeoutMs = 5000
-/** A stop does not wait longer than this for others to know of it. */
+/** How long a stopping node waits for the others to acknowledge its goodbye. */
 const goodbyeTimeoutMs = 500
-/** Of why a node stops. */
+/** The maximum size of a shutdown reason. */
 const reasonBytesMax = 500
 const putSelfTimeoutMs = 10_000
 
@@ -35,53 +35,62 @@ export interface MembershipInit {
   readonly clock: Clock
   readonly log: Log
   readonly controller: ControllerLog
-  /** This node as it wants to be known; asked anew each time, because addresses come with listening. */
+  /**
+   * Returns this node's own record. It is a function because the addresses are known only after listening has started.
+   */
   readonly self: () => ClusterNode
-  /** The settings this node remembers or was told; undefined before it belongs to a cluster. */
+  /** The settings that this node has stored or received. Undefined until it belongs to a cluster. */
   readonly settings: () => ClusterSettings | undefined
-  /** Called once, when the log or a member says that this node does not belong to the cluster any more. */
+  /** Called once, when the log or a member says that this node was removed. */
   readonly onRemoved: (error: GlynError) => void
-  /** Whether this node was told of no other one when it formed its cluster. */
+  /** Whether this node formed its cluster without being told of any other node. */
   readonly hasFormedAlone: () => boolean
   readonly secondCluster: SecondCluster
-  /** The cluster has written what this release cannot read: this node must stop. */
+  /** Called if the cluster has written data that this release cannot read. The node must then stop. */
   readonly onOutdated: (error: GlynError) => void
 }
 
 export interface Membership {
   readonly join: Join
   /**
-   * Looks for members at these addresses: once, and for as long as nobody here leads the controller, or knows who does. For a member
-   * that comes back and may find nobody at the old addresses. A peer of another cluster is named in the log, with both cluster ids.
+   * Dials these addresses once, and then repeatedly while no leader of the controller is reachable. This helps a
+   * returning member whose peers have changed their addresses. A peer of another cluster is logged with both cluster
+   * ids.
    */
   greet(addresses: readonly string[]): void
-  /** Keeps the dialer, the gate and our own record in step with the cluster state. */
+  /** Keeps the dialer, the connection gate and this node's record in sync with the cluster state. */
   start(): void
   /** Records this node in the controller's log. Throws UNAVAILABLE. */
   putSelf(): Promise<void>
-  /** The level that a member understood when it connected last; undefined when this node has not heard it. */
+  /** The level that a member reported when it last connected. Undefined if it has reported none to this node. */
   heardLevel(peerId: string): number | undefined
-  /** Which level the release understands that a member runs now; null when it does not say within the time. */
+  /** Asks a member for the level that its current release understands. Returns null if it does not answer in time. */
   askLevel(peerId: string, options: { readonly timeoutMs: number }): Promise<number | null>
-  /** Nodes as the joiner was told, before its own copy of the log has come. */
+  /** Records the nodes that a joining node was told of, before its copy of the log has arrived. */
   learn(nodes: readonly ClusterNode[]): void
-  /** False for removed nodes and for strangers: what they say of a group is not listened to (rule R17). */
+  /** False for removed and unknown peers, whose Raft messages are ignored (rule R17). */
   maySpeak(peerId: string): boolean
-  /** Peer ids of all others that this node takes for members. */
+  /** The peer ids of all other nodes that this node treats as members. */
   others(): readonly string[]
-  /** Tells every connected member that this node is about to stop. Resolves when they know, or after half a second. */
+  /**
+   * Notifies every connected member that this node is about to stop. Resolves when they have answered, or after half a
+   * second.
+   */
   sayGoodbye(reason?: string): Promise<void>
-  /** This member said goodbye, and its connection still stands. */
+  /** Whether this member has said goodbye and is still connected. */
   isStopping(peerId: string): boolean
-  /** Why this member stopped, as it said itself; null when it said nothing, or has come back. */
+  /** The shutdown reason that this member reported. Null if it reported none, or has come back. */
   lastWordsOf(peerId: string): string | null
-  /** Why this node takes no commands: it began a second cluster by mistake. Null: it takes them. */
+  /**
+   * The error with which this node refuses commands because it formed a second cluster by mistake. Null if it accepts
+   * them.
+   */
   refusal(): GlynError | null
-  /** This cluster was no mistake: it takes commands again. Resolves when that is written down. */
+  /** Confirms that this cluster is intended, so that it accepts commands again. Resolves when that is stored. */
   keepCluster(): Promise<void>
-  /** How far the clock of a member is ahead of that of this node, in milliseconds; null when that is not known. */
+  /** How many milliseconds a member's clock is ahead of this node's. Null if unknown. */
   clockOffsetOf(peerId: string): number | null
-  /** Who cannot be dialled, though it is connected. */
+  /** The members that are connected but cannot be dialled, in either direction. */
   readonly undialable: Pick<UndialablePeers, 'here' | 'there'>
   stop(): void
 }
@@ -102,10 +111,10 @@ export function createMembership(init: MembershipInit): Membership {
     },
   })
   const outdated = createOutdatedPeers({ mesh, clock, log, controller, onChange: () => syncGate() })
-  /** Members that said goodbye on the connection that stands now. */
+  /** The members that said goodbye on their current connection. */
   const stopping = new Set<string>()
-  /** Why members stopped that are not back yet. No more of them than members. */
-  const lastWords = new Map<string, string>()
+  /** The shutdown reasons of members that have not come back. Its size is bounded by the number of members. */
+  const shutdownReasons = new Map<string, string>()
   const otherClusters = createOtherClusters({
     mesh,
     clock,
@@ -139,8 +148,8 @@ export function createMembership(init: MembershipInit): Membership {
     return node !== undefined && node.state !== 'removed'
   }
 
-  /** By one that this node is in contact with, or by itself: then a majority is here. */
-  const isLed = (): boolean => {
+  /** Whether this node or a connected peer leads the controller, which implies that a quorum is present. */
+  const hasReachableLeader = (): boolean => {
     const leader = controller.leader()
     return leader !== null && (leader === mesh.peerId || mesh.isConnected(leader))
   }
@@ -154,7 +163,7 @@ export function createMembership(init: MembershipInit): Membership {
     removed.tellConnected()
   }
 
-  /** Our record in the log says where we are now; after a restart that may have changed. */
+  /** Updates this node's record in the log if it has changed, as its addresses may after a restart. */
   function maybePutSelf(): void {
     const listed = controller.state().nodes.get(mesh.peerId)
     const self = init.self()
@@ -179,7 +188,7 @@ export function createMembership(init: MembershipInit): Membership {
       })
       .finally(() => {
         isPuttingSelf = false
-        clock.after(putSelfAgainMs, maybePutSelf)
+        clock.after(putSelfRetryMs, maybePutSelf)
       })
   }
 
@@ -192,7 +201,7 @@ export function createMembership(init: MembershipInit): Membership {
     return decodeJson<Hello>(await rpc.request(peerId, helloMethod, body, { timeoutMs }))
   }
 
-  /** Null when a member of this cluster does not answer within the time. */
+  /** Returns null unless the peer answers in time as a member of this cluster. */
   async function askMember(peerId: string, options: { readonly timeoutMs: number }): Promise<Hello | null> {
     const settings = init.settings()
     if (settings === undefined || isStopped) return null
@@ -205,7 +214,7 @@ export function createMembership(init: MembershipInit): Membership {
     }
   }
 
-  /** Resolves with false when it has not arrived, or came too early. */
+  /** Resolves with false if the hello was not delivered, or the peer was not ready for it. */
   async function hello(peerId: string, replaced?: Replaced): Promise<boolean> {
     const settings = init.settings()
     if (settings === undefined || isStopped) return false
@@ -263,12 +272,12 @@ export function createMembership(init: MembershipInit): Membership {
     const replaces = memberReplacedBy(controller.state(), node)
     const admitted = { ...node, state: 'active', ...(replaces === undefined ? {} : { replaces }) } as const
     await controller.submit({ type: 'put-node', node: admitted }, { timeoutMs: joinAttemptMs })
-    // The level may have risen meanwhile: then the log has passed it over.
+    // The level may have risen meanwhile, in which case the log ignored the command.
     outdated.check(node)
     return { settings: current(settings), nodes: [...controller.state().nodes.values()] }
   }
 
-  /** What this node remembers, with what has changed since. */
+  /** Returns the stored settings, updated from the controller's log. */
   const current = (settings: ClusterSettings): ClusterSettings => ({
     ...settings,
     ...controller.state().settings,
@@ -305,8 +314,8 @@ export function createMembership(init: MembershipInit): Membership {
   rpc.serve(goodbyeMethod, (from, body) => {
     if (!isMember(from)) return new Uint8Array()
     stopping.add(from)
-    const words = new TextDecoder().decode(body.subarray(0, reasonBytesMax))
-    lastWords.set(from, words === '' ? 'it was stopped' : words)
+    const text = new TextDecoder().decode(body.subarray(0, reasonBytesMax))
+    shutdownReasons.set(from, text === '' ? 'it was stopped' : text)
     return new Uint8Array()
   })
 
@@ -326,8 +335,8 @@ export function createMembership(init: MembershipInit): Membership {
         mesh,
         clock,
         addresses,
-        isNeeded: () => !isStopped && !isLed(),
-        // Whoever answers may be of another cluster: then both sides say so.
+        isNeeded: () => !isStopped && !hasReachableLeader(),
+        // The peer may belong to another cluster. The hello makes both sides report that.
         onFound(peerId) {
           known.trust(peerId)
           void hello(peerId)
@@ -344,7 +353,7 @@ export function createMembership(init: MembershipInit): Membership {
       controller.onChange(sync)
       mesh.onPeerChange((peerId, connected) => {
         stopping.delete(peerId)
-        if (connected) lastWords.delete(peerId)
+        if (connected) shutdownReasons.delete(peerId)
         if (!connected) return
         removed.tellConnected()
         if (controller.state().nodes.has(peerId)) void hello(peerId)
@@ -366,22 +375,22 @@ export function createMembership(init: MembershipInit): Membership {
     maySpeak: peerId => known.maySpeak(peerId) && !outdated.has(peerId),
     others: () => known.addresses().map(({ peerId }) => peerId),
     async sayGoodbye(reason = '') {
-      const words = new TextEncoder().encode(reason).subarray(0, reasonBytesMax)
+      const body = new TextEncoder().encode(reason).subarray(0, reasonBytesMax)
       const members = mesh.connectedPeers().filter(isMember)
       const options = { timeoutMs: goodbyeTimeoutMs }
-      const told = await Promise.allSettled(
-        members.map(peerId => rpc.request(peerId, goodbyeMethod, words, options)),
+      const results = await Promise.allSettled(
+        members.map(peerId => rpc.request(peerId, goodbyeMethod, body, options)),
       )
-      for (const [place, result] of told.entries()) {
+      for (const [index, result] of results.entries()) {
         if (result.status === 'fulfilled') continue
         log.debug(
-          { peer: members[place], error: String(result.reason) },
+          { peer: members[index], error: String(result.reason) },
           'cluster: a member did not hear that this node stops',
         )
       }
     },
     isStopping: peerId => stopping.has(peerId),
-    lastWordsOf: peerId => lastWords.get(peerId) ?? null,
+    lastWordsOf: peerId => shutdownReasons.get(peerId) ?? null,
     refusal: () => otherClusters.refusal(),
     keepCluster: () => otherClusters.keep(),
     undialable,
@@ -406,8 +415,8 @@ const otherStore = ({ clusterId, store }: ClusterSettings): GlynError =>
 interface Hello {
   readonly clusterId: string
   readonly node: ClusterNode
-  /** Said to a stranger that answered where this member should be. */
+  /** Sent to an unknown peer that answered at the address of this member. */
   readonly replaced?: Replaced | undefined
-  /** In answers: the time of day there. Members of older releases do not say it. */
+  /** The sender's wall time, only in answers. Older releases omit it. */
   readonly timeMs?: number
 }

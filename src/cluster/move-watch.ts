@@ -1,40 +1,40 @@
-// Which moves of replicas stand still: what the next step is, what it waits for, and since when. A replica may take hours to catch up;
-// a move stands still when it has not come closer to its end for a while.
+// Detects stalled replica moves, and records the next step, what it waits for, and since when. A replica may take hours
+// to catch up, so a move counts as stalled only if it has made no progress for a while.
 import type { Clock } from '../core/clock.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Wait } from './next-change.ts'
 
-const standingMsMin = 60_000
+const stalledMsMin = 60_000
 
-/** The step that a partition cannot make. */
+/** The step on which the move of a partition is blocked. */
 export interface WaitingStep {
   readonly step: Wait['step']
-  /** Whose step it is. */
+  /** The replica that the step concerns. */
   readonly id: Wait['id']
   /**
-   * As in {@link Wait}, and:
-   * - `room`: others have to catch up first.
-   * - `keys`: it must hold the keys of erasable data first.
-   * - `commit`: the step before it is not committed.
-   * - `takeover`: it was offered the leadership, and did not take it, or has only just started.
+   * The reasons of {@link Wait}, and these:
+   * - `room`: other replicas must finish copying first.
+   * - `keys`: the replica must first hold the keys of erasable data.
+   * - `commit`: the previous step is not committed.
+   * - `takeover`: the replica did not accept the leadership that it was offered, or has only just started.
    */
   readonly waitsFor: Wait['waitsFor'] | 'room' | 'keys' | 'commit' | 'takeover'
-  /** Entries that its node lacks. While they become fewer, something moves. */
+  /** The number of entries that the replica's node lacks. The move is progressing while this decreases. */
   readonly entriesLeft: number
 }
 
 export interface StandingMove extends Pick<WaitingStep, 'step' | 'waitsFor'> {
   readonly partition: number
-  /** Of the node whose replica makes the step. */
+  /** The node of the replica that the step concerns. */
   readonly peerId: string
   readonly standsMs: number
 }
 
 export interface MoveWatch {
   waits(partition: number, step: WaitingStep): void
-  /** It made a step, is in its place, or is not led here any more. */
+  /** Call this when the partition has made a step, has reached its placement, or is no longer led here. */
   forget(partition: number): void
-  /** Those that have waited for a minute or more, the longest first. */
+  /** Returns the moves that have been stalled for at least a minute, longest first. */
   standing(): readonly StandingMove[]
 }
 
@@ -54,7 +54,7 @@ export function createMoveWatch({ clock }: { readonly clock: Pick<Clock, 'now'> 
         .map(([partition, { step, id, waitsFor, since }]) => {
           return { partition, step, peerId: peerIdOf(id), waitsFor, standsMs: clock.now() - since }
         })
-        .filter(({ standsMs }) => standsMs >= standingMsMin)
+        .filter(({ standsMs }) => standsMs >= stalledMsMin)
         .sort((a, b) => b.standsMs - a.standsMs),
   }
 }

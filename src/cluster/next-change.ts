@@ -1,5 +1,5 @@
-// The next single step that brings the members of a group closer to what is wanted. Pure; asked again after each step,
-// so that an interrupted move resumes where it stopped.
+// Computes the next single step that brings a group's configuration closer to the desired placement. It is pure and is
+// called again after each step, so an interrupted move resumes where it stopped.
 import type { Placement } from '../core/placement.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import { majorityOf } from '../raft/quorum.ts'
@@ -7,27 +7,30 @@ import type { ConfigurationChange, RaftStatus } from '../raft/raft.ts'
 
 export type NextChange =
   | { readonly type: 'change'; readonly change: ConfigurationChange }
-  /** Leadership goes to a better place first. */
+  /** Leadership must first be transferred to a better replica. */
   | { readonly type: 'transfer'; readonly to: ReplicaId }
   | ({ readonly type: 'wait' } & Wait)
   | { readonly type: 'done' }
 
-/** A step that cannot be made yet, whose, and what for. */
+/** A step that cannot be taken yet, the replica that it concerns, and the reason. */
 export interface Wait {
   readonly step: ConfigurationChange['type'] | 'transfer'
   readonly id: ReplicaId
   /**
-   * - `contact`: its node is not connected.
-   * - `copy`: it has to catch up, or to answer at all.
-   * - `majority`: too few of those who would stay can be reached.
+   * The reason for the wait:
+   * - `contact`: the replica's node is not connected.
+   * - `copy`: the replica must catch up, or at least respond.
+   * - `majority`: too few of the remaining voters are reachable.
    */
   readonly waitsFor: 'contact' | 'copy' | 'majority'
 }
 
 /**
- * `status` is that of the leader. `isReachable` tells whether a replica's node is connected. `isFit`: nothing speaks against its leading. One
- * that others cannot dial, or whose disk is slow, is given leadership only by a leader that has to go, when there is no other. `lossesOf`:
- * with how many members that work a node has no contact; whoever has the fewest leads.
+ * Returns the next step for a group. `status` is the leader's status.
+ * - `isReachable` says whether a replica's node is connected.
+ * - `isFit` is false for a node that others cannot dial or whose disk is slow. Such a node gets the leadership only
+ *   from a leader that must leave and has no other choice.
+ * - `lossesOf` counts the working members that a node cannot reach. The node with the fewest leads.
  */
 export function nextChange(
   status: RaftStatus,
@@ -40,7 +43,7 @@ export function nextChange(
   const members = [...voters, ...learners]
   const isWanted = (id: ReplicaId): boolean => wanted.voters.includes(id) || wanted.learners.includes(id)
 
-  // Before another one is added: there may be no room for that until this one has its place.
+  // Promote before adding another learner, because there may be no copy capacity for that until this one is done.
   const toPromote = wanted.voters.filter(id => learners.includes(id))
   const ready = toPromote.find(id =>
     status.progress.some(follower => follower.id === id && follower.caughtUp && follower.active),
@@ -60,7 +63,7 @@ export function nextChange(
   if (lagging !== undefined) return waitFor('promote', lagging)
   if (absent !== undefined && wanted.voters.includes(absent)) return waitFor('add-learner', absent)
 
-  // All who shall vote do.
+  // All desired voters are now voting.
   const surplus = voters.filter(id => !wanted.voters.includes(id) && id !== status.id)
   const [first] = surplus
   if (first !== undefined) {
@@ -77,12 +80,12 @@ export function nextChange(
   }
   const stray = learners.find(id => !isWanted(id))
   if (stray !== undefined) return { type: 'change', change: { type: 'remove', id: stray } }
-  const heirs = wanted.voters.filter(
+  const candidates = wanted.voters.filter(
     id => id !== status.id && isFit(id) && isTransferable(status, id, isReachable),
   )
-  const fewest = Math.min(...heirs.map(lossesOf))
+  const fewest = Math.min(...candidates.map(lossesOf))
   const own = isFit(status.id) ? lossesOf(status.id) : Number.POSITIVE_INFINITY
-  const better = heirs.find(
+  const better = candidates.find(
     id => lossesOf(id) === fewest && (own > fewest || (own === fewest && id === preferred)),
   )
   if (better !== undefined) return { type: 'transfer', to: better }
@@ -90,8 +93,8 @@ export function nextChange(
 }
 
 /**
- * Who may go first: one that cannot be reached, and always so that a majority of those who stay can be. A configuration
- * counts from when it is appended: without them it could not be committed any more, and no other one after it.
+ * Picks the voter to remove first. It prefers an unreachable one, and always leaves a reachable majority. A
+ * configuration takes effect when it is appended, so without that majority neither it nor any later one could commit.
  */
 function dispensable(
   voters: readonly ReplicaId[],

@@ -1,5 +1,6 @@
-// Two clusters where one was meant. Who loses its disk and is started alone begins a second history, and nothing looks wrong. So members
-// look who answers at the addresses of a member that is missing, and tell a cluster that has just begun there that it is not the first.
+// Detects a second cluster that was formed by mistake. A node that loses its disk and is started alone begins a second
+// history without any visible error. Members therefore probe the addresses of a missing member, and notify a newer
+// cluster that they find there.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -9,35 +10,35 @@ import { repeat } from '../time/waiting.ts'
 import { type ClusterNode, type ClusterSettings, type ClusterState, members } from './cluster-state.ts'
 import { createFinder, type Finder } from './finder.ts'
 
-const lookMs = 1000
-/** Clusters that the log names: each once. */
-const namedMax = 1000
+const pollIntervalMs = 1000
+/** The maximum number of other clusters to log. Each is logged once. */
+const loggedMax = 1000
 
-/** What a node says to one of another cluster that answers where a member of its own should be. */
+/** Describes a missing member to a node of another cluster that answers at its address. */
 export interface Replaced {
   readonly peerId: string
   readonly name: string
-  /** Of its cluster: one with another topic was meant to be another one. */
+  /** The topic of the member's cluster. A cluster with another topic is assumed to be intentional. */
   readonly topic: string
 }
 
 export interface OtherClusters {
-  /** From now on, missing members are looked for. */
+  /** Starts probing the addresses of missing members. */
   start(): void
   stop(): void
-  /** A node of another cluster says hello. Returns what it is told. */
+  /** Handles a hello from a node of another cluster, and returns the error to answer with. */
   heard(other: {
     readonly clusterId: string
     readonly node: ClusterNode
     readonly replaced?: Replaced | undefined
   }): GlynError
-  /** Why this cluster takes no commands any more; null: it does. */
+  /** The error with which this cluster refuses commands, or null if it accepts them. */
   refusal(): GlynError | null
-  /** It was meant to be a cluster of its own, and takes commands again. Resolves when that is written down. */
+  /** Confirms that this cluster is intended, so that it accepts commands again. Resolves when that is stored. */
   keep(): Promise<void>
 }
 
-/** What a node writes down about the second cluster that it began: a restart must not hide the mistake. */
+/** The durable record that this node formed a second cluster, so that a restart does not hide the mistake. */
 export interface SecondCluster {
   readonly reason: () => string | undefined
   readonly remember: (reason: string) => Promise<void>
@@ -50,31 +51,34 @@ export function createOtherClusters(init: {
   readonly log: Log
   readonly state: () => ClusterState
   readonly settings: () => ClusterSettings | undefined
-  /** This node formed its cluster by itself, because it was told of no other node. */
+  /** Whether this node formed its cluster alone, because it was told of no other node. */
   readonly hasFormedAlone: () => boolean
   readonly secondCluster: SecondCluster
-  /** Somebody else answers at the address of this member. Resolves with whether it was told so: one that is starting has to be told again. */
+  /**
+   * Called when another peer answers at a member's address. Resolves with whether that peer was notified. A peer that
+   * is still starting must be notified again.
+   */
   readonly onReplaced: (peerId: string, replaced: Replaced) => Promise<boolean>
 }): OtherClusters {
   const { mesh, clock, log, state } = init
   const finders = new Map<string, Finder>()
-  const named = new Set<string>()
-  /** Those that were told since they are connected, or are being told. */
-  const told = new Set<string>()
+  const logged = new Set<string>()
+  /** The peers that were notified on their current connection, or are being notified. */
+  const notified = new Set<string>()
   const reason = init.secondCluster.reason()
   let refusal = reason === undefined ? null : new GlynError('CLUSTER_MISMATCH', reason)
   if (refusal !== null) log.error({}, `cluster: ${refusal.message}`)
   let stop = (): void => {}
 
-  async function tell(peerId: string, { peerId: missing, name }: ClusterNode): Promise<void> {
+  async function notify(peerId: string, { peerId: missing, name }: ClusterNode): Promise<void> {
     const topic = init.settings()?.topic
     if (topic === undefined || peerId === missing || state().nodes.has(peerId)) return
-    told.add(peerId)
-    if (!(await init.onReplaced(peerId, { peerId: missing, name, topic }))) told.delete(peerId)
+    notified.add(peerId)
+    if (!(await init.onReplaced(peerId, { peerId: missing, name, topic }))) notified.delete(peerId)
   }
 
-  function look(): void {
-    for (const peerId of told) if (!mesh.isConnected(peerId)) told.delete(peerId)
+  function poll(): void {
+    for (const peerId of notified) if (!mesh.isConnected(peerId)) notified.delete(peerId)
     const missing = members(state()).filter(
       ({ peerId }) => peerId !== mesh.peerId && !mesh.isConnected(peerId),
     )
@@ -85,13 +89,13 @@ export function createOtherClusters(init: {
     }
     for (const node of missing) {
       const known = finders.get(node.peerId)
-      for (const found of known?.peers() ?? []) if (!told.has(found)) void tell(found, node)
+      for (const found of known?.peers() ?? []) if (!notified.has(found)) void notify(found, node)
       if (known !== undefined) continue
       const finder = createFinder({
         mesh,
         clock,
         addresses: node.addresses.map(address => address.replace(/\/p2p\/[^/]+$/, '')),
-        onFound: found => void tell(found, node),
+        onFound: found => void notify(found, node),
       })
       finders.set(node.peerId, finder)
     }
@@ -99,7 +103,7 @@ export function createOtherClusters(init: {
 
   return {
     start() {
-      stop = repeat(clock, lookMs, look)
+      stop = repeat(clock, pollIntervalMs, poll)
     },
     stop() {
       stop()
@@ -115,7 +119,7 @@ export function createOtherClusters(init: {
       const isSecond = state().nodes.size === 1 && init.hasFormedAlone() && isOlder(theirs, ours)
       if (replaced !== undefined && replaced.topic === topic && isSecond && refusal === null) {
         const { addresses } = node
-        // This may be another machine.
+        // Prefer a routable address, because the other node may be on another machine.
         const address = addresses.find(one => !isLoopbackAddress(one)) ?? addresses[0] ?? '<its address>'
         refusal = new GlynError(
           'CLUSTER_MISMATCH',
@@ -131,8 +135,8 @@ export function createOtherClusters(init: {
             'cluster: after a restart this node has to be told again that it is second',
           )
         })
-      } else if (!named.has(theirs) && named.size < namedMax) {
-        named.add(theirs)
+      } else if (!logged.has(theirs) && logged.size < loggedMax) {
+        logged.add(theirs)
         log.warn(
           { ours, theirs, peer: node.peerId, name: node.name },
           'cluster: a node of another cluster is in contact with this one; two clusters do not merge',
@@ -165,6 +169,6 @@ export const otherCluster = (ours: Side, theirs: Side, more = ''): GlynError =>
     { details: { ours: ours.clusterId, theirs: theirs.clusterId } },
   )
 
-/** Ids of clusters begin with the time of their forming (UUID version 7). Of others nobody knows which one is older. */
+/** Cluster ids start with their creation time (UUID version 7). Ids of any other form cannot be ordered. */
 const isOlder = (a: string, b: string): boolean => isDated(a) && isDated(b) && a < b
 const isDated = (id: string): boolean => /^[0-9a-f]{8}-[0-9a-f]{4}-7/.test(id)

@@ -1,28 +1,28 @@
-// How far the clocks of other members are from that of this node. Consensus asks no clock of the time of day, but events bear it, and
-// timers of processes wait for it. Members say the time in their answers to a hello.
+// Measures the clock offsets of other members. Consensus does not depend on wall time, but events carry it, and the
+// timers of process managers wait for it. Members report their time in the answer to a hello.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { repeat } from '../time/waiting.ts'
 
-const lookMs = 1000
-/** Who was asked is left alone for so long. */
-const askedMs = 30_000
-/** An answer that takes longer says too little: half of the way is all that is known of its age. */
-const wayMsMax = 500
-/** Older measurements count no more. */
+const pollIntervalMs = 1000
+/** The interval between two measurements of one peer. */
+const measureIntervalMs = 30_000
+/** A slower round trip is too imprecise, because the age of the answer is estimated as half of it. */
+const roundTripMsMax = 500
+/** Measurements expire after this time. */
 const staleMs = 180_000
 
 export interface PeerClocks {
   start(): void
   stop(): void
-  /** How far its clock is ahead of that of this node, in milliseconds; null when that is not known. */
+  /** How many milliseconds the peer's clock is ahead of this node's. Null if unknown. */
   offsetOf(peerId: string): number | null
 }
 
 export function createPeerClocks(init: {
   readonly clock: Clock
-  /** Connected members. */
+  /** The connected members. */
   readonly peers: () => readonly string[]
-  /** The time of day there, and nothing from a member that does not say it. Never rejects. */
+  /** Returns the peer's wall time, or undefined if it reports none. Never rejects. */
   readonly ask: (peerId: string) => Promise<number | undefined>
 }): PeerClocks {
   const { clock } = init
@@ -35,24 +35,24 @@ export function createPeerClocks(init: {
     askedAt.set(peerId, sentMs)
     const theirs = await init.ask(peerId)
     const atMs = clock.now()
-    const wayMs = atMs - sentMs
-    if (theirs === undefined || wayMs > wayMsMax) return
-    measured.set(peerId, { offsetMs: Math.round(theirs + wayMs / 2 - clock.wallTime()), atMs })
+    const roundTripMs = atMs - sentMs
+    if (theirs === undefined || roundTripMs > roundTripMsMax) return
+    measured.set(peerId, { offsetMs: Math.round(theirs + roundTripMs / 2 - clock.wallTime()), atMs })
   }
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const peers = new Set(init.peers())
     for (const known of [measured, askedAt])
       for (const peerId of known.keys()) if (!peers.has(peerId)) known.delete(peerId)
     const due = [...peers].filter(
-      peerId => clock.now() - (askedAt.get(peerId) ?? Number.NEGATIVE_INFINITY) >= askedMs,
+      peerId => clock.now() - (askedAt.get(peerId) ?? Number.NEGATIVE_INFINITY) >= measureIntervalMs,
     )
     await Promise.all(due.map(measure))
   }
 
   return {
     start() {
-      cancel = repeat(clock, lookMs, look)
+      cancel = repeat(clock, pollIntervalMs, poll)
     },
     stop: () => cancel(),
     offsetOf(peerId) {

@@ -1,6 +1,6 @@
-// Keeps the level of the cluster. Once every member has run a newer release for a while, the controller's leader raises it. Before that,
-// it corrects what the log says of members: one that was stepped back to the first release says nothing of levels, and leaves the
-// record of its newer one alone.
+// Maintains the cluster's feature level. The controller's leader raises it once every member has run a newer release
+// for a while. It first corrects the levels in the log: a member that was downgraded to the first release knows no
+// levels, and leaves its newer record unchanged.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { levelOf, type ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
@@ -8,14 +8,17 @@ import { repeat } from '../time/waiting.ts'
 import { members } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
 
-const lookMs = 1000
-/** Short: a raise that is written later than it was asked for is worth less. */
+const pollIntervalMs = 1000
+/** This is short, because the members' answers go stale while the command waits. */
 const submitTimeoutMs = 1000
 
 export interface LevelRaiser {
   start(): void
   stop(): void
-  /** On the controller's leader: until the level rises, in milliseconds; null when it does not, or nobody can say yet. */
+  /**
+   * On the controller's leader: the milliseconds until the level rises. Null if it will not, or if that is not known
+   * yet.
+   */
   leftMs(): number | null
 }
 
@@ -25,22 +28,22 @@ export function createLevelRaiser(init: {
   readonly clock: Clock
   readonly log: Log
   readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'submit'>
-  /** What a member said when it connected last; undefined when this node has not heard it. */
+  /** The level that a member reported when it last connected. Undefined if it has reported none to this node. */
   readonly heard: (peerId: string) => number | undefined
-  /** Asks a member for the level of the release that it runs now; null when it does not answer. */
+  /** Asks a member for the level of its current release. Returns null if it does not answer. */
   readonly ask: (peerId: string) => Promise<number | null>
 }): LevelRaiser {
   const { self, release, clock, log, controller } = init
   let stop: Cancel = () => {}
-  /** The level that all members understand, and since when this leader knows. */
+  /** The level that all members understand, and since when this leader has known that. */
   let common: { readonly level: number; readonly since: number } | undefined
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     if (!controller.isLeader()) {
       common = undefined
       return
     }
-    await correct()
+    await correctRecordedLevels()
     const understood = members(controller.state()).map(levelOf)
     const level = Math.min(release.needed, ...understood)
     if (level <= controller.state().level) {
@@ -51,7 +54,7 @@ export function createLevelRaiser(init: {
     if (clock.now() - common.since >= release.wayBackMs) await raise(level)
   }
 
-  async function correct(): Promise<void> {
+  async function correctRecordedLevels(): Promise<void> {
     for (const node of members(controller.state())) {
       const level = node.peerId === self ? release.understood : init.heard(node.peerId)
       if (level !== undefined && level !== levelOf(node))
@@ -62,7 +65,7 @@ export function createLevelRaiser(init: {
     }
   }
 
-  /** Each is asked once more: what was heard may be from before a member was stepped back. */
+  /** Asks every member again first, because a member may have been downgraded since its last report. */
   async function raise(level: number): Promise<void> {
     const asked = members(controller.state()).filter(({ peerId }) => peerId !== self)
     const levels = await Promise.all(asked.map(({ peerId }) => init.ask(peerId)))
@@ -74,8 +77,8 @@ export function createLevelRaiser(init: {
 
   return {
     start() {
-      stop = repeat(clock, lookMs, () =>
-        look().catch((error: unknown) =>
+      stop = repeat(clock, pollIntervalMs, () =>
+        poll().catch((error: unknown) =>
           log.warn({ error: String(error) }, 'cluster: the level could not be raised yet; trying again'),
         ),
       )

@@ -1,4 +1,4 @@
-// Brings the groups that this node leads to the replicas that the controller wants, one committed step at a time.
+// Moves the groups that this node leads towards the controller's desired placement, one committed step at a time.
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
@@ -15,22 +15,27 @@ import { controllerPlacement, placementChanges } from './wanted-placement.ts'
 import { createWarmingUpPeers } from './warming-up-peers.ts'
 
 const roundMs = 100
-/** After a round that changed a group: its next step may be possible as soon as this one is committed. */
+/** The delay after a round that changed a group. The next step may be possible as soon as this one commits. */
 const nextStepMs = 20
-/** Leaderships handed over in one round, or this share of what the node leads, if that is more. */
+/**
+ * The number of leadership transfers per round is limited to this minimum or this share of the groups led here,
+ * whichever is greater.
+ */
 const transfersPerRoundMin = 4
 const transfersPerRoundShare = 1 / 16
 /**
- * While leadership is handed over nothing can be proposed. Who did not take it (a disk that stands still, a link that is
- * broken one way) is asked again after this long, and each time after twice as long.
+ * A group accepts no proposals during a leadership transfer. If the target does not take over, for example because of a
+ * stalled disk or a one-way link, the transfer is retried with exponential backoff.
  */
 const transferRetryMsMin = 2000
 const transferRetryMsMax = 60_000
-/** Who led this long took it: what came before is forgotten. */
+/** A transfer counts as successful, and its backoff is reset, once the target has led for this long. */
 const takenMs = 5000
 const submitTimeoutMs = 5000
-/** Entries that one replica may be behind another and still be as good an transferee: they are on their way. */
-const onItsWayMax = 100
+/**
+ * A replica that trails another by at most this many entries is an equally good transferee, because they are in flight.
+ */
+const inFlightEntriesMax = 100
 
 export interface ReconcilerInit {
   readonly clock: Clock
@@ -38,50 +43,55 @@ export interface ReconcilerInit {
   readonly controller: ControllerLog
   readonly partitions: () => readonly number[]
   readonly group: (partition: number) => Raft | undefined
-  /** Grows with each change of a role here, among others. */
+  /** Increases with every role change on this node, and with some other changes. */
   readonly revision: () => number
-  /** Another object after each change of role here. */
+  /** Returns a new object after every role change on this node. */
   readonly leaderOf: (partition: number) => { readonly leader: string | null } | undefined
   readonly touch: (partition: number) => void
   readonly isConnected: (peerId: string) => boolean
-  /** For so long after the first contact a node is given no leadership. */
+  /** A node gets no leadership for this long after it has connected. */
   readonly settlingMs: number
-  /** Others that are sent to it do not get there: it is given no leadership while another can lead. */
+  /**
+   * False if clients that are redirected to the peer cannot reach it. It then gets no leadership while another node can
+   * lead.
+   */
   readonly isDialable: (peerId: string) => boolean
   /**
-   * Its disk is no slower than it should be: else it is as one that cannot be dialled, and if it is this node's own, others that can lead take
-   * over. True when left out.
+   * False if the peer's disk is slow. The peer is then treated like one that cannot be dialled. If it is this node, it
+   * transfers its leaderships to nodes that can lead. Defaults to true.
    */
   readonly hasGoodDisk?: (peerId: string) => boolean
-  /** With how many members that work it has no contact: the fewer, the better it leads. Never any when left out. */
+  /** The number of working members that the peer cannot reach. Peers with fewer are better leaders. Defaults to 0. */
   readonly lossesOf?: (peerId: string) => number
-  /** This peer said that it is about to stop: nothing goes to it any more, also if it is preferred. */
+  /** Whether the peer has announced that it is stopping. It then gets nothing, even if it is preferred. */
   readonly isStopping: (peerId: string) => boolean
-  /** Tells the others that this node is about to stop; resolves when they know, or soon. */
+  /**
+   * Notifies the other members that this node is stopping. Resolves when they have answered, or after a short timeout.
+   */
   readonly sayGoodbye: () => Promise<void>
   readonly self: ReplicaId
-  /** Asked before voters change, by peer id. When it says no, it is asked again. */
+  /** Called with peer ids before the voters change. If it returns false, it is called again in a later round. */
   readonly mayChange?: (
     partition: number,
     voters: { readonly now: readonly string[]; readonly next: readonly string[] },
   ) => boolean
-  /** Smaller ones, for tests and simulations. */
+  /** Tests and simulations use smaller limits. */
   readonly copyLimits?: CopyLimits | undefined
 }
 
 export interface Reconciler {
   start(): void
   /**
-   * From now on, lead nothing: hand every leadership to a reachable voter, the one that is preferred if it can take it.
-   * Resolves with how many were to be handed over, and how many of them are left at the deadline.
+   * Stops reconciling, and transfers every leadership to a reachable voter, if possible the preferred one. Resolves
+   * with the number of leaderships to transfer, and the number that were left at the deadline.
    */
   handOver(options: { readonly timeoutMs: number }): Promise<{ readonly led: number; readonly left: number }>
-  /** Moves of groups that this node leads which have not come closer to their end for a minute, the longest first. */
+  /** Returns the moves of groups led here that have made no progress for a minute, longest first. */
   standing(): readonly StandingMove[]
   stop(): void
 }
 
-/** A group that this node leads, and that is not in its place. */
+/** A group that this node leads and that differs from its desired placement. */
 interface Moving {
   readonly partition: number
   readonly raft: Raft
@@ -93,7 +103,7 @@ interface Offer {
   readonly to: ReplicaId
   readonly againAt: number
   readonly delayMs: number
-  /** Since when the other is seen to lead; null while it does not. */
+  /** Since when the target has been observed to lead. Null while it does not. */
   readonly ledSince: number | null
 }
 
@@ -103,16 +113,16 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
   const moves = createMoveWatch(init)
   let cancel: Cancel = () => {}
   let isPlacing = false
-  /** By partition: the last offer of leadership that came to nothing yet. Terms pass meanwhile; the offer stays. */
+  /** The last leadership offer of each partition that has not succeeded yet. An offer outlives changes of term. */
   const offers = new Map<number, Offer>()
   /**
-   * Groups that were in their place, with the leadership in which they were. Nothing but a new one, or a new state of the cluster, can
-   * change that, so they cost next to nothing, however many there are.
+   * The groups that matched their placement, with the leadership at that time. Only a new leadership or cluster state
+   * can change that, so these groups cost almost nothing per round.
    */
   const settled = new Map<number, ReturnType<ReconcilerInit['leaderOf']>>()
   let lastState: ClusterState | undefined
-  /** Of the last look, if it found every group in its place. Nothing can change that without another revision. */
-  let restingAt = -1
+  /** The revision at which the last scan found every group settled. No scan is needed until the revision changes. */
+  let settledRevision = -1
   let wantedOf = wantedIn(controller.state())
   let wasFit = true
 
@@ -126,20 +136,20 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     return id === init.self || (init.isConnected(peerId) && !init.isStopping(peerId))
   }
 
-  /** Groups that this node leads, and of them those that are not in their place. */
-  function look(state: ClusterState): { readonly led: number; readonly moving: readonly Moving[] } {
+  /** Counts the groups that this node leads, and returns those that differ from their placement. */
+  function scan(state: ClusterState): { readonly led: number; readonly moving: readonly Moving[] } {
     const isCutOff = lossesOf(peerIdOf(init.self)) > 0
     const isFitNow = isFit(init.self)
     if (state !== lastState || isFitNow !== wasFit || isCutOff) {
       wasFit = isFitNow
       settled.clear()
-      restingAt = -1
+      settledRevision = -1
       lastState = state
       wantedOf = wantedIn(state)
     }
     const revision = init.revision()
-    if (revision === restingAt) return nothingMoves
-    restingAt = offers.size === 0 ? revision : -1
+    if (revision === settledRevision) return nothingMoves
+    settledRevision = offers.size === 0 ? revision : -1
     const moving: Moving[] = []
     let led = 0
     for (const partition of init.partitions()) {
@@ -148,7 +158,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       if (isLedHere) led += 1
       else moves.forget(partition)
       if ((!isLedHere || known === settled.get(partition)) && !offers.has(partition)) continue
-      restingAt = -1
+      settledRevision = -1
       const raft = init.group(partition)
       if (raft === undefined) continue
       const status = raft.status()
@@ -156,7 +166,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       if (status.role !== 'leader' || !status.canServe || status.transferTarget !== null) continue
       const wanted = wantedOf(partition)
       if (wanted === undefined) continue
-      if (isFitNow && !isCutOff && isInPlace(status, wanted)) {
+      if (isFitNow && !isCutOff && matchesPlacement(status, wanted)) {
         settled.set(partition, known)
         moves.forget(partition)
       } else moving.push({ partition, raft, status, wanted })
@@ -164,19 +174,19 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     return { led, moving }
   }
 
-  /** Returns whether it changed a group. */
+  /** Returns whether the round changed a group. */
   function round(): boolean {
     let hasChanged = false
     const state = controller.state()
     warmingUp.watch(state.nodes.keys())
     if (controller.isLeader()) maybePlace(state)
-    const { led, moving } = look(state)
+    const { led, moving } = scan(state)
     const copying = copyingOf(moving, init.copyLimits ?? copyLimits)
     const transfersMax = Math.max(transfersPerRoundMin, Math.ceil(transfersPerRoundShare * led))
     let transfers = 0
 
-    /** Null when the step is made, as far as this node knows. */
-    function whatHoldsUp(
+    /** Tries to take the step. Returns what blocks it, or null if it was taken as far as this node knows. */
+    function tryStep(
       { partition, raft, status }: Moving,
       next: Exclude<NextChange, { readonly type: 'done' }>,
     ): WaitingStep['waitsFor'] | null {
@@ -189,14 +199,14 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
           init.touch(partition)
           log.debug({ partition, to: peerIdOf(next.to) }, 'cluster: leadership goes to its preferred place')
         }
-        // It may still come to nothing.
+        // Even a transfer that has started may still fail.
         return 'takeover'
       }
       const { change } = next
       const isNew = change.type === 'add-learner'
-      // Without the controller's log a node cannot even start.
-      const needsRoom = isNew && partition !== controllerPartition
-      if (needsRoom && !copying.hasRoom(change.id, status)) return 'room'
+      // The controller is exempt from the copy limits, because a node cannot start without its log.
+      const needsCapacity = isNew && partition !== controllerPartition
+      if (needsCapacity && !copying.hasRoom(change.id, status)) return 'room'
       if (!isNew && init.mayChange?.(partition, votersAfter(status.configuration.voters, change)) === false)
         return 'keys'
       if (raft.changeConfiguration(change).type === 'refused') return 'commit'
@@ -210,7 +220,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     for (const group of moving) {
       const { partition, status, wanted } = group
       const next = nextChange(status, wanted, isReachable, isFit, id => lossesOf(peerIdOf(id)))
-      const waitsFor = next.type === 'done' ? null : whatHoldsUp(group, next)
+      const waitsFor = next.type === 'done' ? null : tryStep(group, next)
       if (next.type === 'done' || waitsFor === null) moves.forget(partition)
       else {
         const step = stepOf(next)
@@ -235,7 +245,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     offers.set(partition, { to, againAt: clock.now() + delayMs, delayMs, ledSince: null })
   }
 
-  /** One that leads for a while has taken it; one that went away comes back as another. */
+  /** Forgets the offer once the target has led for a while, or has disconnected and so will return as a new process. */
   function watchOffer(partition: number, leader: ReplicaId | null): void {
     const offer = offers.get(partition)
     if (offer === undefined) return
@@ -245,7 +255,10 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     else if (ledSince !== offer.ledSince) offers.set(partition, { ...offer, ledSince })
   }
 
-  /** The last state that wanted nothing else: a state never changes, and there are ten rounds a second. */
+  /**
+   * The last state that needed no placement change. It is cached because states are immutable and there are ten rounds
+   * per second.
+   */
   let placed: ClusterState | undefined
 
   function maybePlace(state: ClusterState): void {
@@ -268,7 +281,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       })
   }
 
-  /** By partition: who was asked to take over already, oldest first. */
+  /** The replicas that were already asked to take over each partition, oldest first. */
   const asked = new Map<number, readonly ReplicaId[]>()
 
   function handOverRound(): number {
@@ -280,7 +293,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       const others = status.progress.filter(({ id, voter }) => id !== init.self && voter && isReachable(id))
       if (others.length === 0) continue
       left += 1
-      // After a pause of this process nobody has answered yet: that comes with the next heartbeats.
+      // After a pause of this process, no follower is active until the next heartbeats are answered.
       const active = others.filter(other => other.active)
       const transferee = transfereeOf(active, {
         preference: wantedOf(partition)?.voters ?? [],
@@ -303,7 +316,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     async handOver({ timeoutMs }) {
       cancel()
       const deadline = clock.now() + timeoutMs
-      // Otherwise the partitions that prefer this node would come straight back to it.
+      // Otherwise the partitions that prefer this node would be transferred straight back.
       await init.sayGoodbye()
       const led = handOverRound()
       let left = led
@@ -327,17 +340,21 @@ function stepOf(next: Exclude<NextChange, { readonly type: 'done' }>): Pick<Wait
 
 const nothingMoves = { led: 0, moving: [] } as const
 
-interface Heir {
+interface Candidate {
   readonly id: ReplicaId
   readonly match: number
 }
 
 /**
- * One that is asked for the first time, has as much of the log as the others, give or take what is on its way, can be dialled, has a
- * good disk, did not start just now, and is the preferred one: another would only hand the leadership on, and callers would wait twice.
+ * Picks the best transferee. In order of priority, it:
+ * 1. has been asked the fewest times,
+ * 2. has as much of the log as the others, apart from entries in flight,
+ * 3. can be dialled and has a healthy disk,
+ * 4. has not just started,
+ * 5. is the preferred leader. Any other would transfer the leadership again, and callers would wait twice.
  */
 function transfereeOf(
-  candidates: readonly Heir[],
+  candidates: readonly Candidate[],
   {
     preference,
     asked = [],
@@ -349,11 +366,11 @@ function transfereeOf(
     readonly isNew: (id: ReplicaId) => boolean
     readonly isFit: (id: ReplicaId) => boolean
   },
-): Heir | undefined {
+): Candidate | undefined {
   const best = Math.max(...candidates.map(({ match }) => match))
-  const timesAsked = ({ id }: Heir): number => asked.filter(other => other === id).length
-  const isBehind = ({ match }: Heir): boolean => best - match > onItsWayMax
-  const place = ({ id }: Heir): number =>
+  const timesAsked = ({ id }: Candidate): number => asked.filter(other => other === id).length
+  const isBehind = ({ match }: Candidate): boolean => best - match > inFlightEntriesMax
+  const rank = ({ id }: Candidate): number =>
     preference.includes(id) ? preference.indexOf(id) : preference.length
   return candidates.toSorted(
     (a, b) =>
@@ -361,12 +378,12 @@ function transfereeOf(
       Number(isBehind(a)) - Number(isBehind(b)) ||
       Number(!isFit(a.id)) - Number(!isFit(b.id)) ||
       Number(isNew(a.id)) - Number(isNew(b.id)) ||
-      place(a) - place(b) ||
+      rank(a) - rank(b) ||
       b.match - a.match,
   )[0]
 }
 
-/** Peer ids of the voters, before and after. */
+/** Returns the peer ids of the voters before and after the change. */
 function votersAfter(
   voters: readonly ReplicaId[],
   { type, id }: ConfigurationChange,
@@ -376,8 +393,8 @@ function votersAfter(
   return { now: voters.map(peerIdOf), next: next.map(peerIdOf) }
 }
 
-/** Led by the one that is preferred, with the replicas that are wanted. */
-function isInPlace({ id, configuration }: RaftStatus, wanted: Placement): boolean {
+/** Whether the group has the desired replicas and is led by the preferred one. */
+function matchesPlacement({ id, configuration }: RaftStatus, wanted: Placement): boolean {
   const isSame = (now: readonly ReplicaId[], next: readonly ReplicaId[]): boolean =>
     now.length === next.length && next.every(one => now.includes(one))
   return (
@@ -387,9 +404,9 @@ function isInPlace({ id, configuration }: RaftStatus, wanted: Placement): boolea
   )
 }
 
-/** Asked for each partition of a round. */
+/** Returns a lookup of the desired placement, which a round calls for each partition. */
 function wantedIn(state: ClusterState): (partition: number) => Placement | undefined {
-  // A node that was removed since is not waited for.
+  // Do not wait for a node that has since been removed.
   const present = new Set(members(state).map(replicaIdOfNode))
   const isPresent = (id: ReplicaId): boolean => present.has(id)
   return partition => {

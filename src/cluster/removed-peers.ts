@@ -1,5 +1,5 @@
-// Removed nodes are told so, also when they come back after years, and hung up. Without that they would dial on for ever,
-// and their operators would look for a fault of the network.
+// Notifies removed nodes of their removal, even if they return years later, and disconnects them. Otherwise they would
+// keep dialling, and their operators would suspect a network fault.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -9,14 +9,14 @@ import type { Rpc } from '../mesh/rpc.ts'
 import type { ControllerLog } from './controller-log.ts'
 
 const removedMethod = 'cluster.removed'
-const tellTimeoutMs = 1000
-/** Until then one that was told is not let in again. */
-const tellAgainMs = 2000
+const notifyTimeoutMs = 1000
+/** How long a notified node is refused before it may connect and be notified again. */
+const notifyIntervalMs = 2000
 
 export interface RemovedPeers {
-  /** False for a removed node that was told so lately. */
+  /** False for a removed node that was notified recently. */
   mayConnect(peerId: string): boolean
-  /** Tells those removed nodes that are connected and do not know it yet. */
+  /** Notifies the connected removed nodes that were not notified recently. */
   tellConnected(): void
 }
 
@@ -27,31 +27,31 @@ export function createRemovedPeers(init: {
   readonly log: Log
   readonly controller: Pick<ControllerLog, 'state'>
   readonly clusterId: () => string | undefined
-  /** One was told: `mayConnect` answers otherwise now, and it is to be hung up. */
+  /** Called after a node was notified. `mayConnect` is now false for it, and it must be disconnected. */
   readonly onTold: () => void
-  /** A member of our cluster says that this node was removed. */
+  /** Called when a peer of this cluster says that this node was removed. */
   readonly onToldSo: (from: string) => void
 }): RemovedPeers {
   const { mesh, rpc, clock, log, controller } = init
-  const toldAt = new Map<string, number>()
-  const telling = new Set<string>()
+  const notifiedAt = new Map<string, number>()
+  const notifying = new Set<string>()
 
   const isRemoved = (peerId: string): boolean => controller.state().nodes.get(peerId)?.state === 'removed'
-  const wasTold = (peerId: string): boolean =>
-    clock.now() - (toldAt.get(peerId) ?? Number.NEGATIVE_INFINITY) < tellAgainMs
-  const mayConnect = (peerId: string): boolean => !isRemoved(peerId) || !wasTold(peerId)
+  const wasNotified = (peerId: string): boolean =>
+    clock.now() - (notifiedAt.get(peerId) ?? Number.NEGATIVE_INFINITY) < notifyIntervalMs
+  const mayConnect = (peerId: string): boolean => !isRemoved(peerId) || !wasNotified(peerId)
 
-  function tell(peerId: string): void {
-    telling.add(peerId)
+  function notify(peerId: string): void {
+    notifying.add(peerId)
     const body = encodeJson({ clusterId: init.clusterId() })
     rpc
-      .request(peerId, removedMethod, body, { timeoutMs: tellTimeoutMs })
+      .request(peerId, removedMethod, body, { timeoutMs: notifyTimeoutMs })
       .catch((error: unknown) => {
         log.debug({ peer: peerId, error: String(error) }, 'cluster: a removed node did not take the news')
       })
       .finally(() => {
-        telling.delete(peerId)
-        toldAt.set(peerId, clock.now())
+        notifying.delete(peerId)
+        notifiedAt.set(peerId, clock.now())
         init.onTold()
       })
   }
@@ -66,7 +66,7 @@ export function createRemovedPeers(init: {
     mayConnect,
     tellConnected() {
       for (const peerId of mesh.connectedPeers()) {
-        if (isRemoved(peerId) && !telling.has(peerId) && !wasTold(peerId)) tell(peerId)
+        if (isRemoved(peerId) && !notifying.has(peerId) && !wasNotified(peerId)) notify(peerId)
       }
     },
   }

@@ -1,13 +1,15 @@
-// A machine that does not come back leaves its partitions with a replica too few: the next failure stops them. After a while its
-// replicas go to others, as CockroachDB and Elasticsearch do it; when it comes back it gets its share again. A node that joins under
-// the name of a missing member takes its place for good.
+// Replaces members that stay missing. A lost machine leaves its partitions one replica short, so the next failure would
+// stop them. After a while its replicas move to other nodes, as in CockroachDB and Elasticsearch. If it returns, it
+// gets its share back. A node that joins under the name of a missing member replaces that member permanently.
 //
-// Nothing here takes a vote away. It only marks members in the controller's log; the placement then prefers others, where there are
-// enough of them, and a replica that is missed goes when the new one has caught up. So a wrong mark costs copies, and never data.
+// This file never removes a voter. It only marks members in the controller's log. Placement then prefers other nodes if
+// there are enough, and a missing replica is removed once its successor has caught up. A wrong mark therefore costs
+// copying, but never data.
 //
-// One leader may have a bad link: a member counts as missed when a majority of the controller's voters does not reach it. A voter that
-// does not answer knows nothing: neither that the member is missed nor that it is there. While it is silent, time stands still. Time also
-// counts only while this node leads the controller, and looks without a pause: who was cut off, or stood still, knows nothing of the others.
+// The leader itself may have a bad link, so a member counts as missing only if a majority of the controller's voters
+// cannot reach it. A voter that does not answer counts for neither side, and the timers pause while the result is
+// undecided. The timers also run only while this node leads the controller and polls without a gap, because a node that
+// was cut off or paused knows nothing about the others.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { formatDuration } from '../core/format.ts'
 import { encodeJson } from '../core/json.ts'
@@ -32,57 +34,67 @@ import { placementChanges } from './wanted-placement.ts'
 
 const missingMethod = 'cluster.missing'
 const askMsMax = 1000
-const lookMs = 1000
-/** A look that comes later than this comes after a pause. */
-const lookMsMax = 5000
+const pollIntervalMs = 1000
+/** A longer gap between two polls means that this process was paused. */
+const pollGapMsMax = 5000
 const submitTimeoutMs = 5000
 
 export interface ReplacingTimes {
-  /** After so long without a member, one that came under its name takes its place. */
+  /** How long a member must be missing before a node that joined under its name replaces it. */
   readonly byNameMs: number
-  /** A member that is reached for so long is back. */
+  /** How long a member must be reachable to count as back. */
   readonly backMs: number
 }
 
 export const replacingTimes: ReplacingTimes = { byNameMs: 30_000, backMs: 10_000 }
 
-/** For how long the controller's voters have said that they miss a member, or reach it. One of the two is 0; both while nobody knows. */
+/**
+ * How long the controller's voters have reported a member as missing or as reachable. At least one value is 0, and both
+ * are while nothing is known.
+ */
 export interface Presence {
   readonly missedMs: number
   readonly reachedMs: number
 }
 
-/** The next mark that has to be made, or null. Pure. */
+/** Returns the next mark to record, or null. The function is pure. */
 export function nextMark(
   state: ClusterState,
   presenceOf: (peerId: string) => Presence,
   { byNameMs, backMs }: ReplacingTimes,
 ): Extract<ControllerCommand, { readonly type: 'mark-node' }> | null {
   const { replaceAfterMs = replaceAfterMsDefault } = state.settings ?? {}
-  for (const { peerId, state: lives, isMissing = false, replaces } of members(state)) {
+  for (const { peerId, state: nodeState, isMissing = false, replaces } of members(state)) {
     const { missedMs, reachedMs } = presenceOf(peerId)
     if (isMissing && reachedMs >= backMs) return { type: 'mark-node', peerId, isMissing: false }
     const other = replaces === undefined ? undefined : state.nodes.get(replaces)
     if (other !== undefined && other.state !== 'removed' && presenceOf(other.peerId).reachedMs >= backMs)
       return { type: 'mark-node', peerId, replaces: null }
-    if (isMissing || lives !== 'active') continue
+    if (isMissing || nodeState !== 'active') continue
     const isOverdue = replaceAfterMs > 0 && missedMs >= replaceAfterMs && canBeSpared(state, peerId)
-    if ((missedMs >= byNameMs && isRenewed(state, peerId, presenceOf)) || isOverdue)
+    if ((missedMs >= byNameMs && hasReplacement(state, peerId, presenceOf)) || isOverdue)
       return { type: 'mark-node', peerId, isMissing: true }
   }
   return null
 }
 
-/** One that came under its name is there, or one that came in turn for that one. */
-function isRenewed(state: ClusterState, peerId: string, presenceOf: (peerId: string) => Presence): boolean {
+/** Whether a replacement for this member is reachable, directly or through a chain of replacements. */
+function hasReplacement(
+  state: ClusterState,
+  peerId: string,
+  presenceOf: (peerId: string) => Presence,
+): boolean {
   return members(state).some(
     one =>
       one.replaces === peerId &&
-      (presenceOf(one.peerId).reachedMs > 0 || isRenewed(state, one.peerId, presenceOf)),
+      (presenceOf(one.peerId).reachedMs > 0 || hasReplacement(state, one.peerId, presenceOf)),
   )
 }
 
-/** Somebody else can take a replica of it. With as many nodes as replicas nobody can, and everything stays as it is. */
+/**
+ * Whether another node can take over one of this member's replicas. None can if there are only as many nodes as
+ * replicas.
+ */
 function canBeSpared(state: ClusterState, peerId: string): boolean {
   const node = state.nodes.get(peerId)
   if (node === undefined) return false
@@ -99,8 +111,8 @@ const replicasOf = (placement: Placement | undefined): readonly ReplicaId[] =>
   placement === undefined ? [] : [...placement.voters, ...placement.learners]
 
 /**
- * The member whose place a joining node takes: the only one with its name and role. A name that nobody has chosen, the end of the peer
- * id, says nothing.
+ * Returns the member that a joining node replaces: the only one with the same name and role. A default name, which is
+ * the end of the peer id, does not count.
  */
 export function memberReplacedBy(
   state: ClusterState,
@@ -135,7 +147,7 @@ export function createMemberReplacing(init: {
   readonly log: Log
   readonly rpc: Rpc
   readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'submit'>
-  /** Peer ids of the controller's voters. */
+  /** The peer ids of the controller's voters. */
   readonly voters: () => readonly string[]
   readonly isReachable: (peerId: string) => boolean
   readonly isMember: (peerId: string) => boolean
@@ -143,7 +155,7 @@ export function createMemberReplacing(init: {
 }): MemberReplacing {
   const { self, clock, log, rpc, controller, isReachable, times = replacingTimes } = init
   let stop: Cancel = () => {}
-  let lookedAt = Number.NEGATIVE_INFINITY
+  let polledAt = Number.NEGATIVE_INFINITY
   const seen = new Map<string, Presence>()
 
   const missingHere = (): readonly string[] =>
@@ -158,7 +170,7 @@ export function createMemberReplacing(init: {
   const ask = (peerId: string): Promise<readonly string[] | null> =>
     answerOf(init, peerId, { method: missingMethod, timeoutMs: askMsMax, silence })
 
-  /** What the controller's voters know together of a member. */
+  /** Combines the views of the controller's voters on each member. */
   async function gatherViews(): Promise<(peerId: string) => View> {
     const here = missingHere()
     const voters = init.voters()
@@ -172,11 +184,11 @@ export function createMemberReplacing(init: {
     }
   }
 
-  async function look(): Promise<void> {
-    const elapsedMs = clock.now() - lookedAt
-    lookedAt = clock.now()
+  async function poll(): Promise<void> {
+    const elapsedMs = clock.now() - polledAt
+    polledAt = clock.now()
     const state = controller.state()
-    if (!controller.isLeader() || state.level < levelForReplacing || elapsedMs > lookMsMax) {
+    if (!controller.isLeader() || state.level < levelForReplacing || elapsedMs > pollGapMsMax) {
       seen.clear()
       return
     }
@@ -188,10 +200,10 @@ export function createMemberReplacing(init: {
     const mark = nextMark(controller.state(), presenceOf, times)
     if (mark === null || !controller.isLeader()) return
     await controller.submit(mark, { timeoutMs: submitTimeoutMs })
-    tell(mark, presenceOf(mark.peerId))
+    logMark(mark, presenceOf(mark.peerId))
   }
 
-  function tell(
+  function logMark(
     { peerId, isMissing }: NonNullable<ReturnType<typeof nextMark>>,
     { missedMs }: Presence,
   ): void {
@@ -212,8 +224,8 @@ export function createMemberReplacing(init: {
 
   return {
     start() {
-      stop = repeat(clock, lookMs, () =>
-        look().catch((error: unknown) =>
+      stop = repeat(clock, pollIntervalMs, () =>
+        poll().catch((error: unknown) =>
           log.warn({ error: String(error) }, 'cluster: a missing member could not be marked; trying again'),
         ),
       )

@@ -1,5 +1,4 @@
-// Which replicas each group has, asked of those who know: the leaders. The controller's log says what is wanted; only the
-// groups themselves say what is.
+// Asks the leaders which replicas each group actually has. The controller's log holds only the desired placement.
 
 import { encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
@@ -11,13 +10,16 @@ import type { RaftStatus } from '../raft/raft.ts'
 const surveyMethod = 'cluster.seats'
 const surveyTimeoutMs = 1000
 
-/** What one replica says of its group. */
+/** A group's configuration as one replica reports it. */
 export interface GroupConfiguration {
   readonly partition: number
   readonly term: number
-  /** Committed: it leads, has committed in its term, and the configuration is committed. */
+  /**
+   * Whether the report is authoritative: the replica leads, has committed in its term, and the configuration is
+   * committed.
+   */
   readonly isSure: boolean
-  /** Peer id. */
+  /** The peer id of the leader. */
   readonly leader: string | null
   /** The index of the configuration's entry. */
   readonly index: number
@@ -25,8 +27,8 @@ export interface GroupConfiguration {
 }
 
 /**
- * By partition: the committed one, or what the replicas say that know of no leader, or nothing. What those say counts only when every
- * member has answered: one that is silent may lead, and know better.
+ * The reports by partition: the authoritative one, or else those of replicas that know no leader, or none. The latter
+ * count only if every member has answered, because a member that did not answer may be the leader.
  */
 export type GroupConfigurations = ReadonlyMap<number, readonly GroupConfiguration[]>
 
@@ -34,21 +36,21 @@ export interface ReplicaSurveyInit {
   readonly rpc: Rpc
   readonly log: Log
   readonly statuses: () => readonly (readonly [partition: number, status: RaftStatus])[]
-  /** Members that work, as far as anybody knows. */
+  /** The members that are believed to be working. */
   readonly peers: () => readonly string[]
-  /** Throws unless it is one. */
+  /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
 }
 
 export interface ReplicaSurvey {
-  /** Asks every member that works, and waits for at most a second. */
+  /** Asks every working member, and waits at most one second. */
   gather(): Promise<GroupConfigurations>
 }
 
 export function createReplicaSurvey(init: ReplicaSurveyInit): ReplicaSurvey {
   const { rpc } = init
 
-  const here = (): GroupConfiguration[] =>
+  const localReports = (): GroupConfiguration[] =>
     init
       .statuses()
       .filter(([, { role, leader }]) => role === 'leader' || leader === null)
@@ -64,7 +66,7 @@ export function createReplicaSurvey(init: ReplicaSurveyInit): ReplicaSurvey {
 
   rpc.serve(surveyMethod, from => {
     init.checkMember(from)
-    return encodeJson(here())
+    return encodeJson(localReports())
   })
 
   const silence = 'cluster: a member did not say whom its groups seat'
@@ -74,19 +76,19 @@ export function createReplicaSurvey(init: ReplicaSurveyInit): ReplicaSurvey {
   return {
     async gather() {
       const answers = await Promise.all(init.peers().map(ask))
-      const isSomebodySilent = answers.includes(null)
+      const isIncomplete = answers.includes(null)
       const table = new Map<number, readonly GroupConfiguration[]>()
-      for (const seating of [...here(), ...answers.flatMap(answer => answer ?? [])]) {
-        if (isSomebodySilent && !seating.isSure) continue
-        table.set(seating.partition, better(table.get(seating.partition) ?? [], seating))
+      for (const report of [...localReports(), ...answers.flatMap(answer => answer ?? [])]) {
+        if (isIncomplete && !report.isSure) continue
+        table.set(report.partition, mergeReport(table.get(report.partition) ?? [], report))
       }
       return table
     },
   }
 }
 
-/** The sure one of the highest term stands alone. */
-function better(
+/** Merges a report into the known ones. The authoritative report with the highest term replaces all others. */
+function mergeReport(
   known: readonly GroupConfiguration[],
   next: GroupConfiguration,
 ): readonly GroupConfiguration[] {

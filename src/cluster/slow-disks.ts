@@ -1,5 +1,6 @@
-// Members whose disk is slow. A leader waits for its own disk with each command, so such a one is given no leadership while another can
-// lead, and hands over what it has. It says so itself, and hands over only to those who have heard it: others would hand it back.
+// Tracks members with a slow disk. A leader waits for its own disk on every command, so such a member hands over its
+// leaderships and gets none while another node can lead. It announces its state itself, and hands over only to peers
+// that have acknowledged it, because others would hand the leadership back.
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -8,23 +9,25 @@ import { repeat } from '../time/waiting.ts'
 import { createDiskPace, lookMs, type PaceLimits, type SlowDisk } from './disk-pace.ts'
 
 const slowDiskMethod = 'cluster.slowDisk'
-const tellMs = 5000
-const tellTimeoutMs = 1000
-/** Who does not repeat it has a good disk again, or is gone. */
+const announceIntervalMs = 5000
+const announceTimeoutMs = 1000
+/** An announcement that is not repeated within this time expires, because the peer has recovered or is gone. */
 const forgetMs = 17_000
-/** While it is slow, this node writes a few bytes so often: who leads nothing may have nothing else to write. */
-const tryMs = 2000
-/** Of the settings of the store. */
-const triedSetting = 'disk.tried'
+/**
+ * The interval of small test writes while the disk is slow. A node that leads nothing may have nothing else to write.
+ */
+const probeIntervalMs = 2000
+/** The key in the store's settings that the test writes use. */
+const probeSetting = 'disk.tried'
 
 export interface SlowDisks {
   start(): void
   stop(): void
-  /** This node's own; null when it is good enough. */
+  /** The state of this node's disk, or null if it is healthy. */
   here(): SlowDisk | null
-  /** This member can lead no worse than others. Of this node: it need not hand over. */
+  /** Whether the member is as fit to lead as the others. For this node, true means that it need not hand over. */
   mayLead(peerId: string): boolean
-  /** Another number after each change of what `mayLead` says. */
+  /** Changes whenever the result of `mayLead` changes. */
   revision(): number
 }
 
@@ -34,40 +37,40 @@ export function createSlowDisks(init: {
   readonly clock: Clock
   readonly log: Log
   readonly store: Pick<LocalStore, 'write' | 'syncs'>
-  /** Other members that are connected. */
+  /** The other members that are connected. */
   readonly peers: () => readonly string[]
   readonly isMember: (peerId: string) => boolean
-  /** Shorter ones, for simulations. */
+  /** Simulations use shorter limits. */
   readonly limits?: PaceLimits | undefined
 }): SlowDisks {
   const { self, rpc, clock, log, store, isMember } = init
   const pace = createDiskPace(() => clock.now(), init.limits)
-  /** When each of them said that its disk is slow. */
-  const toldBy = new Map<string, number>()
-  /** Those who know that the disk here is slow. */
-  const heardBy = new Set<string>()
+  /** When each peer last announced that its disk is slow. */
+  const announcedAt = new Map<string, number>()
+  /** The peers that have acknowledged that this node's disk is slow. */
+  const acknowledgedBy = new Set<string>()
   const cancels: Cancel[] = []
-  let isTrying = false
+  let isProbing = false
   let revision = 0
 
   rpc.serve(slowDiskMethod, (from, body) => {
     if (!isMember(from)) return new Uint8Array()
     const isSlow = body[0] === 1
-    if (isSlow !== toldBy.has(from)) revision += 1
-    if (isSlow) toldBy.set(from, clock.now())
-    else toldBy.delete(from)
+    if (isSlow !== announcedAt.has(from)) revision += 1
+    if (isSlow) announcedAt.set(from, clock.now())
+    else announcedAt.delete(from)
     return new Uint8Array()
   })
 
-  function look(): void {
+  function sample(): void {
     const times = store.syncs?.()
     if (times === undefined) return
     const before = pace.slow()
     pace.look(times)
     const slow = pace.slow()
-    for (const [peerId, atMs] of toldBy)
+    for (const [peerId, atMs] of announcedAt)
       if (clock.now() - atMs >= forgetMs) {
-        toldBy.delete(peerId)
+        announcedAt.delete(peerId)
         revision += 1
       }
     if ((before === null) === (slow === null)) return
@@ -78,52 +81,52 @@ export function createSlowDisks(init: {
         { syncMs: Math.round(slow.syncMs) },
         'node: its disk is slow, so it leads nothing that another can lead; look at its health, and at who else uses it',
       )
-    void tell()
+    void announce()
   }
 
-  /** An earlier release does not know the question: nothing is handed over to it. */
-  async function tell(): Promise<void> {
+  /** An earlier release does not know this method and never acknowledges, so it gets no leadership from this node. */
+  async function announce(): Promise<void> {
     const isSlow = pace.slow() !== null
-    if (!isSlow && heardBy.size === 0) return
+    if (!isSlow && acknowledgedBy.size === 0) return
     const message = Uint8Array.of(isSlow ? 1 : 0)
     const peers = init.peers()
-    for (const peerId of heardBy) if (!peers.includes(peerId)) heardBy.delete(peerId)
+    for (const peerId of acknowledgedBy) if (!peers.includes(peerId)) acknowledgedBy.delete(peerId)
     await Promise.all(
       peers.map(async peerId => {
         try {
-          await rpc.request(peerId, slowDiskMethod, message, { timeoutMs: tellTimeoutMs })
-          if (isSlow === heardBy.has(peerId)) return
-          if (isSlow) heardBy.add(peerId)
-          else heardBy.delete(peerId)
+          await rpc.request(peerId, slowDiskMethod, message, { timeoutMs: announceTimeoutMs })
+          if (isSlow === acknowledgedBy.has(peerId)) return
+          if (isSlow) acknowledgedBy.add(peerId)
+          else acknowledgedBy.delete(peerId)
           revision += 1
         } catch (error) {
-          if (heardBy.delete(peerId)) revision += 1
+          if (acknowledgedBy.delete(peerId)) revision += 1
           log.debug({ peerId, error: String(error) }, 'cluster: a member did not hear how the disk here is')
         }
       }),
     )
   }
 
-  async function tryDisk(): Promise<void> {
-    if (pace.slow() === null || isTrying) return
-    isTrying = true
+  async function probeDisk(): Promise<void> {
+    if (pace.slow() === null || isProbing) return
+    isProbing = true
     try {
-      const settings = { [triedSetting]: String(Math.floor(clock.wallTime())) }
+      const settings = { [probeSetting]: String(Math.floor(clock.wallTime())) }
       await store.write({ partitions: [], snapshots: [], settings })
     } catch (error) {
-      // One that fails ends the node, which says so.
+      // A failed write stops the node, which reports the error.
       log.debug({ error: String(error) }, 'node: its disk could not be tried')
     } finally {
-      isTrying = false
+      isProbing = false
     }
   }
 
   return {
     start() {
       cancels.push(
-        repeat(clock, lookMs, look),
-        repeat(clock, tellMs, tell),
-        repeat(clock, tryMs, () => void tryDisk()),
+        repeat(clock, lookMs, sample),
+        repeat(clock, announceIntervalMs, announce),
+        repeat(clock, probeIntervalMs, () => void probeDisk()),
       )
     },
     stop() {
@@ -133,7 +136,7 @@ export function createSlowDisks(init: {
     mayLead: peerId =>
       peerId === self
         ? pace.slow() === null
-        : !toldBy.has(peerId) && (pace.slow() === null || heardBy.has(peerId)),
+        : !announcedAt.has(peerId) && (pace.slow() === null || acknowledgedBy.has(peerId)),
     revision: () => revision,
   }
 }

@@ -1,5 +1,5 @@
-// Members that are in contact with others, and yet cannot be dialled. Clients and new nodes that are sent to such a one do not get there,
-// so it is given no leadership while another can lead. Both sides say so.
+// Tracks members that are connected but cannot be dialled. Clients and new nodes that are redirected to such a member
+// cannot reach it, so it gets no leadership while another node can lead. Both sides report the problem.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -9,18 +9,21 @@ import { repeat } from '../time/waiting.ts'
 
 const undialableMethod = 'cluster.undialable'
 const dialableMethod = 'cluster.dialable'
-const tellMs = 10_000
-const tellTimeoutMs = 1000
-/** A member that says so takes it back itself, however long it is silent. Older releases only stop to repeat it. */
-const takesBack = new TextEncoder().encode('until it says otherwise')
+const notifyIntervalMs = 10_000
+const notifyTimeoutMs = 1000
+/**
+ * This body means that the notice holds until the sender retracts it. Older releases send no body, and just stop
+ * repeating the notice.
+ */
+const untilRetracted = new TextEncoder().encode('until it says otherwise')
 const repeatedMsMax = 35_000
 
 export interface UndialablePeers {
   start(): void
   stop(): void
-  /** Peer ids of members that this node cannot dial, though they are connected. */
+  /** The peer ids of connected members that this node cannot dial. */
   here(): readonly string[]
-  /** Peer ids of members that cannot dial this node. */
+  /** The peer ids of members that cannot dial this node. */
   there(): readonly string[]
 }
 
@@ -32,22 +35,22 @@ export function createUndialablePeers(init: {
   readonly isMember: (peerId: string) => boolean
 }): UndialablePeers {
   const { mesh, rpc, clock, log, isMember } = init
-  /** By member that cannot dial this node: until when that counts if it does not say it again. */
-  const toldBy = new Map<string, number>()
-  /** Those that were told, and not yet that it is over. */
-  const told = new Set<string>()
+  /** For each member that cannot dial this node, when its notice expires unless it is repeated. */
+  const noticeExpiries = new Map<string, number>()
+  /** The peers that were notified and have not yet received a retraction. */
+  const notified = new Set<string>()
   let cancel: Cancel = () => {}
 
   const here = (): readonly string[] =>
     mesh.connectedPeers().filter(peerId => isMember(peerId) && !mesh.isDialable(peerId))
 
-  async function say(peerId: string, method: string, body: Uint8Array): Promise<void> {
+  async function send(peerId: string, method: string, body: Uint8Array): Promise<void> {
     try {
-      await rpc.request(peerId, method, body, { timeoutMs: tellTimeoutMs })
-      if (method === dialableMethod) told.delete(peerId)
+      await rpc.request(peerId, method, body, { timeoutMs: notifyTimeoutMs })
+      if (method === dialableMethod) notified.delete(peerId)
     } catch (error) {
-      // An older release does not know that it can be over.
-      if (hasCode(error, 'INVALID_ARGUMENT')) told.delete(peerId)
+      // An older release does not know retractions.
+      if (hasCode(error, 'INVALID_ARGUMENT')) notified.delete(peerId)
       log.debug(
         { peer: peerId, error: String(error) },
         'cluster: a member did not hear whether it can be dialled',
@@ -55,35 +58,35 @@ export function createUndialablePeers(init: {
     }
   }
 
-  async function tell(): Promise<void> {
+  async function notifyPeers(): Promise<void> {
     const peers = here()
-    for (const peerId of told) if (!mesh.isConnected(peerId)) told.delete(peerId)
-    const again = [...told].filter(peerId => !peers.includes(peerId))
-    for (const peerId of peers) told.add(peerId)
+    for (const peerId of notified) if (!mesh.isConnected(peerId)) notified.delete(peerId)
+    const recovered = [...notified].filter(peerId => !peers.includes(peerId))
+    for (const peerId of peers) notified.add(peerId)
     await Promise.all([
-      ...peers.map(peerId => say(peerId, undialableMethod, takesBack)),
-      ...again.map(peerId => say(peerId, dialableMethod, new Uint8Array())),
+      ...peers.map(peerId => send(peerId, undialableMethod, untilRetracted)),
+      ...recovered.map(peerId => send(peerId, dialableMethod, new Uint8Array())),
     ])
   }
 
   rpc.serve(undialableMethod, (from, body) => {
     const untilMs = body.length > 0 ? Number.POSITIVE_INFINITY : clock.now() + repeatedMsMax
-    if (isMember(from)) toldBy.set(from, untilMs)
+    if (isMember(from)) noticeExpiries.set(from, untilMs)
     return new Uint8Array()
   })
   rpc.serve(dialableMethod, from => {
-    toldBy.delete(from)
+    noticeExpiries.delete(from)
     return new Uint8Array()
   })
 
   return {
     start() {
-      cancel = repeat(clock, tellMs, tell)
+      cancel = repeat(clock, notifyIntervalMs, notifyPeers)
     },
     stop: () => cancel(),
     here,
     there: () =>
-      [...toldBy].flatMap(([peerId, untilMs]) =>
+      [...noticeExpiries].flatMap(([peerId, untilMs]) =>
         clock.now() < untilMs && mesh.isConnected(peerId) ? [peerId] : [],
       ),
   }

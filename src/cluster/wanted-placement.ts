@@ -1,4 +1,4 @@
-// What the controller wants: the placement of every partition over the active nodes, and of its own group.
+// Computes the desired placement of every partition, and of the controller's own group, on the active nodes.
 import { invariant } from '../core/assert.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { type NodeTraits, oddAtMost, type Placement, rankNodes, toPlacement } from '../core/placement.ts'
@@ -13,10 +13,13 @@ import {
 } from './cluster-state.ts'
 import { missingKeeper, placesFullCopies, rankWithFullCopy } from './full-copy.ts'
 
-/** The controller's group has at most this many voters; all other nodes listen. */
+/** The maximum number of voters in the controller's group. All other nodes are learners. */
 const controllerVotersMax = 5
 
-/** Partitions whose wanted placement differs from what the nodes call for now; empty when all is as it should be. */
+/**
+ * Returns the new placement of each partition whose recorded placement no longer fits the current nodes. Empty if
+ * nothing needs to change.
+ */
 export function placementChanges(state: ClusterState): Readonly<Record<string, Placement>> {
   const { settings } = state
   if (settings === undefined) return {}
@@ -33,14 +36,14 @@ export function placementChanges(state: ClusterState): Readonly<Record<string, P
   return changes
 }
 
-/** In the order in which the controller takes them for this partition, the preferred leader first. */
+/** Ranks the nodes for this partition as the controller does, with the preferred leader first. */
 export const rankPlaceable = (state: ClusterState, partition: number): readonly ReplicaId[] =>
   placer(state).rank(partition)
 
 function placer(state: ClusterState): {
   readonly nodes: readonly ReplicaId[]
   readonly rank: (partition: number) => readonly ReplicaId[]
-  /** Learners beyond the wanted number of replicas. */
+  /** The learners that are kept beyond the desired number of replicas. */
   readonly retained: (current: Placement | undefined, chosen: readonly ReplicaId[]) => readonly ReplicaId[]
 } {
   const { nodes, traitsOf } = placeable(state)
@@ -76,7 +79,7 @@ function placeable(state: ClusterState): {
   return { nodes: [...found.keys()], traitsOf }
 }
 
-/** Every node that is not removed learns the controller's log; up to five of the full ones vote. */
+/** Every member replicates the controller's log, and up to five full nodes vote. */
 export function controllerPlacement(state: ClusterState): Placement {
   const { nodes, traitsOf } = placeable(state)
   const others = [...state.nodes.values()]
@@ -89,8 +92,8 @@ export function controllerPlacement(state: ClusterState): Placement {
 }
 
 /**
- * Partitions that this replica shall vote in or listen to, and does not yet, as its own copies of them say. Null: it was not placed yet.
- * None for a node that holds no replicas.
+ * Returns the partitions in which this replica should be a voter or learner but is not yet, according to its local
+ * copies. Returns null if it has not been placed yet, and an empty list for a node that holds no replicas.
  */
 export function awaitedReplicas(
   state: ClusterState,
@@ -98,18 +101,19 @@ export function awaitedReplicas(
   configurationOf: (partition: number) => Configuration | undefined,
 ): readonly number[] | null {
   const node = state.nodes.get(peerIdOf(self))
-  // As long as the one whose place it takes holds anything, the next machine had better stay.
+  // A replacement is not ready until the replaced member is removed, so that an operator does not replace the next
+  // machine too early.
   if (node?.replaces !== undefined && state.nodes.get(node.replaces)?.state !== 'removed') return null
   if (node === undefined) return null
   if (node.role !== 'full' || node.state !== 'active') return []
   const isWanted = ({ voters, learners }: Placement): boolean => [...voters, ...learners].includes(self)
   const here = [...state.wanted].filter(([, wanted]) => isWanted(wanted))
-  // With more nodes than replicas there may be none for it.
+  // With more nodes than replicas, an up-to-date placement may give this node nothing.
   if (here.length === 0 && Object.keys(placementChanges(state)).length > 0) return null
   return here.flatMap(([partition, wanted]) => {
     const { voters, learners } = configurationOf(partition) ?? { voters: [], learners: [] }
-    const isThere = (wanted.voters.includes(self) ? voters : [...voters, ...learners]).includes(self)
-    return isThere ? [] : [partition]
+    const hasJoined = (wanted.voters.includes(self) ? voters : [...voters, ...learners]).includes(self)
+    return hasJoined ? [] : [partition]
   })
 }
 

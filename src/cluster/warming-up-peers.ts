@@ -1,17 +1,18 @@
-// Who came into contact only just now. A process that has started is busy with that for a while: its code is not compiled
-// yet, its streams open, its replicas catch up. A leadership that it is given in this time stalls for its callers.
+// Tracks the peers that connected only recently. A new process is busy for a while: its code is not compiled yet, its
+// streams are opening, and its replicas are catching up. A leadership that it received in this time would stall
+// callers.
 import type { Clock } from '../core/clock.ts'
 
 export interface WarmingUpPeers {
-  /** Called with the peers of the cluster, often enough that no reconnection falls between two calls. */
+  /** Must be called with the cluster's peers, often enough that no reconnection falls between two calls. */
   watch(peerIds: Iterable<string>): void
-  /** True for one that is not in contact, too. */
+  /** Also true for a peer that is not connected. */
   has(peerId: string): boolean
 }
 
 export function createWarmingUpPeers(init: {
   readonly clock: Clock
-  /** From the first contact until a node counts as settled. */
+  /** The time from connecting until a node counts as warmed up. */
   readonly settlingMs: number
   readonly isConnected: (peerId: string) => boolean
 }): WarmingUpPeers {

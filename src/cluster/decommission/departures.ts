@@ -1,6 +1,6 @@
-// Ends what `leave` began: once nothing is left on a draining node, the controller's leader removes it. So it does with a missing
-// one whose place another has taken. Whoever leads the controller does it, from the log alone, so that a crash of the leaving node
-// or of a leader only delays it.
+// Completes a `leave`: the controller's leader removes a draining node once it holds no replicas. It does the same for
+// a missing node that was replaced. Any leader can do this from the log alone, so a crash of the leaving node or of a
+// leader only causes a delay.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -10,8 +10,8 @@ import { type ClusterNode, type ClusterState, isLeaving, members } from '../clus
 import type { ControllerLog } from '../controller-log.ts'
 import type { GroupConfigurations, ReplicaSurvey } from '../replica-survey.ts'
 
-/** How often the leaders are asked whom they still seat. */
-const lookMs = 200
+/** The interval between surveys of the groups' configurations. */
+const pollIntervalMs = 200
 const submitTimeoutMs = 5000
 
 export interface Departures {
@@ -29,7 +29,7 @@ export function createDepartures(init: {
   const { clock, log, controller, survey } = init
   let stop: Cancel = () => {}
 
-  /** One that is replaced stays when it comes back before that is done. */
+  /** A replaced node is not removed if it comes back in time. */
   function findDeparting(): readonly ClusterNode[] {
     const state = controller.state()
     return members(state).filter(
@@ -37,7 +37,7 @@ export function createDepartures(init: {
     )
   }
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     if (!controller.isLeader()) return
     if (findDeparting().length === 0) return
     const table = await survey.gather()
@@ -51,8 +51,8 @@ export function createDepartures(init: {
 
   return {
     start() {
-      stop = repeat(clock, lookMs, () =>
-        look().catch((error: unknown) =>
+      stop = repeat(clock, pollIntervalMs, () =>
+        poll().catch((error: unknown) =>
           log.warn(
             { error: String(error) },
             'cluster: a node that leaves could not be removed; trying again',
@@ -64,17 +64,20 @@ export function createDepartures(init: {
   }
 }
 
-/** Every group's leader says, from a committed configuration, that this node has no seat. Never on a doubt. */
+/**
+ * Whether every group's leader confirms, from a committed configuration, that the node has no replica. Returns false in
+ * any doubt.
+ */
 function hasLeft(state: ClusterState, table: GroupConfigurations, peerId: string): boolean {
   const partitions = state.settings?.partitions
   if (partitions === undefined) return false
   for (let partition = controllerPartition; partition <= partitions; partition += 1) {
-    const seating = table.get(partition)?.find(({ isSure }) => isSure)
-    if (seating === undefined) return false
-    const { voters, learners } = seating.configuration
-    // It hears the controller's log to the last, and so of its own removal.
-    const seated = partition === controllerPartition ? voters : [...voters, ...learners]
-    if (seated.some(id => peerIdOf(id) === peerId)) return false
+    const committed = table.get(partition)?.find(({ isSure }) => isSure)
+    if (committed === undefined) return false
+    const { voters, learners } = committed.configuration
+    // The node remains a learner of the controller until the end, so that it learns of its own removal.
+    const replicas = partition === controllerPartition ? voters : [...voters, ...learners]
+    if (replicas.some(id => peerIdOf(id) === peerId)) return false
   }
   return true
 }

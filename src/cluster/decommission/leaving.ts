@@ -1,4 +1,5 @@
-// `leave`, as the leaving node sees it: says so in the controller's log, and watches its replicas go.
+// `leave` on the leaving node. It records the request in the controller's log, and reports progress while the replicas
+// move away.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -10,22 +11,25 @@ import type { ControllerLog } from '../controller-log.ts'
 import type { GroupConfigurations, ReplicaSurvey } from '../replica-survey.ts'
 
 const submitTimeoutMs = 10_000
-/** The progress is told this often. */
-const tellMs = 250
-/** Elections are short. What lasts longer than this holds the leave up. */
-const troubleMs = 3000
+/** The interval between progress reports. */
+const reportIntervalMs = 250
+/** A group without a leader is reported as a blocker only after this time, because elections are short. */
+const blockedAfterMs = 3000
 
-/** How far a node is that leaves. */
+/** The progress of a node that is leaving the cluster. */
 export interface LeaveProgress {
-  /** Replicas of data partitions that this node still has, as their leaders say. */
+  /** The number of data partitions that still have a replica on this node, according to their leaders. */
   readonly replicas: number
-  /** Partitions that it still leads. */
+  /** The number of partitions that this node still leads. */
   readonly leads: number
-  /** Replicas when this call began to watch. */
+  /** The number of replicas when this call started to watch. */
   readonly total: number
-  /** What holds it up, in words; empty while replicas move. */
+  /** Descriptions of what blocks the departure. Empty while replicas are moving. */
   readonly waitsFor: readonly string[]
-  /** Voters of each partition when it has left, and as many as are wanted. Nodes before 0.4.0 do not say it. */
+  /**
+   * The number of voters per partition after the node has left. `copiesWanted` is the desired number. Nodes before
+   * 0.4.0 omit both.
+   */
   readonly copiesLeft?: number | undefined
   readonly copiesWanted?: number | undefined
 }
@@ -37,15 +41,16 @@ export interface LeaveOptions {
 
 export interface Leaving {
   /**
-   * Resolves when this node is removed. Throws INVALID_ARGUMENT for the last node that holds replicas, UNAVAILABLE when
-   * the controller does not take it in ten seconds, SHUTTING_DOWN, and the signal's reason: then the node goes on leaving all the same.
+   * Resolves when this node is removed. Throws INVALID_ARGUMENT for the last node that holds replicas, UNAVAILABLE if
+   * the controller does not accept the request within ten seconds, SHUTTING_DOWN, or the signal's reason. Aborting the
+   * call does not cancel the departure.
    */
   leave(options: LeaveOptions): Promise<void>
-  /** Stays after all. What moved away comes back. Throws MEMBER_REMOVED when it is too late. */
+  /** Cancels the departure, and replicas that moved away come back. Throws MEMBER_REMOVED if it is too late. */
   cancel(): Promise<void>
-  /** A call of `leave` waits for its end. */
+  /** Whether a call of `leave` is pending. */
   isUnderWay(): boolean
-  /** Ends every call with SHUTTING_DOWN. */
+  /** Fails every pending call with SHUTTING_DOWN. */
   stop(): void
 }
 
@@ -59,8 +64,8 @@ export function createLeaving(init: {
 }): Leaving {
   const { self, clock, controller } = init
   let isStopped = false
-  let underWay = 0
-  /** How often it was called off. */
+  let pendingCalls = 0
+  /** The number of times that a departure was cancelled. */
   let cancellations = 0
   let before: ClusterNode['state'] | undefined
   controller.onChange(() => {
@@ -76,9 +81,9 @@ export function createLeaving(init: {
     const cancelledBefore = cancellations
     await drain(true)
     let total = 0
-    /** Who does not answer just now has not moved anything. */
+    /** The last known configurations. A group that misses one survey is assumed to be unchanged. */
     let known: GroupConfigurations = new Map()
-    const troubles = createTroubles(clock)
+    const conditions = createConditionTimer(clock)
     while (!init.isRemoved()) {
       signal?.throwIfAborted()
       if (isStopped)
@@ -96,36 +101,36 @@ export function createLeaving(init: {
         total,
         state: controller.state(),
         isReachable: init.isReachable,
-        hasLasted: troubles.hasLasted,
+        hasLasted: conditions.hasLasted,
         controllerTrouble: controller.leader() === null ? controller.leaderInWords() : null,
       })
       total = progress.total
       if (!init.isRemoved()) onProgress?.(progress)
-      await pause(clock, tellMs)
+      await pause(clock, reportIntervalMs)
     }
   }
 
   return {
     async leave(options) {
       if (init.isRemoved()) return
-      underWay += 1
+      pendingCalls += 1
       try {
         await leave(options)
       } finally {
-        underWay -= 1
+        pendingCalls -= 1
       }
     },
-    isUnderWay: () => underWay > 0,
+    isUnderWay: () => pendingCalls > 0,
     async cancel() {
       const countedBefore = cancellations
       await drain(false)
       const deadline = clock.now() + submitTimeoutMs
       const stateHere = (): ClusterNode['state'] | undefined => controller.state().nodes.get(self)?.state
       while (stateHere() === 'draining' && !init.isRemoved() && clock.now() < deadline)
-        await pause(clock, tellMs / 10)
+        await pause(clock, reportIntervalMs / 10)
       if (init.isRemoved() || stateHere() === 'removed')
         throw new GlynError('MEMBER_REMOVED', `node ${self} has left already`)
-      // Both changes may have come to the log here in one piece.
+      // Both state changes may have been applied in one batch, which the listener cannot see.
       if (cancellations === countedBefore) cancellations += 1
     },
     stop() {
@@ -138,17 +143,17 @@ function progressOf(
   table: GroupConfigurations,
   from: {
     readonly self: string
-    /** What is known from just now. */
+    /** The result of the latest survey. */
     readonly answered: GroupConfigurations
     readonly total: number
     readonly state: ClusterState
     readonly isReachable: (peerId: string) => boolean
-    readonly hasLasted: (what: string, isSo: boolean) => boolean
+    readonly hasLasted: (what: string, isTrue: boolean) => boolean
     readonly controllerTrouble: string | null
   },
 ): LeaveProgress {
   const { self, state, isReachable } = from
-  const silent: number[] = []
+  const leaderless: number[] = []
   const awaited = new Set<string>()
   let replicas = 0
   let leads = 0
@@ -158,12 +163,12 @@ function progressOf(
     partition += 1
   ) {
     const known = table.get(partition) ?? []
-    const isSilent = !from.answered.get(partition)?.some(({ isSure }) => isSure)
-    if (from.hasLasted(String(partition), isSilent)) silent.push(partition)
-    const isSeated = known.some(({ configuration: { voters, learners } }) =>
+    const isLeaderless = !from.answered.get(partition)?.some(({ isSure }) => isSure)
+    if (from.hasLasted(String(partition), isLeaderless)) leaderless.push(partition)
+    const hasReplica = known.some(({ configuration: { voters, learners } }) =>
       [...voters, ...learners].some(id => peerIdOf(id) === self),
     )
-    if (!isSeated) continue
+    if (!hasReplica) continue
     replicas += 1
     if (known.some(({ leader }) => leader === self)) leads += 1
     for (const id of state.wanted.get(partition)?.voters ?? [])
@@ -173,7 +178,7 @@ function progressOf(
     peerId =>
       `node ${state.nodes.get(peerId)?.name ?? ''} (${peerId}) cannot be reached, and shall take replicas over`,
   )
-  if (silent.length > 0) waitsFor.push(`partition ${silent.join(', ')} has no leader`)
+  if (leaderless.length > 0) waitsFor.push(`partition ${leaderless.join(', ')} has no leader`)
   const { controllerTrouble } = from
   if (from.hasLasted('controller', controllerTrouble !== null) && controllerTrouble !== null)
     waitsFor.push(controllerTrouble)
@@ -183,14 +188,14 @@ function progressOf(
   return { replicas, leads, total: Math.max(from.total, replicas), waitsFor, ...copies }
 }
 
-/** Tells what has been so for a while from what passes. */
-function createTroubles(clock: Clock) {
+/** Distinguishes lasting conditions from transient ones. */
+function createConditionTimer(clock: Clock) {
   const since = new Map<string, number>()
   return {
-    hasLasted(what: string, isSo: boolean): boolean {
-      if (!isSo) since.delete(what)
+    hasLasted(what: string, isTrue: boolean): boolean {
+      if (!isTrue) since.delete(what)
       else if (!since.has(what)) since.set(what, clock.now())
-      return clock.now() - (since.get(what) ?? Number.POSITIVE_INFINITY) >= troubleMs
+      return clock.now() - (since.get(what) ?? Number.POSITIVE_INFINITY) >= blockedAfterMs
     },
   }
 }

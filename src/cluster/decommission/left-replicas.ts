@@ -1,7 +1,9 @@
-// Replicas that moved away: their leader does not write to them any more, so nobody tells them that they are gone. This
-// node asks, and sets them at rest: no ticks, no elections, no place in `status`. A leader that writes to such a replica
-// again finds it as it was. When none does for a while, and the partition has all of its replicas elsewhere, the log of the
-// resting one is deleted, which gives its room back.
+// Cleans up replicas that have moved away. Their leader no longer writes to them, so they never learn that they were
+// removed. This node polls the leaders, and passivates such replicas: they get no ticks, start no elections and do not
+// appear in `status`.
+//
+// A passivated replica resumes unchanged if a leader writes to it again. If none does for a while, and the partition
+// has all its replicas on other nodes, its log is deleted to free the disk space.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -11,9 +13,9 @@ import { repeat } from '../../time/waiting.ts'
 import type { ClusterState } from '../cluster-state.ts'
 import type { GroupConfiguration, ReplicaSurvey } from '../replica-survey.ts'
 
-const lookMs = 1000
-/** The first release would vote without knowing that there was a log: see `RaftInit.formerEnd`. */
-const levelForGivingUp = 2
+const pollIntervalMs = 1000
+/** The first release would vote without knowing that it once had a log (see `RaftInit.formerEnd`). */
+const levelForDeletingLogs = 2
 
 export interface LeftReplicas {
   start(): void
@@ -29,14 +31,16 @@ export function createLeftReplicas(init: {
   readonly partitions: () => readonly number[]
   readonly statusOf: (partition: number) => RaftStatus | undefined
   readonly rest: (partition: number) => void
-  /** Deletes the log of one that rests. */
+  /** Deletes the log of a passivated replica. */
   readonly giveUp: (partition: number) => void
-  /** One rests for at least so long before: whatever was said to it, or by it, has arrived or is lost. */
+  /**
+   * How long a replica stays passivated before deletion, so that all messages to or from it have arrived or are lost.
+   */
   readonly restMsMin: number
 }): LeftReplicas {
   const { clock, log, self, survey } = init
-  /** Since when, by partition. */
-  const resting = new Map<number, number>()
+  /** When each replica was passivated, by partition. */
+  const passivatedAt = new Map<number, number>()
   let stop: Cancel = () => {}
 
   const isUnwanted = (partition: number): boolean => {
@@ -45,45 +49,45 @@ export function createLeftReplicas(init: {
     return !wanted.voters.includes(self) && !wanted.learners.includes(self)
   }
 
-  /** Whether nothing depends on the log that rests here: everyone who shall hold the partition votes in it. */
-  function isHeldElsewhere(partition: number, seating: GroupConfiguration | undefined): boolean {
+  /** Whether the local log is no longer needed, because all desired voters of the partition are voting. */
+  function isFullyReplicated(partition: number, committed: GroupConfiguration | undefined): boolean {
     const wanted = init.state().wanted.get(partition)
-    if (seating === undefined || wanted === undefined || wanted.voters.length === 0) return false
-    const { voters, learners } = seating.configuration
+    if (committed === undefined || wanted === undefined || wanted.voters.length === 0) return false
+    const { voters, learners } = committed.configuration
     return wanted.voters.every(id => voters.includes(id)) && ![...voters, ...learners].includes(self)
   }
 
-  function restedLongEnough(): readonly number[] {
-    for (const partition of init.partitions()) resting.delete(partition)
-    if (init.state().level < levelForGivingUp) return []
-    return [...resting].flatMap(([partition, since]) =>
+  function dueForDeletion(): readonly number[] {
+    for (const partition of init.partitions()) passivatedAt.delete(partition)
+    if (init.state().level < levelForDeletingLogs) return []
+    return [...passivatedAt].flatMap(([partition, since]) =>
       clock.now() - since >= init.restMsMin ? [partition] : [],
     )
   }
 
-  async function look(): Promise<void> {
-    if (!init.partitions().some(isUnwanted) && restedLongEnough().length === 0) return
+  async function poll(): Promise<void> {
+    if (!init.partitions().some(isUnwanted) && dueForDeletion().length === 0) return
     const table = await survey.gather()
-    for (const partition of restedLongEnough()) {
+    for (const partition of dueForDeletion()) {
       if (
-        !isHeldElsewhere(
+        !isFullyReplicated(
           partition,
           table.get(partition)?.find(({ isSure }) => isSure),
         )
       )
         continue
-      resting.delete(partition)
+      passivatedAt.delete(partition)
       init.giveUp(partition)
       log.info({ partition }, 'cluster: the log of a replica that moved away is deleted')
     }
     for (const partition of init.partitions().filter(isUnwanted)) {
       const status = init.statusOf(partition)
-      const seating = table.get(partition)?.find(({ isSure }) => isSure)
-      if (status === undefined || seating === undefined || !isGone(status, seating)) continue
+      const committed = table.get(partition)?.find(({ isSure }) => isSure)
+      if (status === undefined || committed === undefined || !isGone(status, committed)) continue
       init.rest(partition)
-      resting.set(partition, clock.now())
+      passivatedAt.set(partition, clock.now())
       log.info(
-        { partition, leader: seating.leader, index: seating.index },
+        { partition, leader: committed.leader, index: committed.index },
         'cluster: a replica moved away from here',
       )
     }
@@ -91,8 +95,8 @@ export function createLeftReplicas(init: {
 
   return {
     start() {
-      stop = repeat(clock, lookMs, () =>
-        look().catch((error: unknown) =>
+      stop = repeat(clock, pollIntervalMs, () =>
+        poll().catch((error: unknown) =>
           log.warn({ error: String(error) }, 'cluster: replicas that moved away could not be looked after'),
         ),
       )
@@ -102,9 +106,9 @@ export function createLeftReplicas(init: {
 }
 
 /**
- * A committed configuration does not name this replica, and it has no later one: it was not taken back since. Entries of
- * its own beyond that, from when it led alone, are of no use to anybody. What is committed stays so, whether or not the
- * leader that says it is still the leader.
+ * Whether a committed configuration excludes this replica, and the replica has no later configuration that adds it
+ * back. Any later entries of its own, from a time when it led alone, are worthless. The reporting node need not still
+ * be the leader, because a committed entry stays committed.
  */
 function isGone(status: RaftStatus, { configuration, index }: GroupConfiguration): boolean {
   const { voters, learners } = configuration
