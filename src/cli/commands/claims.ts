@@ -49,6 +49,8 @@ export function createClaimsCommand({ io, setExitCode }: CommandContext): Comman
         })
       } finally {
         forget()
+        // After one command has failed, the others would retry on the closed client until their timeout.
+        stop.abort()
       }
     },
   )
