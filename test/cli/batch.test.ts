@@ -1,4 +1,5 @@
 // send-command --batch: order, spreading, retries, failover, and what it says in the end.
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -9,17 +10,18 @@ import { run } from '../../src/cli/main.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { type ControlServer, createControlServer } from '../../src/server/control-server.ts'
-import { type CoreNode, createCoreHistory, createCoreNode } from '../support/core-node.ts'
+import { gather } from '../support/gather.ts'
 import { createFolder, createMemoryIo, type Ran, runCli } from '../support/memory-io.ts'
+import { type ObservedNode, observeCommands, startMemoryNode } from '../support/memory-node.ts'
 
-/** Some nodes on one history, as a cluster would be. */
+/** One node behind a control socket for each name, so that the CLI sees several members of one cluster. */
 async function setUp(t: Test, names: readonly string[] = ['data']) {
   const cwd = await createFolder(t)
-  const history = createCoreHistory()
+  const cluster = await startMemoryNode(t, { queries: [] })
   const servers = new Map<string, ControlServer>()
-  const nodes: CoreNode[] = []
-  const serve = async (name: string): Promise<CoreNode> => {
-    const node = createCoreNode({ history })
+  const nodes: ObservedNode[] = []
+  const serve = async (name: string): Promise<ObservedNode> => {
+    const node = observeCommands(cluster)
     nodes.push(node)
     const socketPath = join(cwd, name, 'control.sock')
     servers.set(name, await createControlServer({ node, socketPath, log: silentLog }))
@@ -36,7 +38,7 @@ async function setUp(t: Test, names: readonly string[] = ['data']) {
     return runCli(cwd, ['send-command', '--batch', '-', '--json', ...argv], { stdin })
   }
   const targets = names.flatMap(name => ['--data-dir', name])
-  return { cwd, history, nodes, servers, serve, batch, targets, first: nodes[0] as CoreNode }
+  return { cwd, nodes, servers, serve, batch, targets, first: nodes[0] as ObservedNode }
 }
 
 const add = (id: string, data: object = { by: 0 }) => ({ type: 'counter', id, command: 'Add', data })
@@ -65,9 +67,9 @@ t.test('all accepted: an outcome for each line, the summary last, exit 0', async
 t.test('a line that may be that long is no trouble for those beside it', async t => {
   const { batch } = await setUp(t)
   const beside = Array.from({ length: 20 }, (_, place) => add(`b${place}`))
-  const empty = { ...add('a'), metadata: { note: '' } }
+  const empty = add('a', { by: 0, note: '' })
   const note = 'x'.repeat(lineBytesMax - JSON.stringify(empty).length)
-  const ran = await batch([...beside, { ...empty, metadata: { note } }, ...beside])
+  const ran = await batch([...beside, add('a', { by: 0, note }), ...beside])
   t.match(parse(ran).at(-1), { summary: { accepted: 41, rejected: 0, failed: 0 } })
 })
 
@@ -82,25 +84,35 @@ t.test('a line that says how long it may take is heard', async t => {
 
 t.test('commands of one aggregate are sent in order, those of others meanwhile', async t => {
   const { batch, first } = await setUp(t)
-  let running = 0
+  // The node receives several commands of one aggregate at a time, so the limit applies to aggregates.
+  const running = new Set<number>()
+  const runningAggregates = (): number => new Set([...running].map(place => place % 20)).size
   let runningMax = 0
   const { promise: allRunning, resolve: reached } = Promise.withResolvers<void>()
-  first.before(async () => {
-    running += 1
-    runningMax = Math.max(runningMax, running)
+  first.before(async ({ data }) => {
+    const { place } = data as { place: number }
+    running.add(place)
+    runningMax = Math.max(runningMax, runningAggregates())
     if (runningMax >= 8) reached()
     // The first wait for each other: with fewer than eight at a time they would wait until their deadline.
     await allRunning
-    await new Promise(done => setTimeout(done, Math.random() * 5))
-    running -= 1
+    await new Promise(done => setTimeout(done, (place * 7) % 5))
+    running.delete(place)
   })
   const lines = Array.from({ length: 400 }, (_, place) => add(`a${place % 20}`, { by: 0, place }))
-  const ran = await batch(lines, '--concurrency', '8')
+  const ran = await batch(
+    lines.map((line, place) => ({ ...line, commandId: `${place}` })),
+    '--concurrency',
+    '8',
+  )
   t.equal(ran.code, 0)
   t.equal(runningMax, 8)
   for (let id = 0; id < 20; id += 1) {
     const events = await first.loadEvents('counter', `a${id}`)
-    t.equal(events.length, 20)
+    t.strictSame(
+      events.map(({ commandId }) => Number(commandId)),
+      Array.from({ length: 20 }, (_, round) => id + 20 * round),
+    )
   }
   const places = new Map<string, number>()
   for (const { key, command } of first.executed) {
@@ -336,40 +348,30 @@ t.test(
   'with several nodes, one after the other dies and returns: every command is done, none twice',
   async t => {
     const names = ['n1', 'n2', 'n3']
-    const { batch, history, servers, serve, targets } = await setUp(t, names)
+    const { batch, first, servers, serve, targets } = await setUp(t, names)
     const lines = Array.from({ length: 1500 }, (_, place) => add(`a${place % 50}`, { by: 1, place }))
-    let isDone = false
+    let deaths = 0
     const source = Readable.from(
       (async function* () {
         for (const [place, line] of lines.entries()) {
-          // Slow enough that the nodes die in the middle of it.
-          if (place % 20 === 0) await new Promise(done => setTimeout(done, 4))
           yield `${JSON.stringify(line)}\n`
+          if (place % 150 !== 149) continue
+          // The server that was down returns, and the next one goes down while commands are under way.
+          if (deaths > 0) await serve(names[(deaths - 1) % 3] ?? '')
+          await servers.get(names[deaths % 3] ?? '')?.close()
+          deaths += 1
         }
       })(),
     )
-    const ended = batch(source, ...targets).finally(() => {
-      isDone = true
-    })
-    let deaths = 0
-    while (!isDone) {
-      for (const name of names) {
-        await servers.get(name)?.close()
-        deaths += 1
-        await new Promise(done => setTimeout(done, 30))
-        await serve(name)
-      }
-    }
-    const ran = await ended
+    const ran = await batch(source, ...targets)
+    const events = await gather(first.subscribe({ from: 'start', until: 'now' }))
     t.equal(ran.code, 0, ran.err)
     t.ok(deaths > 3, `${deaths} deaths`)
     t.match(parse(ran).at(-1), { summary: { accepted: 1500, rejected: 0, failed: 0 } })
-    t.equal(history.events.length, 1500)
-    t.equal(new Set(history.events.map(event => event.commandId)).size, 1500)
+    t.equal(events.length, 1500)
+    t.equal(new Set(events.map(event => event.commandId)).size, 1500)
     for (let id = 0; id < 50; id += 1) {
-      const places = history.events
-        .filter(event => event.aggregate.id === `a${id}`)
-        .map(event => event.sequence)
+      const places = events.filter(event => event.aggregate.id === `a${id}`).map(event => event.sequence)
       t.strictSame(
         places,
         Array.from({ length: 30 }, (_, place) => place + 1),

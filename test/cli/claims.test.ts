@@ -1,11 +1,8 @@
 // `glyn-node claims`: aggregates that are older than the claims of their type hold what they have from then on.
-import { join } from 'node:path'
 import t from 'tap'
+import { defineAggregate } from '../../src/core/aggregate.ts'
 import type { Command } from '../../src/core/command.ts'
-import { createNode, defineAggregate } from '../../src/index.ts'
-import { directoryOf } from '../support/directory-of.ts'
-import { runCli } from '../support/memory-io.ts'
-import { testTiming } from '../support/test-timing.ts'
+import { createServedWorld } from '../support/served-world.ts'
 
 const member = defineAggregate({
   type: 'member',
@@ -22,24 +19,18 @@ const claiming = defineAggregate({
 })
 
 t.test('what two of them have is listed; the rest is held', async t => {
-  const cwd = directoryOf(t)
-  const open = (aggregate: typeof member | typeof claiming) =>
-    createNode({
-      ...{ topic: 'members', dataDirectory: join(cwd, 'data'), partitions: 3, timing: testTiming },
-      ...{ aggregates: [aggregate], control: true },
-    })
-  let node = await open(member)
-  t.teardown(() => node.close())
+  const { start, stop, cli } = await createServedWorld(t)
+  let node = await start('data', { partitions: 3, aggregates: [member] })
   const set = async (id: string, email: string): Promise<string> => {
     const outcome = await node.execute('member', id, { type: 'SetEmail', data: { email } })
     return outcome.type === 'rejected' ? outcome.code : outcome.type
   }
   for (const [id, email] of ['broken', 'ann', 'bob', 'ann', 'cyd'].entries()) await set(String(id), email)
-  const claims = () => runCli(cwd, ['claims', 'member', '--json'])
+  const claims = () => cli('claims member --json')
   t.match(await claims(), { code: 2, err: /UNKNOWN_COMMAND.*member has no claims: say in its file/ })
 
-  await node.close()
-  node = await open(claiming)
+  await stop('data')
+  node = await start('data', { partitions: 3, aggregates: [claiming] })
   const first = await claims()
   t.equal(first.code, 1, first.err)
   const { aggregates, conflicts, failed } = JSON.parse(first.out)
@@ -51,7 +42,7 @@ t.test('what two of them have is listed; the rest is held', async t => {
   t.equal(await set('new', 'bob'), 'claimed')
 
   t.equal(await set('3', 'dan'), 'accepted')
-  t.match(await runCli(cwd, ['claims', 'member']), {
+  t.match(await cli('claims member'), {
     code: 1,
     out: /^not reserved +member\/0: .*no address.*\n5 aggregates of type member: 1 not reserved/,
   })

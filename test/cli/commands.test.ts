@@ -1,4 +1,5 @@
 // The commands against one node in memory behind its real socket: output, --json, exit codes.
+
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -14,13 +15,14 @@ import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { zonesOf } from '../../src/diagnosis/node-status.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createCoreNode } from '../support/core-node.ts'
+import { eventually } from '../support/eventually.ts'
 import { createFolder, createMemoryIo, type Ran, runCli } from '../support/memory-io.ts'
+import { changeStatus, type MemoryNode, recordCalls, startMemoryNode } from '../support/memory-node.ts'
 
 async function setUp(t: Test) {
   const cwd = await createFolder(t)
   await mkdir(join(cwd, 'data'))
-  const node = createCoreNode()
+  const node = await startMemoryNode(t)
   const server = await createControlServer({
     node,
     socketPath: join(cwd, 'data', 'control.sock'),
@@ -31,6 +33,11 @@ async function setUp(t: Test) {
   const cli = (line: string, options?: Parameters<typeof runCli>[2]): Promise<Ran> =>
     runCli(cwd, line.split(' '), options)
   return { cwd, node, server, cli }
+}
+
+async function addRemovedMember(node: MemoryNode): Promise<void> {
+  await (await node.addMember('12D3KooWOld', 'old')).close()
+  await node.removeMember('12D3KooWOld')
 }
 
 t.test('send-command prints the outcome, and exits by it', async t => {
@@ -94,8 +101,13 @@ t.test('what a shell or a word processor did to an option is mended, or named', 
 
 t.test('status says who still runs an older release', async t => {
   const { cli, node } = await setUp(t)
+  await addRemovedMember(node)
+  changeStatus(node, ({ cluster, members }) => ({
+    cluster: { ...cluster, level: 1, levelRisesInMs: null },
+    members: members.map(member => ({ ...member, level: member.state === 'removed' ? 1 : 2 })),
+  }))
   const status = await node.status()
-  const [one, removed] = status.members
+  const [one, removed] = ['test', 'old'].map(name => status.members.find(member => member.name === name))
   t.notMatch((await cli('status')).out, /older release/, 'one that was removed does not count')
   const members = ['a', 'b', 'c'].map(name => ({ ...one, name, level: name === 'a' ? 2 : 1 }))
   node.status = async () => ({ ...status, members: [...members, removed] }) as typeof status
@@ -146,15 +158,19 @@ t.test('data comes from pairs, text, a file and stdin', async t => {
 
 t.test('publish tells the queries, and says whom', async t => {
   const { cli, node } = await setUp(t)
+  const published = recordCalls(node, 'publish')
   const told = await cli('publish RateChanged currency=EUR rate:=1.08 --json')
   t.equal(told.code, 0)
-  t.strictSame(JSON.parse(told.out), { id: 'm-1', peers: 2 })
+  t.match(JSON.parse(told.out), { id: /^[0-9a-f-]{36}$/, peers: 0 })
   const about = await cli('publish Viewed --data {"by":"ann"} --aggregate counter/a/b')
-  t.match(about.out, /^published Viewed to this node and 2 others {2}m-2\n$/)
-  t.strictSame(node.published, [
-    { type: 'RateChanged', data: { currency: 'EUR', rate: 1.08 } },
-    { type: 'Viewed', data: { by: 'ann' }, aggregate: { type: 'counter', id: 'a/b' } },
-  ])
+  t.match(about.out, /^published Viewed to this node alone {2}[0-9a-f-]{36}\n$/)
+  t.strictSame(
+    published.map(([message]) => message),
+    [
+      { type: 'RateChanged', data: { currency: 'EUR', rate: 1.08 } },
+      { type: 'Viewed', data: { by: 'ann' }, aggregate: { type: 'counter', id: 'a/b' } },
+    ],
+  )
   t.match(await cli('publish Viewed --aggregate counter'), {
     code: 2,
     err: /--aggregate is "counter"; allowed: <type>\/<id>/,
@@ -163,19 +179,28 @@ t.test('publish tells the queries, and says whom', async t => {
     code: 2,
     err: /70\d+ bytes of data; allowed: 65536/,
   })
+  node.publish = async () => ({ id: 'm-2', peers: 2 })
+  t.equal((await cli('publish Viewed')).out, 'published Viewed to this node and 2 others  m-2\n')
 })
 
 t.test('subscribers shows who runs what, and who did not say', async t => {
-  const { cli } = await setUp(t)
+  const { cli, node } = await setUp(t)
+  await (await node.addMember('12D3KooWGone', 'gone')).close()
   await cli('publish Refresh')
+  await eventually(
+    async () => (await node.queries.list())[0]?.messages?.handled === 1,
+    'the message is handled',
+  )
+  const asked = recordCalls(node, 'subscribers')
   const { code, out } = await cli('subscribers --timeout 3s')
   t.equal(code, 0)
   t.match(out, /^test +12D3KooWTest +sum +1 +running +0 +1 message handled$/m)
-  t.match(out, /^gone +12D3KooWGone +unknown +it did not answer within 3000 ms$/m)
+  t.match(out, /^gone +12D3KooWGone +unknown +it cannot be reached$/m)
   t.match(JSON.parse((await cli('subscribers --json')).out), [
+    { name: 'gone', state: 'unknown', error: 'it cannot be reached' },
     { name: 'test', state: 'known', queries: [{ name: 'sum', version: 1, lag: 0 }] },
-    { name: 'gone', state: 'unknown', error: /within 2000 ms/ },
   ])
+  t.match(asked, [[{ timeoutMs: 3000 }], [{ timeoutMs: 2000 }]])
 })
 
 t.test('queries are listed, paused, resumed and built again', async t => {
@@ -209,10 +234,7 @@ t.test(
   'queries --watch shows again what has changed, in place on a terminal, until it is stopped',
   async t => {
     const { cwd, cli } = await setUp(t)
-    const reach = async (holds: () => boolean): Promise<void> => {
-      const deadline = performance.now() + 60_000
-      while (!holds() && performance.now() < deadline) await new Promise(done => setTimeout(done, 5))
-    }
+    const reach = (holds: () => boolean) => eventually(holds, 'the state is shown')
     const io = createMemoryIo(cwd)
     const ended = run(['queries', '--watch', '--json'], io)
     await reach(() => io.out().includes('running'))
@@ -295,11 +317,22 @@ t.test('who removes a member is warned before something gets worse', async t => 
   t.match(removalWarnings(small, 'c').at(-1), /^2 members .* 3 copies are wanted/)
   t.strictSame(removalWarnings(small, 'nobody'), [])
 
-  const asked = await cli('members remove 12D3KooWTest', { isTTY: true, stdin: terminal('n\n') })
+  // The added members hold no replicas, and the warning is about members that do.
+  changeStatus(node, ({ members, partitions }) => ({
+    members: members.map(member => ({ ...member, role: 'full' })),
+    partitions: partitions.map(partition => ({ ...partition, voters: members.map(({ peerId }) => peerId) })),
+  }))
+  const remove = async (name: string, flags: string, options = {}): Promise<Ran> => {
+    await node.addMember(`12D3KooW${name}`, name)
+    return await cli(`members remove 12D3KooW${name}${flags}`, options)
+  }
+  const asked = await remove('A', '', { isTTY: true, stdin: terminal('n\n') })
   t.match(asked, { code: 2, err: /warning:[\s\S]*for ever. Go on\? \[y\/N\] [\s\S]*nothing was removed/ })
-  t.match(await cli('members remove 12D3KooWTest', { isTTY: true, stdin: terminal('y\n') }), { code: 0 })
-  t.match(await cli('members remove 12D3KooWTest'), { code: 0, err: /warning:/ }, 'nobody is there to ask')
-  t.match(await cli('members remove 12D3KooWTest --yes'), { code: 0, err: '' })
+  t.match(await remove('B', '', { isTTY: true, stdin: terminal('y\n') }), { code: 0 })
+  t.match(await remove('C', ''), { code: 0, out: /^removed/, err: /warning:/ }, 'nobody is there to ask')
+  t.match(await remove('D', ' --yes'), { code: 0, err: '' })
+  const removed = (await node.status()).members.filter(({ state }) => state === 'removed')
+  t.strictSame(removed.map(({ name }) => name).sort(), ['B', 'C', 'D'])
 })
 
 const terminal = (text: string): Readable => Object.assign(Readable.from([text]), { isTTY: true })
@@ -347,7 +380,8 @@ t.test('status says which partitions stop without a zone', async t => {
 })
 
 t.test('members that were removed are counted for people, and all there for programs', async t => {
-  const { cli } = await setUp(t)
+  const { cli, node } = await setUp(t)
+  await addRemovedMember(node)
   for (const line of ['status', 'members']) {
     const { out } = await cli(line)
     t.match(out, '12D3KooWTest', line)
@@ -355,7 +389,7 @@ t.test('members that were removed are counted for people, and all there for prog
     t.match(out, /^1 removed: glyn-node members --all$/m, line)
   }
   const all = await cli('members --all')
-  t.match(all.out, /^old +12D3KooWOld +removed +full *$/m)
+  t.match(all.out, /^old +12D3KooWOld +removed +query +\/memory\/12D3KooWOld$/m)
   t.notMatch(all.out, /members --all/)
   t.equal(JSON.parse((await cli('members --json')).out).length, 2)
   t.equal(JSON.parse((await cli('status --json')).out).members.length, 2)
@@ -410,9 +444,14 @@ t.test('mistakes exit 2 and name the value, what is allowed, and the nearest', a
 })
 
 t.test('reading commands have a text for people and JSON for programs', async t => {
-  const { cli } = await setUp(t)
+  const { cli, node } = await setUp(t)
   await cli('send-command counter a AddTwice by:=1')
   await cli('send-command counter b Add by:=7')
+  await cli('send-command counter a Add by:=2000')
+  await node.query('sum', 'all', {}, { after: await node.heads() })
+  changeStatus(node, () => ({
+    disk: { path: '/data', freeBytes: 5 * 1024 ** 3, totalBytes: 10 * 1024 ** 3, daysLeft: 90 },
+  }))
   t.match(JSON.parse((await cli('state counter a --json')).out), { sequence: 2, state: { total: 2 } })
   t.match((await cli('state counter a')).out, /counter\/a {2}sequence 2/)
   t.strictSame(
@@ -429,9 +468,9 @@ t.test('reading commands have a text for people and JSON for programs', async t 
   t.match(await cli('events counter a --event-type Lost --upcast'), { code: 0, out: '' })
   t.match(await cli('events countr'), { code: 0, out: '', err: /^no events of type "countr"\n$/ })
   t.strictSame(JSON.parse((await cli('query sum echo id=x limit:=3 --json')).out), { id: 'x', limit: 3 })
-  t.match((await cli('query sum all')).out, /^id +events\na +3\n$/)
+  t.match((await cli('query sum all')).out, /^id +events\na +2\nb +1\n$/)
   t.match(JSON.parse((await cli('status --json')).out), {
-    members: [{ peerId: '12D3KooWTest' }, {}],
+    members: [{ peerId: '12D3KooWTest' }],
     problems: [],
   })
   t.match((await cli('status')).out, /topic events, scope default[\s\S]*test \(this\)[\s\S]*No problems\./)
@@ -439,25 +478,28 @@ t.test('reading commands have a text for people and JSON for programs', async t 
     (await cli('status')).out,
     /\ndisk +5\.0 of 10\.0 GiB free, full in 90 days at the rate of the last week\n/,
   )
-  t.match(JSON.parse((await cli('members --json')).out), [
-    { name: 'test', reachable: true },
-    { state: 'removed' },
-  ])
-  t.match((await cli('members remove 12D3KooWTest')).out, /^removed/)
+  t.match(JSON.parse((await cli('members --json')).out), [{ name: 'test', reachable: true }])
   t.match((await cli('placement')).out, / 01234\n/)
-  t.match((await cli('placement')).out, /test {2}LLLLL {2}leads 5/)
-  t.match(JSON.parse((await cli('placement --json')).out), { nodes: [{ leads: 5 }] })
+  t.match((await cli('placement')).out, /test {2}LLLLL {2}leads 4/)
+  t.match(JSON.parse((await cli('placement --json')).out), { nodes: [{ leads: 4 }] })
   const { out } = await cli('explain counter a')
   t.match(
     out,
-    /^counter\/a\npartition +\d of 4, by its hash[\s\S]*leader +test 12D3KooWTest, term 1, since 1970/,
+    /^counter\/a\npartition +\d of 4, by its hash[\s\S]*leader +test 12D3KooWTest, term \d+, since 2\d{3}-/,
   )
-  t.match(out, /pending +1 command and 0 reads\n +index 2: counter\/a, command c-1\n/)
-  t.match(out, /test +leader, voter +1 +1 +0 +yes +12D3KooWTest\n/)
-  t.match(out, /1970-01-01 00:00:00.000 {2}term 1 {2}test elected: the only voter\n/)
-  t.match(out, /sum +test +running +1 +0\n/)
-  t.match(out, /1970-01-01 00:00:00.000 +Add +too_much +at most 1000\n\nNo problems with this partition.\n$/)
-  t.match(JSON.parse((await cli('explain counter a --json')).out), { leader: { name: 'test' }, term: 1 })
+  t.match(out, /test +leader, voter +1 +\d+ +0 +yes +12D3KooWTest\n/)
+  t.match(out, /[\d-]{10} [\d:.]{12} {2}term \d+ {2}test elected: \w/)
+  t.match(out, /sum +test +running +\d+ +0\n/)
+  t.match(out, /[\d-]{10} [\d:.]{12} +Add +too_much +at most 1000\n\nNo problems with this partition.\n$/)
+  const explained = await node.explain('counter', 'a')
+  const { term, aggregate } = explained
+  t.match(JSON.parse((await cli('explain counter a --json')).out), { leader: { name: 'test' }, term })
+  const pending = { commands: 1, oldest: [{ aggregate, commandId: 'c-1', index: 2 }], reads: 0 }
+  node.explain = async () => ({ ...explained, pending })
+  t.match(
+    (await cli('explain counter a')).out,
+    /pending +1 command and 0 reads\n +index 2: counter\/a, command c-1\n/,
+  )
 })
 
 t.test('keep-cluster asks the node', async t => {
@@ -471,7 +513,10 @@ t.test('keep-cluster asks the node', async t => {
 t.test('left-behind lists what has no file, and says what it cannot find', async t => {
   const { cli } = await setUp(t)
   t.match(await cli('left-behind'), { code: 0, out: 'nothing is left behind\n' })
-  t.match(await cli('left-behind drop process payment'), { code: 5, err: /payment has left nothing behind/ })
+  t.match(await cli('left-behind drop process payment'), {
+    code: 5,
+    err: /"payment" has left nothing behind/,
+  })
   t.match(await cli('left-behind drop query payment'), { code: 2, err: /allowed: handler, process/ })
   t.match(await cli('left-behind all'), { code: 2, err: /allowed: drop, hand-over/ })
 })
@@ -485,30 +530,40 @@ t.test('resume-reactions asks the node', async t => {
 })
 
 t.test('consumers are listed, made and removed, and what they have parked is handled', async t => {
-  const { cli } = await setUp(t)
-  t.match((await cli('consumers')).out, /^consumer +state +behind .*\nmail +running +0 +0 +1 +1 s *\n$/)
+  const { cli, node } = await setUp(t)
+  /** Fails the only event, which the consumer then parks. */
+  async function park(): Promise<void> {
+    const { lease } = await node.consumers.pull('mail', { max: 1 })
+    await node.consumers.nack('mail', lease ?? 'no event was delivered', { error: 'no' })
+    await eventually(async () => (await node.consumers.parked('mail'))[0]?.state === 'parked', 'it is parked')
+  }
+  await cli('send-command counter a Add by:=1')
+  t.match(await cli('consumers create mail --from start --type counter --max-attempts 1'), { code: 0 })
+  await park()
+  t.match((await cli('consumers')).out, /^consumer +state +behind .*\nmail +running +0 +0 +1 +\d+ s.*\n$/)
   t.match(JSON.parse((await cli('consumers --json')).out), [{ name: 'mail' }])
   t.match(await cli('consumers list'), { code: 2, err: /has no command "list"; allowed: create, reset/ })
-  t.match(await cli('consumers create mail --from start --type counter --max-attempts 3'), { code: 0 })
   t.match(await cli('consumers create mail --max-attempts none'), { code: 2, err: /--max-attempts/ })
-  t.match(await cli('consumers reset mail --from now'), { code: 0, out: /mail/ })
   t.match(await cli('consumers reset mail'), { code: 2, err: /--from/ })
   const parked = await cli('consumers parked mail')
   t.match(
     parked.out,
-    /^mail: 1 failed\nentry .* reason\ncounter\/a\/1 +counter\/a +Added +failed +10 .* no\n$/,
+    /^mail: 1 failed\nentry .* reason\ncounter\/a\/1 +counter\/a +Added +failed +1 .* no\n$/,
   )
   t.equal((await cli('consumers parked')).out, parked.out, 'of every consumer that has any')
   t.match(JSON.parse((await cli('consumers parked mail --json')).out), [{ event: 'counter/a/1' }])
   t.match(JSON.parse((await cli('consumers parked --json')).out), [{ consumer: 'mail', events: [{}] }])
   t.match(await cli('consumers parked mial'), { code: 5, err: /no consumer "mial"[\s\S]*mail/ })
   t.match(await cli('consumers retry mail a'), { code: 0, out: '1 handed out again\n' })
+  await park()
   const no = { isTTY: true, stdin: terminal('n\n') }
   t.match(await cli('consumers drop mail --all', no), {
     code: 2,
     err: /nothing was dropped/,
   })
   t.match(await cli('consumers drop mail --all'), { code: 0, out: '1 dropped\n' }, 'scripts are not asked')
+  await cli('send-command counter a Add by:=1')
+  await park()
   t.match(await cli('consumers drop mail --all --yes', no), { code: 0, out: '1 dropped\n' })
   t.match(await cli('consumers drop mail'), { code: 2, err: /nothing says what to drop/ })
   const refused = { isTTY: true, stdin: terminal('n\n') }
@@ -518,11 +573,16 @@ t.test('consumers are listed, made and removed, and what they have parked is han
     err: /begins again from start, and forgets what it has parked.*nothing was changed/s,
   })
   t.match(await cli('consumers reset mail --from start'), { code: 0 }, 'scripts are not asked')
+  t.match(await cli('consumers reset mail --from now'), { code: 0, out: /mail/ })
   t.match(await cli('consumers remove mail'), { code: 0, out: 'consumer mail is removed\n' })
 })
 
 t.test('lost keys are shown, and declared lost only by whoever means it', async t => {
-  const { cli } = await setUp(t)
+  const { cli, node } = await setUp(t)
+  t.equal((await cli('forget --lost-keys --status')).out, 'no key is missing\n')
+  const lost = { keys: 2, events: 3, aggregates: [{ type: 'counter', id: 'a' }], notAsked: ['other'] }
+  node.lostKeys = async () => lost
+  node.forgetLostKeys = async () => lost
   t.match(
     (await cli('forget --lost-keys --status')).out,
     /^2 keys are missing, and 3 events cannot be read without them, of counter\/a and others\nother did not say/,
@@ -553,8 +613,15 @@ t.test('who lets a node leave hears before how many copies will be left', async 
   t.equal(fewerCopies(see('abc'), 'somebody else'), null)
 })
 
+const noController = () => Promise.reject(new GlynError('UNAVAILABLE', 'there is no controller here'))
+
 t.test('leave shows how far it is, and what it waits for', async t => {
-  const { cli } = await setUp(t)
+  const { cli, node } = await setUp(t)
+  t.match(await cli('leave'), { code: 2, err: /is the last one that holds replicas/ })
+  node.leave = async ({ onProgress } = {}) => {
+    for (const replicas of [2, 1, 0])
+      onProgress?.({ replicas, leads: replicas, total: 2, waitsFor: replicas === 1 ? ['somebody'] : [] })
+  }
   const text = await cli('leave')
   t.equal(text.code, 0)
   t.match(text.out, /^the node has left the cluster/)
@@ -576,6 +643,8 @@ t.test('leave shows how far it is, and what it waits for', async t => {
       { event: 'left' },
     ],
   )
+  t.match(await cli('leave --cancel'), { code: 0, out: /^the node stays/ })
+  node.cancelLeave = noController
   const cancel = await cli('leave --cancel')
   t.equal(cancel.code, 4)
   t.match(cancel.err, /there is no controller here/)
@@ -637,6 +706,7 @@ t.test('what to do next speaks of a command id only where a command was sent', a
   t.match(sent, { code: 4, err: /What to do: .* again with --id [0-9a-f-]{36} --retry is safe[.;]/ })
   const odd = await cli("send-command counter a Add by:=1 --timeout 100ms --id it's")
   t.match(odd, { err: /with --id 'it'\\''s' --retry is safe/ }, 'ready for a shell')
+  node.cancelLeave = noController
   const left = await cli('leave --cancel')
   t.match(left, { code: 4, err: /What to do: look at `glyn-node status`, and try again\./ })
 })
@@ -662,11 +732,7 @@ t.test(
       const io = createMemoryIo(cwd)
       const ended = run(argv, io)
       const lines = (): string[] => io.out().split('\n').slice(0, -1)
-      const reach = async (count: number): Promise<void> => {
-        const deadline = performance.now() + 60_000
-        while (lines().length < count && performance.now() < deadline)
-          await new Promise(done => setTimeout(done, 5))
-      }
+      const reach = (count: number) => eventually(() => lines().length >= count, `${count} lines`)
       const before = (await node.loadEvents('counter', 'a')).length
       await reach(before)
       await node.execute('counter', 'a', { type: 'AddTwice', data: { by: 1 } })

@@ -10,9 +10,9 @@ import { createControlClient } from '../../src/client/control-client.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { eventually } from '../e2e/real-node.ts'
-import { createCoreNode } from '../support/core-node.ts'
 import { executable } from '../support/executable.ts'
 import { createFolder } from '../support/memory-io.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 
 /** Beside the Node that `npm ci` installed. */
 const inCheckout = fileURLToPath(new URL('../../bin/glyn-node.js', import.meta.url))
@@ -87,7 +87,7 @@ t.test('a node whose log nobody reads any more goes on, and ends when it is told
 
 t.test('a batch goes on to its end, and says how it ended, when nobody reads what it says', async t => {
   const cwd = await createFolder(t)
-  const node = createCoreNode()
+  const node = await startMemoryNode(t)
   const socketPath = join(cwd, 'data', 'control.sock')
   await mkdir(join(cwd, 'data'))
   const server = await createControlServer({ node, socketPath, log: silentLog })

@@ -5,13 +5,17 @@ import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createCoreNode } from '../support/core-node.ts'
 import { createFolder, type Ran, runCli } from '../support/memory-io.ts'
+import { cappedCounter, recordCalls, startMemoryNode } from '../support/memory-node.ts'
 
 async function setUp(t: Test) {
   const cwd = await createFolder(t)
   await mkdir(join(cwd, 'data'))
-  const node = createCoreNode()
+  const personal = { ...cappedCounter, subject: (_event: unknown, id: string) => id }
+  const node = await startMemoryNode(t, { aggregates: [personal] })
+  for (const id of ['customer-7', 'a']) await node.execute('counter', id, { type: 'Add', data: { by: 1 } })
+  await node.query('sum', 'all', {}, { after: await node.heads() })
+  const forgotten = recordCalls(node, 'forget')
   const server = await createControlServer({
     node,
     socketPath: join(cwd, 'data', 'control.sock'),
@@ -21,11 +25,11 @@ async function setUp(t: Test) {
   t.teardown(() => server.close())
   const cli = (line: string, options?: Parameters<typeof runCli>[2]): Promise<Ran> =>
     runCli(cwd, line.split(' '), options)
-  return { node, server, cli }
+  return { node, server, cli, forgotten }
 }
 
 t.test('it does not begin without somebody who says yes', async t => {
-  const { node, cli } = await setUp(t)
+  const { forgotten, cli } = await setUp(t)
   const refused = await cli('forget customer-7')
   t.equal(refused.code, 2)
   t.match(refused.err, /cannot be undone.*--yes/)
@@ -37,15 +41,15 @@ t.test('it does not begin without somebody who says yes', async t => {
   const wrong = await cli('forget customer-7', { stdin: terminal('yes\n'), isTTY: true })
   t.equal(wrong.code, 2)
   t.match(wrong.err, /nothing was forgotten/)
-  t.same(node.forgotten, [])
+  t.same(forgotten, [])
   const right = await cli('forget customer-7', { stdin: terminal('customer-7\n'), isTTY: true })
   t.equal(right.code, 0)
   t.match(right.err, /cannot be undone/)
-  t.match(node.forgotten, [{ subject: 'customer-7', options: { force: false } }])
+  t.match(forgotten, [['customer-7', { force: false }]])
 })
 
 t.test('nobody reads that data are lost for a subject that has none', async t => {
-  const { node, cli } = await setUp(t)
+  const { forgotten, cli } = await setUp(t)
   const stdin = Object.assign(new PassThrough(), { isTTY: true })
   const misspelt = await cli('forget customer-none', { stdin, isTTY: true })
   t.equal(misspelt.code, 5)
@@ -55,26 +59,33 @@ t.test('nobody reads that data are lost for a subject that has none', async t =>
     (await cli('forget customer-none --status')).out,
     /nothing is encrypted for the subject "customer-none"/,
   )
-  t.same(node.forgotten, [])
+  t.same(forgotten, [])
 })
 
 t.test('the table, JSON, and the exit code by what is complete', async t => {
-  const { node, cli } = await setUp(t)
+  const { node, forgotten, cli } = await setUp(t)
   const before = await cli('forget customer-7 --status')
   t.equal(before.code, 4)
-  t.match(before.out, /core .* remembers {2}1\ncustomer-7 is not forgotten\n/)
-  t.match(
-    before.out,
-    /\nNot reached.*:\n- the read model of query names keeps what it has\n- logs \(on core, other\)\n$/,
-  )
-  t.same(node.forgotten, [], 'a look changes nothing')
+  t.match(before.out, /test .* remembers {2}1\ncustomer-7 is not forgotten\n/)
+  t.match(before.out, /\nNot reached.*:\n- read models of sum: /)
+  t.same(forgotten, [], 'a look changes nothing')
   const done = await cli('forget customer-7 --yes --force --timeout 3s')
   t.equal(done.code, 0)
-  t.match(done.out, /core .* has forgotten {2}1\ncustomer-7 is forgotten on all 1 members\n/)
-  t.match(node.forgotten, [{ options: { force: true, timeoutMs: 3000 } }])
+  t.match(done.out, /test .* has forgotten {2}1\ncustomer-7 is forgotten on all 1 members\n/)
+  t.match(forgotten, [['customer-7', { force: true, timeoutMs: 3000 }]])
   const json = await cli('forget customer-7 --status --json')
   t.equal(json.code, 0)
   t.match(JSON.parse(json.out), { subject: 'customer-7', complete: true, members: [{ state: 'forgotten' }] })
+  const report = await node.forgetStatus('customer-7')
+  const notReached = [
+    { text: 'the read model of query names keeps what it has', nodes: ['test'] },
+    { text: 'logs', nodes: ['test', 'other'] },
+  ]
+  node.forgetStatus = async () => ({ ...report, notReached })
+  t.match(
+    (await cli('forget customer-7 --status')).out,
+    /\nNot reached.*:\n- the read model of query names keeps what it has\n- logs \(on test, other\)\n$/,
+  )
 })
 
 t.test('where only a log is behind, no member is said to be missing', async t => {

@@ -1,41 +1,16 @@
 // Commands warn before they take away the last node that keeps all events, and scripts continue without a question.
-import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
 import { thisRelease } from '../../src/core/level.ts'
-import { silentLog } from '../../src/core/log.ts'
-import type { NodeOptions } from '../../src/runtime/node-options.ts'
-import { startNode } from '../../src/runtime/start-node.ts'
-import { createControlServer } from '../../src/server/control-server.ts'
-import { eventually } from '../e2e/real-node.ts'
-import { createFolder, runCli } from '../support/memory-io.ts'
+import { createServedWorld } from '../support/served-world.ts'
 
 /** The node `a` offloads old events, and `keeper` keeps all of them. */
 async function startPair(t: Test, { archiveAlone = false, keeperLevel = thisRelease.understood } = {}) {
-  const folder = await createFolder(t)
-  mkdirSync(join(folder, 'archive'))
-  const archive = pathToFileURL(join(folder, 'archive')).href
-  async function start(name: string, options: Partial<NodeOptions>, understood = thisRelease.understood) {
-    const dataDirectory = join(folder, name)
-    const node = await startNode(
-      { topic: 'test', name, dataDirectory, partitions: 1, archive, compressAfter: 0, ...options },
-      { release: { ...thisRelease, understood } },
-    )
-    const socketPath = join(dataDirectory, 'control.sock')
-    const server = await createControlServer({ node, socketPath, log: silentLog })
-    t.teardown(() => server.close().then(node.close))
-    return node
-  }
-  const a = await start('a', { keepLocalMs: 60_000, archiveAlone })
-  const keeper = await start('keeper', { bootstrap: a.addresses() }, keeperLevel)
-  for (const node of [a, keeper])
-    await eventually(async () => {
-      const { members } = await node.status()
-      return members.length === 2 && (await node.placement()).asWanted
-    }, 'both nodes are members')
-  const cli = (line: string) => runCli(folder, line.split(' '))
-  return { cli, keeperId: (await keeper.status()).node.peerId }
+  const { start, advance, cli } = await createServedWorld(t)
+  const options = { partitions: 1, archive: 's3://archive', compressAfter: 0 }
+  await start('a', { ...options, keepLocalMs: 60_000, archiveAlone })
+  const keeper = await start('keeper', options, { release: { ...thisRelease, understood: keeperLevel } })
+  await advance(15_000)
+  return { cli, keeperId: keeper.peerId }
 }
 
 t.test('members remove and leave warn about the only node that keeps all events', async t => {

@@ -1,17 +1,19 @@
 // The flags of `consumers`, `consume`, `processes`, `story` and `import`, against one node in this process.
 import { execFileSync } from 'node:child_process'
-import { writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import t from 'tap'
 import { run } from '../../src/cli/main.ts'
+import { silentLog } from '../../src/core/log.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import { send } from '../../src/reaction/actions.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { serveNode } from '../backup/served-node.ts'
-import { eventually } from '../e2e/real-node.ts'
+import { createControlServer } from '../../src/server/control-server.ts'
 import { bankAccount } from '../support/bank.ts'
+import { eventually } from '../support/eventually.ts'
 import { createFolder, createMemoryIo, runCli } from '../support/memory-io.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 
 const cwd = await createFolder(t)
 /** Pays into the account of a friend, which is refused while that account is not open. */
@@ -25,7 +27,19 @@ const gift = defineProcess({
       ? [send(bankAccount, 'friend', { type: 'DepositMoney', data: { amount: 5 } })]
       : [],
 })
-const { node } = await serveNode(t, join(cwd, 'data'), { aggregates: [bankAccount], processes: [gift] })
+const node = await startMemoryNode(t, {
+  partitions: 2,
+  aggregates: [bankAccount],
+  processes: [gift],
+  queries: [],
+})
+await mkdir(join(cwd, 'data'))
+const server = await createControlServer({
+  node,
+  socketPath: join(cwd, 'data', 'control.sock'),
+  log: silentLog,
+})
+t.teardown(() => server.close())
 const [opened, deposited] = ['AccountOpened', 'CustomerDepositedCash']
 
 /** Throws unless the command succeeds. Returns its output. */

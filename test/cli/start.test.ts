@@ -1,4 +1,5 @@
 // `start` around a node: what it hands over, what it prints, how it ends.
+import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -6,16 +7,17 @@ import { createStartCommand } from '../../src/cli/commands/start.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
-import { eventually } from '../e2e/real-node.ts'
-import { type CoreNode, createCoreNode } from '../support/core-node.ts'
+import { eventually } from '../support/eventually.ts'
 import { createFolder, createMemoryIo, runCli } from '../support/memory-io.ts'
+import { type MemoryNode, recordCalls, startMemoryNode } from '../support/memory-node.ts'
 
 interface Started {
   readonly options: NodeOptions
-  readonly node: CoreNode
+  readonly node: MemoryNode
+  readonly isClosed: () => boolean
 }
 
-/** Runs `start` with a node in memory; `create` may hold or fail it. */
+/** Runs `start` with a node in memory, which ignores the options; `create` may hold or fail it. */
 async function start(
   t: Test,
   argv: readonly string[],
@@ -36,8 +38,9 @@ async function start(
     },
     async options => {
       await create(options)
-      const node = createCoreNode()
-      created = { options, node }
+      const node = await startMemoryNode(t)
+      const closed = recordCalls(node, 'close')
+      created = { options, node, isClosed: () => closed.length > 0 }
       return node
     },
     name,
@@ -48,11 +51,10 @@ async function start(
     .then(() => exitCode)
   ended.catch(() => {})
   const ready = async (): Promise<Started> => {
-    const deadline = performance.now() + 60_000
-    while (!io.out().includes('\n')) {
-      if (performance.now() > deadline) throw new Error(`not ready: ${io.err()}`)
-      await new Promise(done => setTimeout(done, 5))
-    }
+    await eventually(
+      () => io.out().includes('\n'),
+      () => `the node is ready: ${io.err()}`,
+    )
     return created as unknown as Started
   }
   return { cwd, io, ended, ready }
@@ -60,7 +62,7 @@ async function start(
 
 t.test('prints one line when it is ready, and on SIGTERM closes the node and exits 0', async t => {
   const { cwd, io, ended, ready } = await start(t, ['--topic', 'bank', '--json', '--http', '127.0.0.1:0'])
-  const { node, options } = await ready()
+  const { node, options, isClosed } = await ready()
   t.match(JSON.parse(io.out()), {
     event: 'ready',
     peerId: node.peerId,
@@ -88,7 +90,7 @@ t.test('prints one line when it is ready, and on SIGTERM closes the node and exi
   io.signal('SIGTERM')
   io.signal('SIGTERM')
   t.equal(await ended, 0)
-  t.ok(node.isClosed())
+  t.ok(isClosed())
   t.equal(io.out().split('\n').length, 2)
 })
 
@@ -112,10 +114,17 @@ t.test('a node that stops hands over while calls wait, and answers them', async 
   t.teardown(() => client.close())
   const { promise: arrived, resolve: arrive } = Promise.withResolvers<void>()
   // It can only be answered once the node closes: whoever waited for the answer first would wait for ever.
-  node.before(async () => {
+  const closing = Promise.withResolvers<void>()
+  node.before(() => {
     arrive()
-    while (!node.isClosed()) await new Promise(done => setTimeout(done, 5))
+    return closing.promise
   })
+  const { close } = node
+  node.close = async () => {
+    closing.resolve()
+    await waiting
+    await close()
+  }
   const waiting = client.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
   await arrived
   io.signal('SIGHUP')
@@ -153,10 +162,10 @@ t.test('a node that cannot start, or fails later, ends the command with its erro
   })
   await t.rejects(failing.ended, { code: 'ALREADY_RUNNING' })
   const { ready, ended } = await start(t, ['--topic', 'bank'])
-  const { options, node } = await ready()
+  const { options, isClosed } = await ready()
   options.onFatal?.(new GlynError('STORE_FULL', 'the disk is full'))
   await t.rejects(ended, { code: 'STORE_FULL' })
-  t.ok(node.isClosed())
+  t.ok(isClosed())
 })
 
 t.test('systemd is told when the node is ready', async t => {
@@ -168,7 +177,7 @@ t.test('systemd is told when the node is ready', async t => {
   const { io, ready, ended } = await start(t, ['--topic', 'bank'], () => {}, env)
   await ready()
   // The shell makes the file before it writes to it.
-  await eventually(async () => (await readFile(told, 'utf8')).endsWith('\n'), 'the line is written')
+  await eventually(() => existsSync(told) && readFileSync(told, 'utf8').endsWith('\n'), 'the line is written')
   t.equal((await readFile(told, 'utf8')).trim(), '/run/notify --ready')
   io.signal('SIGTERM')
   t.equal(await ended, 0)
@@ -209,7 +218,10 @@ t.test('on a terminal a few lines say what runs, and where it is comes last', as
   )
   await ready()
   t.match(io.out(), /^ready; Ctrl-C stops it\n {2}aggregates {2}counter.*\n {2}queries {5}sum\n/)
-  t.match(io.out(), /\n {2}others join with --bootstrap \/ip4\/\S+\n {2}dashboard and HTTP API: http:\S+\n$/)
+  t.match(
+    io.out(),
+    /\n {2}others join with --bootstrap \/memory\/\S+\n {2}dashboard and HTTP API: http:\S+\n$/,
+  )
   io.signal('SIGTERM')
   await ended
 })

@@ -1,68 +1,20 @@
 // `connect`: the same client through a multiaddr, an address and a socket; on real nodes.
+
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t, { type Test } from 'tap'
-import type { GlynNode } from '../../src/api/glyn-node.ts'
-import { type Client, type ConnectOptions, connect } from '../../src/client/connect.ts'
-import { defineAggregate } from '../../src/core/aggregate.ts'
+import t from 'tap'
+import { type ConnectOptions, connect } from '../../src/client/connect.ts'
 import { silentLog } from '../../src/core/log.ts'
 import type { Accepted } from '../../src/core/outcome.ts'
-import { defineQuery } from '../../src/query/define-query.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { balance, bankAccount } from '../support/bank.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
+import { connected, deposit, open, rates, startNode } from './bank-node.ts'
 
 t.setTimeout(300_000)
-
-/** Remembers the rates that somebody published. */
-const rates = defineQuery({
-  name: 'rates',
-  init: db => void db.exec('create table if not exists rates (rate real not null)'),
-  handle() {},
-  onMessage(message, { db }) {
-    db.prepare('insert into rates values (?)').run((message.data as { rate: number }).rate)
-  },
-  answer: { all: (db): number[] => db.prepare<[], number>('select rate from rates').pluck().all() },
-})
-
-/** Ends with more events than are read at once. */
-const burst = defineAggregate({
-  type: 'burst',
-  emptyState: 0,
-  handle: () => Array.from({ length: 600 }, () => ({ type: 'Burst', data: {} }) as const),
-  apply: (count: number) => count + 1,
-})
-
-const startNode = (options: {
-  readonly bootstrap?: readonly string[]
-  readonly name: string
-  readonly dataDirectory?: string
-  readonly partitions?: number
-}) =>
-  createNode({
-    topic: 'bank_events',
-    dataDirectory: null,
-    aggregates: [bankAccount, burst],
-    queries: [balance, rates],
-    partitions: 2,
-    ...options,
-  })
-
-const open = { type: 'OpenAccount', data: {} } as const
-const deposit = (amount: number) => ({ type: 'DepositMoney', data: { amount } }) as const
-
-async function connected(
-  t: Test,
-  target: string | readonly string[],
-  options: ConnectOptions = {},
-): Promise<Client> {
-  const client = await connect(target, options)
-  t.teardown(() => client.close())
-  return client
-}
 
 t.test('through each kind of target the same things are done', async t => {
   const folder = directoryOf(t)
@@ -228,11 +180,7 @@ t.test('a target that is none of the three is refused', async t => {
       message: /allowed in a list: several members/,
     })
   await t.rejects(connect('localhost:70000'), { code: 'INVALID_ARGUMENT', message: /"localhost:70000"/ })
-  const short = { timeoutMs: 2000 }
-  await t.rejects(connect(join(folder, 'control.sock'), short), { code: 'NODE_NOT_RUNNING' })
-  await t.rejects(connect('http://127.0.0.1:1', short), { code: 'NODE_NOT_RUNNING' })
-  await t.rejects(connect('/ip4/127.0.0.1/tcp/1', short), { code: 'PEER_UNREACHABLE' })
-  await t.rejects(connect('/ip4/127.0.0.1/tcp/nonsense', short), { code: 'INVALID_ARGUMENT' })
+  await t.rejects(connect('/ip4/127.0.0.1/tcp/nonsense'), { code: 'INVALID_ARGUMENT' })
   await t.rejects(connect(folder, { timeoutMs: 0 }), { code: 'NON_POSITIVE_ARGUMENT' })
   const gone = AbortSignal.abort(new Error('changed my mind'))
   await t.rejects(connect(folder, { signal: gone }), { message: 'changed my mind' })
@@ -324,104 +272,4 @@ t.test('long histories come in pages, also entries of many events, and cut where
   const none = { eventTypes: ['Nothing'] }
   for await (const _ of client.subscribe({ from: 'start', until: 'now', filter: none })) filtered += 1
   t.equal(filtered, 0, 'a filter that lets nothing through comes to its end')
-})
-
-t.test('a deadline is kept when nobody is there any more, the search for a leader included', async t => {
-  const node = await createNode({
-    topic: 'bank_events',
-    dataDirectory: null,
-    aggregates: [bankAccount],
-    partitions: 64,
-  })
-  const client = await connected(t, node.addresses()[0] ?? '')
-  await node.close()
-  const times: number[] = []
-  // Each in another partition, most likely. A busy machine makes calls longer, and none shorter: one that is in time will do.
-  for (let n = 0; n < 100 && !times.some(ms => ms < 300); n += 1) {
-    const begin = performance.now()
-    await t.rejects(client.execute(bankAccount, `a${n}`, open, { timeoutMs: 100 }), { code: 'UNAVAILABLE' })
-    times.push(Math.round(performance.now() - begin))
-  }
-  t.ok(Math.min(...times) < 300, `${times.join(', ')} ms`)
-})
-
-t.test('another member stands in for the one that the client came through', async t => {
-  const nodes: GlynNode[] = []
-  for (const name of ['a', 'b', 'c']) {
-    const bootstrap = nodes.flatMap(node => node.addresses()).slice(0, 1)
-    nodes.push(await startNode({ name, bootstrap }))
-  }
-  const [first, ...others] = nodes
-  t.teardown(() => Promise.all(others.map(node => node.close())))
-  // What is wanted may still be of the time before the third node.
-  await eventually(async () => {
-    const placement = await others[0]?.placement()
-    return placement?.asWanted === true && placement.partitions.every(({ voters }) => voters.length === 3)
-  }, 'replicas are placed')
-  const client = await connected(t, first?.addresses()[0] ?? '')
-  t.match(await client.execute(bankAccount, 'acc-1', open), { type: 'accepted' })
-  const follow = (filter?: { readonly aggregateTypes: string[]; readonly aggregateId: string }) => {
-    const seen: string[] = []
-    const done = (async () => {
-      for await (const { id } of client.subscribe({ from: 'start', ...(filter && { filter }) })) {
-        seen.push(id)
-        if (seen.length === 2) break
-      }
-    })()
-    return { seen, done }
-  }
-  const all = follow()
-  const one = follow({ aggregateTypes: ['bank_account'], aggregateId: 'acc-1' })
-  await eventually(() => all.seen.length === 1 && one.seen.length === 1, 'the streams have begun')
-  await first?.close()
-  t.match(await client.execute(bankAccount, 'acc-1', deposit(5)), { type: 'accepted', sequence: 2 })
-  await Promise.all([all.done, one.done])
-  for (const { seen } of [all, one]) t.strictSame(seen, ['bank_account/acc-1/1', 'bank_account/acc-1/2'])
-  t.match((await client.status()).node.name, /^[bc]$/)
-  await eventually(
-    async () => (await client.query(balance, 'get', { id: 'acc-1' }))?.amount === 5,
-    'another member answers queries',
-  )
-  await client.close()
-  // One that tried on would try for an hour.
-  const patient = { timeoutMs: 3_600_000 }
-  const refused = { code: /^(SHUTTING_DOWN|UNAVAILABLE)$/ }
-  await t.rejects(client.execute(bankAccount, 'acc-1', deposit(1), patient), refused)
-  await t.rejects(client.query(balance, 'total', {}, patient), refused)
-  await t.rejects(client.publish({ type: 'RateChanged' }), refused)
-})
-
-t.test('a member that comes back on another address is found there at once', async t => {
-  const folder = directoryOf(t)
-  // Enough for both to lead some.
-  const partitions = 16
-  const first = await startNode({ name: 'a', partitions })
-  t.teardown(() => first.close())
-  const startSecond = () =>
-    startNode({ name: 'b', bootstrap: first.addresses().slice(0, 1), dataDirectory: folder, partitions })
-  const leads = async (name: string): Promise<boolean> => {
-    const { partitions, nodes } = await first.placement()
-    const peerId = nodes.find(node => node.name === name)?.peerId
-    return (
-      partitions.every(({ leader }) => leader !== null) && partitions.some(({ leader }) => leader === peerId)
-    )
-  }
-  const second = await startSecond()
-  await eventually(() => leads('b'), 'the second leads its share')
-  const client = await connected(t, first.addresses()[0] ?? '')
-  const ids = Array.from({ length: 12 }, (_, n) => `acc-${n}`)
-  const timeOf = async (command: typeof open | ReturnType<typeof deposit>): Promise<number> => {
-    const beganMs = performance.now()
-    for (const id of ids) await client.execute(bankAccount, id, command)
-    return Math.round(performance.now() - beganMs)
-  }
-  const beforeMs = await timeOf(open)
-  await second.close()
-  const again = await startSecond()
-  t.teardown(() => again.close())
-  t.notSame(again.addresses(), second.addresses())
-  await eventually(() => leads('b'), 'it leads its share again')
-  const tookMs = await timeOf(deposit(1))
-  // On a busy machine both take longer.
-  t.ok(tookMs < 3000 + 5 * beforeMs, `${tookMs} ms, and ${beforeMs} before`)
 })

@@ -1,6 +1,6 @@
 // Commands over HTTP go to the node that leads, as long as that works.
 import t, { type Test } from 'tap'
-import type { NodeStatus } from '../../src/api/node-api.ts'
+import type { NodeApi, NodeStatus } from '../../src/api/node-api.ts'
 import { createHttpClient } from '../../src/client/http-client.ts'
 import { createLeadingNodes } from '../../src/client/leading-nodes.ts'
 import { GlynError } from '../../src/core/errors.ts'
@@ -8,7 +8,7 @@ import { silentLog } from '../../src/core/log.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { createCoreHistory, createCoreNode } from '../support/core-node.ts'
+import { observeCommands, startMemoryNode } from '../support/memory-node.ts'
 
 const add = { type: 'Add', data: { by: 1 } }
 const partitions = 4
@@ -92,8 +92,9 @@ t.test('whoever may not ask for the status, or asks an old node, sends as before
   t.equal(await send('counter', 'a'), 'any')
 })
 
-async function serve(t: Test, peerId: string, history = createCoreHistory()) {
-  const node = createCoreNode({ peerId, history })
+/** Serves one node at another address. */
+async function serve(t: Test, shared: NodeApi) {
+  const node = observeCommands(shared)
   const tcp = { host: '127.0.0.1', port: 0 }
   const server = await createControlServer({ node, tcp, log: silentLog })
   t.teardown(() => server.close())
@@ -103,9 +104,9 @@ async function serve(t: Test, peerId: string, history = createCoreHistory()) {
 t.test(
   'a command that a leader takes with it into its end is sent to another node, and counts once',
   async t => {
-    const history = createCoreHistory()
-    const other = await serve(t, 'other', history)
-    const leader = await serve(t, 'leader', history)
+    const node = await startMemoryNode(t)
+    const other = await serve(t, node)
+    const leader = await serve(t, node)
     const client = createHttpClient({ url: [other.url, leader.url] })
     t.teardown(() => client.close())
     // Each of them says that it leads everything: the last one to say so is believed.
@@ -123,6 +124,6 @@ t.test(
     const outcome = await client.execute('counter', 'a', add, { commandId: 'last' })
     t.match(outcome, { type: 'accepted', sequence: 1 })
     t.match(to.node.executed.at(-1), { options: { commandId: 'last', retry: true } })
-    t.equal(history.events.filter(({ aggregate }) => aggregate.id === 'a').length, 1)
+    t.equal((await node.loadEvents('counter', 'a')).length, 1)
   },
 )

@@ -12,11 +12,11 @@ import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import type { Rpc } from '../../src/mesh/rpc.ts'
 import { realClock } from '../mesh/real-clock.ts'
-import { type CoreNode, createCoreNode } from '../support/core-node.ts'
 import { gather } from '../support/gather.ts'
+import { type MemoryNode, recordCalls, startMemoryNode } from '../support/memory-node.ts'
 
 /** What 0.1.0 serves, as it does. */
-const firstRelease = (rpc: Rpc, node: CoreNode): void => {
+const firstRelease = (rpc: Rpc, node: MemoryNode): void => {
   const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
   const decode = (body: Uint8Array) => JSON.parse(Buffer.from(body).toString())
   rpc.serve('client.query', async (_from, body) => {
@@ -29,7 +29,7 @@ const firstRelease = (rpc: Rpc, node: CoreNode): void => {
   rpc.serve('client.status', async () => encode(await node.status()))
 }
 
-const thisRelease = (rpc: Rpc, node: CoreNode): void => serveClients(rpc, realClock).attach(node)
+const thisRelease = (rpc: Rpc, node: MemoryNode): void => serveClients(rpc, realClock).attach(node)
 
 type Release = typeof thisRelease
 
@@ -46,9 +46,9 @@ async function connectTo(t: Test, releases: Readonly<Record<string, Release>>) {
     })
     return { mesh, rpc }
   }
-  const nodes: Record<string, CoreNode> = {}
+  const nodes: Record<string, MemoryNode> = {}
   for (const [peerId, release] of Object.entries(releases)) {
-    const node = createCoreNode({ peerId })
+    const node = await startMemoryNode(t, { peerId })
     release((await join(peerId)).rpc, node)
     nodes[peerId] = node
   }
@@ -60,7 +60,8 @@ async function connectTo(t: Test, releases: Readonly<Record<string, Release>>) {
     members: () => Object.keys(releases),
     async reach(peerId) {
       asked.push(peerId)
-      if (nodes[peerId]?.isClosed() === true) throw new GlynError('PEER_UNREACHABLE', `${peerId} is gone`)
+      if (nodes[peerId]?.readiness().isReady === false)
+        throw new GlynError('PEER_UNREACHABLE', `${peerId} is gone`)
       if (!mesh.isConnected(peerId))
         await mesh.connect(`/memory/${peerId}`, { signal: new AbortController().signal })
     },
@@ -72,8 +73,8 @@ async function connectTo(t: Test, releases: Readonly<Record<string, Release>>) {
   return { calls, nodes, asked, rpc, close }
 }
 
-/** Each method once, with arguments that the node has an answer for. */
-const questions: Readonly<Record<MemberMethod, readonly unknown[]>> = {
+/** Each method once, in an order in which the node accepts the calls. */
+const questions = (lease = ''): Readonly<Record<MemberMethod, readonly unknown[]>> => ({
   query: ['sum', 'echo', { id: 'a' }],
   publish: [{ type: 'RateChanged', data: { rate: 2 } }],
   subscribers: [{ timeoutMs: 500 }],
@@ -89,21 +90,21 @@ const questions: Readonly<Record<MemberMethod, readonly unknown[]>> = {
   loadAggregate: ['counter', 'a'],
   latestSnapshot: ['counter', 'a'],
   aggregateStats: ['counter', 'a'],
+  'consumers.create': ['mail', { from: 'start', maxAttempts: 1 }],
   'consumers.list': [],
-  'consumers.create': ['mail', { from: 'start' }],
-  'consumers.reset': ['mail', { from: 'start' }],
-  'consumers.remove': ['mail'],
   'consumers.pull': ['mail', { max: 1 }],
-  'consumers.ack': ['mail', '1.1.1.1'],
-  'consumers.nack': ['mail', '1.1.1.1', { error: 'no' }],
-  'consumers.extend': ['mail', '1.1.1.1'],
+  'consumers.extend': ['mail', lease],
+  'consumers.ack': ['mail', lease],
+  'consumers.nack': ['mail', lease, { error: 'no' }],
   'consumers.parked': ['mail'],
   'consumers.retryParked': ['mail', { all: true }],
-  'consumers.dropParked': ['mail', { of: 'a' }],
-}
+  'consumers.dropParked': ['mail', { all: true }],
+  'consumers.reset': ['mail', { from: 'start' }],
+  'consumers.remove': ['mail'],
+})
 
-async function ask(node: MemberApi, method: MemberMethod): Promise<unknown> {
-  const given = questions[method]
+async function ask(node: MemberApi, method: MemberMethod, lease = ''): Promise<unknown> {
+  const given = questions(lease)[method]
   const count = memberCalls.get(method)?.count ?? 0
   const answer = await callNode(
     node,
@@ -114,25 +115,42 @@ async function ask(node: MemberApi, method: MemberMethod): Promise<unknown> {
   return answer ?? null
 }
 
+/** Returns a list that receives the node's own result for each later call of the method. */
+function recordResults(node: MemberApi, method: MemberMethod): unknown[] {
+  const name = method.replace('consumers.', '')
+  const owner = name === method ? node : node.consumers
+  const call: (...parameters: unknown[]) => Promise<unknown> = Reflect.get(owner, name)
+  const results: unknown[] = []
+  Reflect.set(owner, name, async (...parameters: unknown[]) => {
+    results.push(await call(...parameters))
+    return results.at(-1)
+  })
+  return results
+}
+
 t.test('a client of the mesh has every operation that any member answers', async t => {
   const audited: unknown[] = []
   const log: Log = { ...silentLog, warn: ({ audit }) => void audited.push(audit) }
   const { calls, nodes } = await connectTo(t, {
     a: (rpc, node) => serveClients(rpc, realClock, log).attach(node),
   })
-  const node = nodes['a'] as CoreNode
-  await node.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
-  t.strictSame([...memberCalls.keys()].sort(), Object.keys(questions).sort())
-  // What is left of the time for a member that does not answer differs from call to call.
-  const told = (answer: unknown): string =>
-    JSON.stringify(answer, null, 1).replace(/within \d+ ms/g, 'in time')
-  for (const method of memberCalls.keys()) {
-    if (method === 'publish') continue
-    t.equal(told(await ask(calls, method)), told(await ask(node, method)), method)
+  const node = nodes['a'] as MemoryNode
+  for (const id of ['a', 'b']) await node.execute('counter', id, { type: 'Add', data: { by: 1 } })
+  const published = recordCalls(node, 'publish')
+  const methods = Object.keys(questions()) as MemberMethod[]
+  t.strictSame([...memberCalls.keys()].sort(), methods.toSorted())
+  let lease = ''
+  for (const method of methods) {
+    // The acknowledgement has ended the first lease.
+    if (method === 'consumers.nack') lease = (await node.consumers.pull('mail', { max: 1 })).lease ?? ''
+    // A member passes on the JSON of a query without parsing it.
+    const results = method === 'query' ? [await ask(node, method)] : recordResults(node, method)
+    const answer = await ask(calls, method, lease)
+    t.strictSame([answer], JSON.parse(JSON.stringify(results)), method)
+    if (method === 'consumers.pull') lease = (answer as { lease: string }).lease
   }
   t.strictSame(audited.sort(), ['dropParkedEvents', 'removeConsumer', 'resetConsumer'])
-  t.match(await ask(calls, 'publish'), { id: 'm-1' })
-  t.match(node.published, [{ type: 'RateChanged' }])
+  t.match(published, [[{ type: 'RateChanged', data: { rate: 2 } }]])
   t.equal(await calls.latestSnapshot('counter', 'none'), null)
   await t.rejects(calls.aggregateStats('counter', 'none'), { code: 'ENTITY_NOT_FOUND' })
   await t.rejects(calls.query('none', 'all', {}), { code: 'UNKNOWN_QUERY' })
@@ -161,8 +179,8 @@ t.test('a client of the first release is answered', async t => {
   t.match(await send('client.status', null), { node: { peerId: 'a' } })
   const question = { name: 'sum', question: 'echo', parameters: { id: 'a' }, after: null, timeoutMs: 1000 }
   t.strictSame(await send('client.query', question), { id: 'a' })
-  t.match(await send('client.subscribers', { timeoutMs: 100 }), [{ name: 'test' }, { name: 'gone' }])
-  t.match(await send('client.publish', { type: 'RateChanged' }), { id: 'm-1' })
+  t.match(await send('client.subscribers', { timeoutMs: 100 }), [{ name: 'test', state: 'known' }])
+  t.match(await send('client.publish', { type: 'RateChanged' }), { id: /^[0-9a-f-]{36}$/ })
   const nonsense = { method: 'placement', args: ['too', 'many'], options: {} }
   await t.rejects(send('client.call', nonsense), { message: /^placement: args are .*; allowed: a list of 0/ })
 })
@@ -195,7 +213,7 @@ t.test(
 t.test('another member is asked when one is silent for long', async t => {
   const { calls, nodes, asked } = await connectTo(t, { a: thisRelease, b: thisRelease })
   t.match(await calls.status(), { node: { peerId: 'a' } })
-  const a = nodes['a'] as CoreNode
+  const a = nodes['a'] as MemoryNode
   const answers = Promise.withResolvers<void>()
   const { status } = a
   a.status = async () => {
@@ -219,7 +237,7 @@ t.test('another member answers when one is gone, but a message is sent once', as
   asked.length = 0
   t.match(await calls.status(), { node: { peerId: 'b' } }, 'the one that answered last is asked first')
   t.strictSame(asked, ['b'])
-  const b = nodes['b'] as CoreNode
+  const b = nodes['b'] as MemoryNode
   b.publish = async () => {
     throw new GlynError('TIMEOUT', 'it may have been sent')
   }

@@ -10,26 +10,16 @@ import type { EventEnvelope } from '../../src/core/event.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { realClock } from '../mesh/real-clock.ts'
 import { counter } from '../support/counter.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
-import { testTiming } from '../support/test-timing.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 
-const node = await createNode({
-  topic: 'test',
-  dataDirectory: null,
-  partitions: 4,
-  aggregates: [counter],
-  timing: testTiming,
-})
+const node = await startMemoryNode(t, { aggregates: [counter], queries: [] })
 const server = await createControlServer({ node, tcp: { host: '127.0.0.1', port: 0 }, log: silentLog })
 const url = server.url ?? ''
-t.teardown(async () => {
-  await server.close()
-  await node.close()
-})
+t.teardown(() => server.close())
 
 const add = async (count: number): Promise<void> => {
   for (let done = 0; done < count; done += 50)

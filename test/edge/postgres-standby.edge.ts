@@ -4,7 +4,7 @@ import t from 'tap'
 import { createNode } from '../../src/index.ts'
 import { postgresStore } from '../../src/store/postgres/postgres-store.ts'
 import { binding, deposit } from '../store/shared-appends.ts'
-import { counter } from '../support/core-node.ts'
+import { counter } from '../support/counter.ts'
 import { eventually } from '../support/eventually.ts'
 import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
 

@@ -14,7 +14,7 @@ import { createAggregateApi } from '../../src/runtime/aggregate-api.ts'
 import type { NodeParts } from '../../src/runtime/parts/node-parts.ts'
 import { subscribeToFeed } from '../../src/runtime/subscription.ts'
 import { realClock } from '../mesh/real-clock.ts'
-import { counter } from '../support/core-node.ts'
+import { counter } from '../support/counter.ts'
 
 const eventAt = (sequence: number, dataBytes: number): StoredEvent => ({
   partition: 1,

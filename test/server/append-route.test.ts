@@ -4,9 +4,8 @@ import { request } from 'undici'
 import { z } from 'zod'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { eventIssues } from '../../src/core/schema-issues.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createCoreNode } from '../support/core-node.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 
 const line = (id: string, sequence: number, more: object = {}): string =>
   `${JSON.stringify({
@@ -22,20 +21,16 @@ const line = (id: string, sequence: number, more: object = {}): string =>
   })}\n`
 
 t.test('each line has its answer; the events are as given', async t => {
-  const core = createCoreNode()
   const schema = defineAggregate({
     type: 'counter',
     emptyState: 0,
     events: ['Added'],
+    upcast: { Added: [data => data] },
     eventSchemas: { Added: z.object({ by: z.number() }) },
     handle: () => [],
     apply: state => state,
   })
-  const definitions = {
-    ...core.definitions(),
-    eventIssues: (_: string, event: Parameters<typeof eventIssues>[1]) => eventIssues(schema, event),
-  }
-  const node = { ...core, definitions: () => definitions }
+  const node = await startMemoryNode(t, { aggregates: [schema] })
   const server = await createControlServer({ node, tcp: { host: '127.0.0.1', port: 0 }, log: silentLog })
   t.teardown(() => server.close())
   const post = async (body: string): Promise<{ key: unknown; result?: unknown; error?: unknown }[]> => {
@@ -52,19 +47,20 @@ t.test('each line has its answer; the events are as given', async t => {
     line('a', 1) + line('a', 2, more) + line('a', 9) + line('b', 1, { key: undefined }),
   )
   const byKey = new Map(answers.map(answer => [answer.key, answer.result]))
-  t.match(byKey.get('a1'), { type: 'appended', position: { partition: Number, index: 1 } })
-  t.match(byKey.get('a2'), { type: 'appended', position: { index: 2 } })
+  const [first, second] = await node.loadEvents('counter', 'a')
+  t.match(byKey.get('a1'), { type: 'appended', position: first?.position ?? 'a stored event' })
+  t.match(byKey.get('a2'), { type: 'appended', position: second?.position ?? 'a stored event' })
   t.same(byKey.get('a9'), { type: 'conflict', sequence: 2 })
   t.match(byKey.get(4), { type: 'appended' })
-  t.match((await node.loadEvents('counter', 'a'))[0], {
+  t.match(first, {
     time: '2026-11-26T04:00:00.250Z',
     metadata: { user: 'ann' },
     version: 1,
     commandId: 'a-1',
   })
 
-  const wrong = [{ type: 'Added', data: { by: 'one' } }]
-  const stored = [{ type: 'Added', dataText: '{"by":"one"}' }]
+  const wrong = [{ type: 'Added', version: 2, data: { by: 'one' } }]
+  const stored = [{ type: 'Added', version: 2, dataText: '{"by":"one"}' }]
   const [refused, moved] = await post(line('s', 1, { events: wrong }) + line('t', 1, { events: stored }))
   t.match(refused, {
     error: {

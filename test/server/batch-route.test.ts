@@ -1,4 +1,5 @@
 // POST /v1/batch as any HTTP client meets it.
+
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import { request } from 'undici'
@@ -9,9 +10,12 @@ import type { Command } from '../../src/core/command.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createCoreNode } from '../support/core-node.ts'
+import { closedPort } from '../support/closed-port.ts'
+import { eventually } from '../support/eventually.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 
-async function serve(t: Test, node = createCoreNode()) {
+async function serve(t: Test, options: Parameters<typeof startMemoryNode>[1] = {}) {
+  const node = await startMemoryNode(t, options)
   const warnings: string[] = []
   const log = { ...silentLog, warn: (_: object, message: string) => void warnings.push(message) }
   const server = await createControlServer({ node, tcp: { host: '127.0.0.1', port: 0 }, log })
@@ -49,11 +53,9 @@ t.test('answers carry the key, in the order of completion; one aggregate keeps i
       line('z', 'c', { command: 'Bad' }),
     count => count >= 2 && release(),
   )
-  t.strictSame(
-    answers.map(({ key }) => key),
-    [7, 'z', 'x', 2],
-  )
-  t.match(answers[1], { error: { code: 'UNKNOWN_COMMAND' } })
+  const keys = answers.map(({ key }) => key)
+  t.strictSame([new Set(keys.slice(0, 2)), keys.slice(2)], [new Set([7, 'z']), ['x', 2]])
+  t.match(answers[keys.indexOf('z')], { error: { code: 'UNKNOWN_COMMAND' } })
   t.match(answers[2], { outcome: { type: 'accepted', commandId: 'slow', sequence: 1 } })
   t.match(answers[3], { outcome: { sequence: 2 } })
 })
@@ -98,9 +100,9 @@ t.test('a closing server answers what it has read, and ends', async t => {
       }),
   )
   const underWay = connection.send(command)
-  while (node.executed.length < 2) await new Promise(done => setTimeout(done, 5))
+  await eventually(() => node.executed.length === 2, 'the second command has arrived')
   const closed = server.close()
-  setTimeout(release, 50)
+  setImmediate(release)
   t.match(await underWay, { type: 'accepted', sequence: 2 })
   await closed
   t.same(warnings, [], 'it was not the time limit that ended it')
@@ -117,9 +119,10 @@ t.test('a connection that is lost fails what has no answer, to be sent again', a
   const command = { type: 'counter', id: 'a', command: 'Add', data: { by: 1 } }
   await t.rejects(connection.send({ ...command, timeoutMs: 1 }), { code: 'TIMEOUT', retryable: true })
   const sent = connection.send({ ...command, id: 'b', timeoutMs: 60_000 })
-  setTimeout(() => connection.close(), 50)
+  await eventually(() => node.executed.some(({ key }) => key === 'counter/b'), 'the command has arrived')
+  connection.close()
   await t.rejects(sent, { code: 'SHUTTING_DOWN' })
-  const nobody = createControlClient({ url: 'http://127.0.0.1:1' })
+  const nobody = createControlClient({ url: `http://127.0.0.1:${await closedPort()}` })
   await t.rejects(nobody.openBatch().send({ ...command, timeoutMs: 60_000 }), { code: 'NODE_NOT_RUNNING' })
   await nobody.close()
   node.before(() => {
@@ -155,7 +158,7 @@ t.test('an outcome that is far larger than its command arrives, and ends nothing
       Array.from({ length: command.data.pages }, () => ({ type: 'Written', data: 'x'.repeat(1800) })),
     apply: state => state,
   })
-  const { server } = await serve(t, createCoreNode({ aggregates: [writer] }))
+  const { server } = await serve(t, { aggregates: [writer] })
   const client = createControlClient({ url: server.url ?? '' })
   t.teardown(() => client.close())
   const connection = client.openBatch()

@@ -4,14 +4,14 @@ import t, { type Test } from 'tap'
 import { request } from 'undici'
 import type { Log, LogFields } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createCoreNode } from '../support/core-node.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 
 async function serve(t: Test, options: { readonly accessLog?: boolean } = {}) {
   const lines: { readonly message: string; readonly fields: LogFields }[] = []
   const write = (fields: LogFields, message: string): void => void lines.push({ message, fields })
   const log: Log = { debug: write, info: write, warn: write, error: write }
   const tcp = { host: '127.0.0.1', port: 0, token: 'secret' }
-  const node = createCoreNode()
+  const node = await startMemoryNode(t)
   const server = await createControlServer({ node, socketPath: join(t.testdir(), 's'), tcp, log, ...options })
   t.teardown(() => server.close())
   const get = async (path: string, headers: Readonly<Record<string, string>> = {}) => {

@@ -1,4 +1,5 @@
 // The HTTP API over its unix socket and over TCP, against one node in memory.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmod, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
@@ -9,7 +10,7 @@ import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
 import { Agent, Client, request } from 'undici'
 import { checkMetadata } from '../../src/api/check-arguments.ts'
-import type { NodeApi, ReadOptions } from '../../src/api/node-api.ts'
+import type { ReadOptions } from '../../src/api/node-api.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { GlynError, toErrorBody } from '../../src/core/errors.ts'
 import type { EventEnvelope } from '../../src/core/event.ts'
@@ -17,9 +18,10 @@ import type { EventFilter } from '../../src/core/event-filter.ts'
 import { limits } from '../../src/core/limits.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { type ControlServerOptions, createControlServer } from '../../src/server/control-server.ts'
-import { createCoreNode } from '../support/core-node.ts'
+import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
 import { runCli } from '../support/memory-io.ts'
+import { recordCalls, startMemoryNode } from '../support/memory-node.ts'
 
 const add = (by: number) => ({ type: 'Add', data: { by } })
 
@@ -30,7 +32,7 @@ async function createFolder(t: Test): Promise<string> {
 }
 
 async function serve(t: Test, options: Partial<ControlServerOptions> = {}) {
-  const node = createCoreNode()
+  const node = await startMemoryNode(t)
   const socketPath = join(await createFolder(t), 'control.sock')
   const server = await createControlServer({ node, socketPath, log: silentLog, ...options })
   const client = createControlClient({ socketPath })
@@ -66,11 +68,17 @@ t.test('a client gets over the socket what the node says', async t => {
   t.match(await client.loadEvents('counter', 'a/b ü'), [{ id: 'counter/a/b ü/1', metadata: { user: 'me' } }])
   t.strictSame(await client.query('sum', 'echo', { limit: 3 }), { limit: 3 })
   t.equal(await client.query('sum', 'none', {}), null)
+  node.queryJson = async () => Buffer.from('{\n "limit": 3\n}')
   const json = await client.queryJson('sum', 'echo', { limit: 3 })
-  t.equal(Buffer.from(json).toString(), '{\n "limit": 3\n}', 'as the node has it')
+  t.equal(Buffer.from(json).toString(), '{\n "limit": 3\n}', 'the bytes pass through unchanged')
   t.match(await client.status(), { cluster: { topic: 'events' } })
-  t.match(await client.placement(), { nodes: [{ leads: 5 }] })
-  await client.removeMember('12D3KooWTest')
+  t.match(await client.placement(), { nodes: [{ leads: 4 }] })
+  await node.addMember('12D3KooWOld', 'old')
+  await client.removeMember('12D3KooWOld')
+  t.match(
+    (await node.status()).members.find(({ name }) => name === 'old'),
+    { state: 'removed' },
+  )
 })
 
 t.test(
@@ -209,12 +217,9 @@ t.test(
         details: { missing: [{ name: 'b' }] },
       })
     }
-    const node: NodeApi = {
-      ...createCoreNode(),
-      loadAggregate: (_type, _id, options) => wait(options),
-      loadEvents: (_type, _id, options) => wait(options),
-    }
-    const { client, socketPath } = await serve(t, { node })
+    const { node, client, socketPath } = await serve(t)
+    node.loadAggregate = (_type, _id, options) => wait(options)
+    node.loadEvents = (_type, _id, options) => wait(options)
     const refused = { code: 'UNAVAILABLE', details: { missing: [{ name: 'b' }] } }
     await t.rejects(client.loadAggregate('counter', 'a', { timeoutMs: 200 }), refused)
     await t.rejects(client.loadEvents('counter', 'a', { timeoutMs: 201 }), refused)
@@ -230,11 +235,10 @@ t.test(
 
 t.test('messages and subscribers over HTTP, and mistakes that name the field', async t => {
   const { client, node, server } = await serve(t, { tcp: { host: '127.0.0.1', port: 0 } })
-  t.strictSame(await client.publish({ type: 'Look', aggregate: { type: 'counter', id: 'a' } }), {
-    id: 'm-1',
-    peers: 2,
-  })
-  t.strictSame(node.published, [{ type: 'Look', data: {}, aggregate: { type: 'counter', id: 'a' } }])
+  const published = recordCalls(node, 'publish')
+  const aggregate = { type: 'counter', id: 'a' }
+  t.match(await client.publish({ type: 'Look', aggregate }), { id: /^[0-9a-f-]{36}$/, peers: 0 })
+  t.match(published, [[{ type: 'Look', aggregate }]])
   await t.rejects(client.publish({ type: '' }), { code: 'INVALID_ARGUMENT', message: /message type is ""/ })
   await t.rejects(client.publish({ type: 'Look', aggregate: { type: 'counter', id: '' } }), {
     message: /aggregate id is ""/,
@@ -248,10 +252,13 @@ t.test('messages and subscribers over HTTP, and mistakes that name the field', a
     error: { message: /"dat"; allowed: type, data, aggregate/ },
   })
   t.match(await post('[]'), { error: { code: 'INVALID_ARGUMENT', message: /the message is \[\]/ } })
+  await (await node.addMember('12D3KooWGone', 'gone')).close()
+  const asked = recordCalls(node, 'subscribers')
   t.match(await client.subscribers({ timeoutMs: 5000 }), [
+    { name: 'gone', state: 'unknown', error: String },
     { name: 'test', state: 'known' },
-    { name: 'gone', state: 'unknown', error: /5000 ms/ },
   ])
+  t.match(asked, [[{ timeoutMs: 5000 }]])
 })
 
 t.test('HTTP statuses tell at a glance what happened', async t => {
@@ -331,9 +338,15 @@ t.test('a body that is not UTF-8 is refused, and not kept as it was misread', as
 })
 
 t.test('metrics count commands and look at the node', async t => {
-  const { server, client } = await serve(t, { tcp: { host: '127.0.0.1', port: 0 } })
+  const { server, client, node } = await serve(t, { tcp: { host: '127.0.0.1', port: 0 } })
+  await (await node.addMember('12D3KooWOld', 'old')).close()
+  await node.removeMember('12D3KooWOld')
   await client.execute('counter', 'a', add(1))
   await client.publish({ type: 'Look' })
+  await eventually(async () => {
+    const [sum] = await node.queries.list()
+    return sum?.lag === 0 && sum.messages?.handled === 1
+  }, 'the query has handled the event and the message')
   const text = await (await request(`${server.url}/metrics`)).body.text()
   t.match(text, 'glyn_commands_total{result="accepted"} 1')
   t.match(text, 'glyn_partitions_led 5')
@@ -352,7 +365,7 @@ t.test('before the node is ready, callers learn how far it is', async t => {
   t.teardown(() => server.close())
   server.progress('joining via /ip4/10.0.0.1/tcp/1')
   await t.rejects(client.status(), { code: 'UNAVAILABLE', message: /joining via \/ip4\/10/ })
-  server.attach(createCoreNode())
+  server.attach(await startMemoryNode(t))
   t.match(await client.status(), { node: { state: 'ready' } })
 })
 
@@ -407,7 +420,7 @@ t.test('a server that stops takes one more call on a connection that its client 
 
 t.test('/readyz says why a node is not ready', async t => {
   const { server, node } = await serve(t, { tcp: { host: '127.0.0.1', port: 0 } })
-  node.setUnready('it is new')
+  node.readiness = () => ({ isReady: false, reason: 'it is new' })
   const { statusCode, body } = await request(`${server.url}/readyz`)
   t.equal(statusCode, 503)
   t.match(await body.json(), { error: { code: 'UNAVAILABLE', message: 'this node is not ready: it is new' } })
@@ -422,7 +435,7 @@ t.test('off loopback a token is required, and only its owner gets in', async t =
     message: /GLYN_HTTP_TOKEN/,
   })
   const server = await createControlServer({
-    node: createCoreNode(),
+    node: await startMemoryNode(t),
     socketPath: join(folder, 'control.sock'),
     tcp: { ...tcp, token: 'secret' },
     log: silentLog,
@@ -513,9 +526,9 @@ t.test('programs, our own page, and a page of ours behind a proxy may change thi
 t.test(
   'the socket is for its owner, replaces a stale one, and refuses to push a living one away',
   async t => {
-    const { socketPath, server } = await serve(t)
+    const { socketPath, server, node } = await serve(t)
     t.equal((await stat(socketPath)).mode & 0o777, 0o600)
-    await t.rejects(createControlServer({ node: createCoreNode(), socketPath, log: silentLog }), {
+    await t.rejects(createControlServer({ node, socketPath, log: silentLog }), {
       code: 'ALREADY_RUNNING',
     })
     await server.close()
@@ -528,7 +541,7 @@ t.test(
     const { link } = await import('node:fs/promises')
     await link(join(folder, 'left.sock'), stale)
     await new Promise(resolve => left.close(resolve))
-    const second = await createControlServer({ node: createCoreNode(), socketPath: stale, log: silentLog })
+    const second = await createControlServer({ node, socketPath: stale, log: silentLog })
     const client = createControlClient({ socketPath: stale })
     t.match(await client.status(), { node: { name: 'test' } })
     await client.close()
@@ -736,10 +749,13 @@ t.test('the stream of all events', async t => {
       await node.execute('counter', 'c', add(5))
       await take()
       await take()
-      t.strictSame(
-        seen.map(event => event.id),
-        ['counter/a/1', 'counter/a/2', 'counter/b/1', 'counter/b/2', 'counter/c/1'],
-      )
+      t.strictSame(seen.map(event => event.id).sort(), [
+        'counter/a/1',
+        'counter/a/2',
+        'counter/b/1',
+        'counter/b/2',
+        'counter/c/1',
+      ])
       stop.abort()
       t.match(await events.next(), { done: true })
     },
@@ -747,12 +763,12 @@ t.test('the stream of all events', async t => {
 
   t.test('goes on from a token of as many partitions as there can be', async t => {
     const ranges: object[] = []
-    const node = createCoreNode()
-    const subscribe: NodeApi['subscribe'] = range => {
+    const { node, client } = await serve(t)
+    const { subscribe } = node
+    node.subscribe = range => {
       ranges.push(range)
-      return node.subscribe({ from: 'start', until: 'now' })
+      return subscribe({ from: 'start', until: 'now' })
     }
-    const { client } = await serve(t, { node: { ...node, subscribe } })
     const positions = Array.from({ length: limits.partitionsMax }, (_, place) => [place + 1, 1e9 + place])
     const token = positions.map(pair => pair.join(':')).join(',')
     t.same(await gather(client.subscribe({ from: token, until: token })), [])
@@ -765,7 +781,7 @@ t.test('the stream of all events', async t => {
     await node.execute('counter', 'b', add(2))
     const read = async (filter: EventFilter, from = 'start') => {
       const events = client.subscribe({ from, until: 'now', filter })
-      return { ids: (await gather(events)).map(({ id }) => id), token: events.token() }
+      return { ids: (await gather(events)).map(({ id }) => id).sort(), token: events.token() }
     }
     const all = await read({ aggregateTypes: ['counter', 'other'], eventTypes: ['Added'] })
     t.same(all.ids, ['counter/a/1', 'counter/a/2', 'counter/b/1'])
@@ -783,9 +799,7 @@ t.test('the stream of all events', async t => {
 
   t.test('a reader that does not read holds the subscription back', async t => {
     const { node, server } = await serve(t, { tcp: { host: '127.0.0.1', port: 0 } })
-    for (let i = 0; i < 400; i += 1) {
-      await node.execute('counter', `a${i}`, { type: 'Add', data: { by: 0, text: 'x'.repeat(100_000) } })
-    }
+    for (let i = 0; i < 400; i += 1) await node.execute('counter', `a${i}`, add(0))
     let yielded = 0
     const { subscribe } = node
     Object.assign(node, {
@@ -794,9 +808,15 @@ t.test('the stream of all events', async t => {
         const own = events.batches?.() ?? []
         async function* batches() {
           for await (const batch of own) {
-            yielded += 1
-            const large = batch.events.map(event => ({ ...event, data: { text: 'x'.repeat(100_000) } }))
-            yield { ...batch, events: large }
+            for (const [at, event] of batch.events.entries()) {
+              yielded += 1
+              yield {
+                ...batch,
+                events: [{ ...event, data: { text: 'x'.repeat(100_000) } }],
+                places: batch.places.slice(at, at + 1),
+                form: <Form>(_: string, make: () => Form): Form => make(),
+              }
+            }
           }
         }
         return Object.assign(events, { batches })

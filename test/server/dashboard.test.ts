@@ -7,12 +7,12 @@ import { request } from 'undici'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { buildPage } from '../../tools/build-page.ts'
-import { createCoreNode } from '../support/core-node.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 import { root } from '../support/snippets.ts'
 
 async function serve(t: Test, token?: string): Promise<string> {
   const tcp = { host: '127.0.0.1', port: 0, ...(token === undefined ? {} : { token }) }
-  const server = await createControlServer({ node: createCoreNode(), tcp, log: silentLog })
+  const server = await createControlServer({ node: await startMemoryNode(t), tcp, log: silentLog })
   t.teardown(() => server.close())
   return server.url ?? ''
 }

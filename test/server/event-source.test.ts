@@ -5,13 +5,12 @@ import type { NodeApi } from '../../src/api/node-api.ts'
 import { type ErrorCode, GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import type { AccessToken } from '../../src/core/rights.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
 import { createCallers, unnamed } from '../../src/server/callers.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { createTickets } from '../../src/server/tickets.ts'
-import { counter, createCoreNode } from '../support/core-node.ts'
+import { cappedCounter, startMemoryNode } from '../support/memory-node.ts'
 
-async function serve(t: Test, node: NodeApi = createCoreNode(), token?: string) {
+async function serve(t: Test, node: NodeApi, token?: string) {
   const tcp = { host: '127.0.0.1', port: 0, ...(token === undefined ? {} : { token }) }
   const server = await createControlServer({ node, tcp, log: silentLog })
   t.teardown(() => server.close())
@@ -26,10 +25,15 @@ async function serve(t: Test, node: NodeApi = createCoreNode(), token?: string) 
 const add = { type: 'Add', data: { by: 1 } }
 
 t.test('a browser that comes back after the end is told to stay away', async t => {
-  const node = createCoreNode()
+  const node = await startMemoryNode(t, {
+    partitions: 1,
+    aggregates: [cappedCounter, { ...cappedCounter, type: 'other' }],
+  })
   await node.execute('counter', 'a', add)
+  // This event is filtered out, so the stream reports its position in a message of its own.
+  await node.execute('other', 'b', add)
   const { open } = await serve(t, node)
-  const { messages } = await open('until=now&browser=true')
+  const { messages } = await open('until=now&browser=true&aggregateType=counter')
   t.match(messages, [
     'event: ready\nid: \nretry: 1000\ndata: {}',
     /^id: .+\ndata: {"id":"counter\/a\/1"/,
@@ -45,7 +49,7 @@ t.test('a browser that comes back after the end is told to stay away', async t =
 })
 
 t.test('an error does not have the name of a lost connection, and ends the stream if it lasts', async t => {
-  const node = createCoreNode()
+  const node = await startMemoryNode(t)
   await node.execute('counter', 'a', add)
   const failing = (code: ErrorCode): NodeApi => ({
     ...node,
@@ -70,13 +74,7 @@ t.test('an error does not have the name of a lost connection, and ends the strea
 })
 
 t.test('what is wrong with the call is its status, and no stream that is opened again for ever', async t => {
-  const node = await createNode({
-    topic: 'events',
-    dataDirectory: null,
-    partitions: 2,
-    aggregates: [counter],
-  })
-  t.teardown(() => node.close())
+  const node = await startMemoryNode(t)
   const { open } = await serve(t, node)
   const ofPlaces = ['from=x', 'from=77:1', 'until=77:1', 'until=x', 'browser=yes', 'from=%2B77:1:1']
   const ofOne = [
@@ -95,7 +93,7 @@ t.test('what is wrong with the call is its status, and no stream that is opened 
 })
 
 t.test('a ticket stands for the token, for streams of events only', async t => {
-  const { open, url } = await serve(t, createCoreNode(), 'secret')
+  const { open, url } = await serve(t, await startMemoryNode(t), 'secret')
   t.match(await open('until=now'), { status: 401 })
   const post = async (headers: Readonly<Record<string, string>>) => {
     const answer = await fetch(`${url}/v1/tickets`, { method: 'POST', headers })

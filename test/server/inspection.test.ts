@@ -1,17 +1,32 @@
 // Snapshots and statistics over HTTP and on the command line, against one node in memory.
+
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
+import type { DomainEvent } from '../../src/core/event.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createCoreNode } from '../support/core-node.ts'
+import { eventually } from '../support/eventually.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
+import { cappedCounter, startMemoryNode } from '../support/memory-node.ts'
 
 async function serve(t: Test) {
   const folder = await createFolder(t)
   await mkdir(join(folder, 'data'))
-  const node = createCoreNode()
+  let drift = 0
+  const counter = {
+    ...cappedCounter,
+    snapshotEvery: 1,
+    apply: ({ total }: { total: number }, { data: { by } }: DomainEvent<string, { by: number }>) => ({
+      total: total + by + (by === 1 ? drift : 0),
+    }),
+  }
+  /** From now on, a replay of counter/wrong gives another state than its snapshot holds. */
+  const makeSnapshotWrong = (): void => {
+    drift += 1
+  }
+  const node = await startMemoryNode(t, { aggregates: [counter] })
   const socketPath = join(folder, 'data', 'control.sock')
   const server = await createControlServer({ node, socketPath, log: silentLog })
   const client = createControlClient({ socketPath })
@@ -22,9 +37,11 @@ async function serve(t: Test) {
   for (const [id, by] of [
     ['a/b ü', 2],
     ['wrong', 1],
-  ] as const)
+  ] as const) {
     await client.execute('counter', id, { type: 'Add', data: { by } })
-  return { node, client, cli: (...argv: string[]) => runCli(folder, argv) }
+    await eventually(async () => (await node.latestSnapshot('counter', id)) !== null, `${id} has a snapshot`)
+  }
+  return { node, client, makeSnapshotWrong, cli: (...argv: string[]) => runCli(folder, argv) }
 }
 
 t.test('a client gets what the node says', async t => {
@@ -33,7 +50,10 @@ t.test('a client gets what the node says', async t => {
   t.equal(await client.latestSnapshot('counter', 'none'), null)
   t.same(await client.aggregateStats('counter', 'a/b ü'), await node.aggregateStats('counter', 'a/b ü'))
   await t.rejects(client.aggregateStats('counter', 'none'), { code: 'ENTITY_NOT_FOUND' })
-  t.same(await client.systemStats(), await node.systemStats())
+  const stats = await node.systemStats()
+  // Memory use and uptime differ from call to call.
+  node.systemStats = async () => stats
+  t.same(await client.systemStats(), stats)
   const progress: unknown[] = []
   const summary = await client.rebuildSnapshots('counter', { onProgress: step => progress.push(step) })
   t.same(summary, await node.rebuildSnapshots('counter'))
@@ -60,7 +80,8 @@ t.test('the command line shows snapshots, and says when there is none', async t 
 })
 
 t.test('snapshots are made again; a difference is told, and exits 1', async t => {
-  const { cli } = await serve(t)
+  const { cli, makeSnapshotWrong } = await serve(t)
+  makeSnapshotWrong()
   t.match(await cli('snapshot', 'rebuild', 'counter', 'a/b ü'), {
     code: 0,
     out: /^1 snapshot made again, all as the events say\n$/,
@@ -69,6 +90,7 @@ t.test('snapshots are made again; a difference is told, and exits 1', async t =>
     code: 1,
     out: /^differs {2}counter\/wrong, sequence 1: its snapshot was \{"total":1\}, its events say \{"total":2\}\n2 snapshots made again, 1 differed, and are corrected\n$/,
   })
+  makeSnapshotWrong()
   const json = await cli('snapshot', 'rebuild', 'counter', '--json')
   t.equal(json.code, 1)
   const lines = json.out
@@ -77,7 +99,7 @@ t.test('snapshots are made again; a difference is told, and exits 1', async t =>
     .map(line => JSON.parse(line) as { event: string })
   t.same(
     lines.map(({ event }) => event),
-    ['rebuilding', 'rebuilding', 'rebuilt'],
+    ['rebuilding', 'rebuilding', 'rebuilding', 'rebuilt'],
   )
   t.match(await cli('snapshot', 'rebuild', 'coutner'), { code: 2, err: /did you mean counter\?/ })
 })
@@ -85,10 +107,12 @@ t.test('snapshots are made again; a difference is told, and exits 1', async t =>
 t.test('statistics of the node and of an aggregate', async t => {
   const { cli } = await serve(t)
   t.match(await cli('stats'), { code: 0, out: /commands +2 accepted[\s\S]*counter +2 +2 +\S+ v1: 2/ })
-  t.match(JSON.parse((await cli('stats', '--json')).out), { store: { events: 2 } })
+  t.match(JSON.parse((await cli('stats', '--json')).out), {
+    store: { aggregates: [{ type: 'counter', events: 2 }] },
+  })
   t.match(await cli('stats', 'counter', 'a/b ü'), {
     code: 0,
-    out: /events +1, \d+ bytes\n[\s\S]*snapshot +none/,
+    out: /events +1, \d+ bytes\n[\s\S]*snapshot +.*sequence 1/,
   })
   t.match(JSON.parse((await cli('stats', 'counter', 'a/b ü', '--json')).out), { sequence: 1, pending: 0 })
   t.match(await cli('stats', 'counter'), { code: 2, err: /the id of the counter is missing/ })

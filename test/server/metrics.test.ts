@@ -3,13 +3,12 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { request } from 'undici'
 import type { NodeStatus } from '../../src/api/node-api.ts'
-import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { createMetrics } from '../../src/server/metrics.ts'
-import { type CoreNode, createCoreNode } from '../support/core-node.ts'
+import { changeStatus, type MemoryNode, startMemoryNode } from '../support/memory-node.ts'
 
-async function serve(t: Test, node?: CoreNode) {
+async function serve(t: Test, node?: MemoryNode) {
   const tcp = { host: '127.0.0.1', port: 0 }
   const socketPath = join(t.testdir(), 's')
   const given = node === undefined ? {} : { node }
@@ -28,32 +27,40 @@ const commands = '/v1/aggregates/counter/a/commands'
 const add = '{"command":"Add","data":{"by":1}}'
 
 t.test('commands that fail are counted by their codes, whoever refused them', async t => {
-  const node = createCoreNode()
+  const node = await startMemoryNode(t)
   const { server, send, metrics } = await serve(t)
   t.match(await send(commands, add), { status: 503 }, 'no node yet')
   t.match(await metrics(), 'glyn_command_errors_total{code="UNAVAILABLE"} 1\n')
   server.attach(node)
-  node.before(() => {
-    throw new GlynError('UNAVAILABLE', 'no leader')
-  })
-  t.match(await send(commands, add), { status: 503 })
+  // The command must fail inside the node, which counts it.
+  const { execute } = node
+  node.execute = (type, id, command, options) =>
+    execute(type, id, command, { ...options, signal: AbortSignal.abort() })
+  t.match(await send(commands, add), { status: 504 })
   t.match(await send('/v1/batch', `{"type":"counter","id":"a",${add.slice(1)}\n`, 'application/x-ndjson'), {
-    text: /UNAVAILABLE/,
+    text: /TIMEOUT/,
   })
-  node.before(() => {})
+  node.execute = execute
   t.match(await send('/v1/aggregates/unknown/a/commands', add), { status: 404 })
   t.match(await send(commands, add), { status: 200 })
   const text = await metrics()
-  t.match(text, 'glyn_command_errors_total{code="UNAVAILABLE"} 3\n')
+  t.match(text, 'glyn_command_errors_total{code="UNAVAILABLE"} 1\n')
+  t.match(text, 'glyn_command_errors_total{code="TIMEOUT"} 2\n')
   t.match(text, 'glyn_command_errors_total{code="UNKNOWN_AGGREGATE_TYPE"} 1\n')
   t.match(text, 'glyn_commands_total{result="failed"} 4\n')
   t.match(text, 'glyn_commands_total{result="accepted"} 1\n')
   t.match(text, 'glyn_command_seconds_bucket{le="+Inf"} 4\n', 'those that the node was asked for')
   t.match(text, 'glyn_command_seconds_count 4\n')
+  changeStatus(node, ({ commands }) => ({ commands: { ...commands, errors: { UNAVAILABLE: 2 } } }))
+  t.match(
+    await metrics(),
+    'glyn_command_errors_total{code="UNAVAILABLE"} 3\n',
+    'the server and the node add up',
+  )
 })
 
 t.test('the state of a node, and nothing of what is gone or unknown', async t => {
-  const real = createCoreNode()
+  const real = await startMemoryNode(t)
   const known = await real.status()
   const [sum] = known.queries
   const [member] = known.members
@@ -75,10 +82,12 @@ t.test('the state of a node, and nothing of what is gone or unknown', async t =>
       { ...reaction, kind: 'handler', state: 'running' },
       { ...reaction, kind: 'process', state: 'stopped' },
     ],
+    disk: { path: '/data', freeBytes: 5 * 1024 ** 3, totalBytes: 10 * 1024 ** 3, daysLeft: 90 },
     problemKinds: ['member', 'query', 'member'],
     promises: [{ name: 'copies', holds: '', severity: 'warning', lost: 2 }],
     store: {
       ...known.store,
+      bytes: 1,
       isSlow: true,
       syncs: {
         sumMs: 3500,

@@ -15,10 +15,9 @@ import { operations } from '../../src/api/operations.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { defineQuery } from '../../src/query/define-query.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { createDocument } from '../../src/server/openapi-document.ts'
-import { counter, createCoreNode } from '../support/core-node.ts'
+import { cappedCounter, startMemoryNode } from '../support/memory-node.ts'
 
 const dialect = 'https://spec.openapis.org/oas/3.1/schema-base'
 setShouldValidateFormat(true)
@@ -37,7 +36,7 @@ interface Document {
   readonly components: { readonly schemas: { readonly Command: { readonly properties: object } } }
 }
 
-async function serve(t: Test, node: NodeApi = createCoreNode()): Promise<string> {
+async function serve(t: Test, node: NodeApi): Promise<string> {
   const tcp = { host: '127.0.0.1', port: 0 }
   const server = await createControlServer({ node, tcp, log: silentLog })
   t.teardown(() => server.close())
@@ -47,7 +46,7 @@ async function serve(t: Test, node: NodeApi = createCoreNode()): Promise<string>
 const read = async (url: string): Promise<Json> => (await (await request(url)).body.json()) as Json
 
 t.test('the document is valid OpenAPI 3.1', async t => {
-  const document = await read(`${await serve(t)}/openapi.json`)
+  const document = await read(`${await serve(t, await startMemoryNode(t))}/openapi.json`)
   t.match(document, { openapi: /^3\.1\./ })
   t.strictSame(await faultsOf(dialect, document), [])
 })
@@ -55,7 +54,7 @@ t.test('the document is valid OpenAPI 3.1', async t => {
 t.test(
   'a route that nothing is said of makes no document, nor does a description without a route',
   async t => {
-    const node = createCoreNode({ aggregates: [] })
+    const node = await startMemoryNode(t, { aggregates: [], queries: [] })
     const { paths } = (await read(`${await serve(t, node)}/openapi.json`)) as unknown as Document
     // All routes of the server: it would not have made the document without one of them.
     const routes = Object.entries(paths).flatMap(([path, methods]) =>
@@ -77,14 +76,7 @@ t.test('a running node answers as the document says', async t => {
       since: { parameters: z.strictObject({ day: z.string() }), answer: () => ({ total: 0 }) },
     },
   })
-  const node = await createNode({
-    topic: 'openapi',
-    dataDirectory: null,
-    partitions: 2,
-    aggregates: [counter],
-    queries: [sum],
-  })
-  t.teardown(() => node.close())
+  const node = await startMemoryNode(t, { queries: [sum] })
   const url = await serve(t, node)
   const document = await read(`${url}/openapi.json`)
   registerSchema(document as SchemaObject, `${url}/openapi.json`, dialect)
@@ -222,7 +214,7 @@ t.test('commands of loaded aggregates are described with the schemas of their da
     handle: () => [],
     apply: state => state,
   })
-  const url = await serve(t, createCoreNode({ aggregates: [stock, counter] }))
+  const url = await serve(t, await startMemoryNode(t, { aggregates: [stock, cappedCounter] }))
   const document = await read(`${url}/openapi.json`)
   t.strictSame(await faultsOf(dialect, document), [])
   registerSchema(document as SchemaObject, `${url}/openapi.json`, dialect)
@@ -248,12 +240,12 @@ t.test('commands of loaded aggregates are described with the schemas of their da
 })
 
 t.test('the document has the commands of code that was loaded anew', async t => {
-  const node = createCoreNode({ aggregates: [] })
+  const node = await startMemoryNode(t, { aggregates: [], queries: [] })
   const url = await serve(t, node)
   const path = '/v1/aggregates/counter/{id}/commands'
   const pathsOf = async () => ((await read(`${url}/openapi.json`)) as unknown as Document).paths
   t.notOk(path in (await pathsOf()))
-  node.definitions = createCoreNode({ aggregates: [counter] }).definitions
+  node.definitions = (await startMemoryNode(t)).definitions
   t.ok(path in (await pathsOf()))
 })
 

@@ -1,4 +1,6 @@
 // Who may do what over HTTP: every route asks, and a token opens what it has a right to.
+
+import { mock } from 'node:test'
 import type { FastifyRequest } from 'fastify'
 import t, { type Test } from 'tap'
 import { operations } from '../../src/api/operations.ts'
@@ -6,22 +8,20 @@ import { connect } from '../../src/client/connect.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { type Log, type LogFields, silentLog } from '../../src/core/log.ts'
+import type { Accepted } from '../../src/core/outcome.ts'
 import type { AccessToken } from '../../src/core/rights.ts'
 import { createAudit } from '../../src/server/audit.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { type CoreNode, createCoreNode } from '../support/core-node.ts'
 import { eventually } from '../support/eventually.ts'
+import { type MemoryNode, startMemoryNode } from '../support/memory-node.ts'
 
 const add = { type: 'Add', data: { by: 1 } }
 
 async function serve(
   t: Test,
-  {
-    token = 'master',
-    log = silentLog,
-    node = createCoreNode(),
-  }: { readonly token?: string | null; readonly log?: Log; readonly node?: CoreNode } = {},
+  { token = 'master', log = silentLog }: { readonly token?: string | null; readonly log?: Log } = {},
 ) {
+  const node = await startMemoryNode(t)
   const tcp = { host: '127.0.0.1', port: 0, ...(token === null ? {} : { token }) }
   const server = await createControlServer({ node, tcp, log })
   t.teardown(() => server.close())
@@ -45,7 +45,7 @@ async function serve(
   return { node, url, ask }
 }
 
-const tokenFor = async (node: CoreNode, ...may: readonly string[]): Promise<string> =>
+const tokenFor = async (node: MemoryNode, ...may: readonly string[]): Promise<string> =>
   (await node.tokens.create(`holder-${may.join(',')}`.slice(0, 80), { may })).token
 
 /** With something in the place of each parameter, and a body where one is wanted. */
@@ -88,11 +88,12 @@ t.test('a token opens what it has a right to, and events have its name', async t
   })
   const client = createControlClient({ url, token })
   t.teardown(() => client.close())
-  t.match(await client.execute('counter', 'a', add, { metadata: { user: 'ann', 'glyn.by': 'boss' } }), {
+  const outcome = await client.execute('counter', 'a', add, { metadata: { user: 'ann', 'glyn.by': 'boss' } })
+  t.match(outcome, {
     events: [{ metadata: { user: 'ann', 'glyn.by': 'billing' } }],
   })
   t.match(await client.loadAggregate('counter', 'a'), { sequence: 1 })
-  t.match(await client.query('sum', 'all', {}), [{ id: 'a' }])
+  t.match(await client.query('sum', 'all', {}, { after: (outcome as Accepted).token }), [{ id: 'a' }])
   const refused = (missing: string) => ({ code: 'FORBIDDEN', details: { token: 'billing', missing } })
   await t.rejects(client.execute('counter', 'b', add), refused('execute counter/b Add'))
   await t.rejects(client.execute('counter', 'a', { type: 'AddTwice', data: {} }), {
@@ -131,25 +132,23 @@ t.test('a token opens what it has a right to, and events have its name', async t
 t.test(
   'what was changed through another node a moment ago is learned before a caller is refused',
   async t => {
-    const known = createCoreNode()
+    const { node, ask } = await serve(t)
+    // This node learns of a change only when it asks, as a follower that lags does.
+    const { accessTokens } = node
     let tokens: ReadonlyMap<string, AccessToken> = new Map()
     let asked = 0
-    const node: CoreNode = {
-      ...known,
-      accessTokens: () => tokens,
-      async learnAccessTokens() {
-        asked += 1
-        tokens = known.accessTokens()
-      },
+    node.accessTokens = () => tokens
+    node.learnAccessTokens = async () => {
+      asked += 1
+      tokens = accessTokens()
     }
-    const { ask } = await serve(t, { node })
-    const as = await tokenFor(known, 'metrics')
+    const as = await tokenFor(node, 'metrics')
     t.match(await ask('GET /metrics', { as }), { status: 200 })
     t.equal(asked, 1)
     const [name = ''] = [...tokens.keys()]
-    await known.tokens.allow(name, ['load counter', 'execute counter/a'])
+    await node.tokens.allow(name, ['load counter', 'execute counter/a'])
     t.match(await ask('GET /v1/aggregates/counter/a', { as }), { status: 404 }, 'a new right')
-    await known.tokens.allow(name, ['execute counter/b'])
+    await node.tokens.allow(name, ['execute counter/b'])
     const line = (id: string) =>
       `${JSON.stringify({ type: 'counter', id, command: 'Add', data: { by: 1 } })}\n`
     const lines = { as, type: 'application/x-ndjson', body: line('b') + line('c') + line('c') }
@@ -259,15 +258,21 @@ t.test('who creates a consumer may read all that it gets, or operates the cluste
   t.match(await create(undefined), { status: 403, text: /"missing":"events"/ })
   t.match(await create([]), { status: 403 })
   t.match(await create(['counter'], 'other'), { status: 403, text: /"missing":"consume other"/ })
+  await node.consumers.remove('mail')
   t.match(await create(undefined, 'mail', await tokenFor(node, 'operate')), { status: 200 })
 })
 
 t.test('a token expires', async t => {
-  const { node, ask } = await serve(t)
-  // Long enough for a busy machine to ask before that.
-  const expires = new Date(Date.now() + 3000).toISOString()
+  const { node, ask, url } = await serve(t)
+  const expiresMs = Date.now() + 3_600_000
+  const expires = new Date(expiresMs).toISOString()
   const { token: as } = await node.tokens.create('short', { may: ['events'], expires })
-  t.equal((await ask('GET /v1/events', { as })).status, 200, 'the stream ends')
+  const signal = AbortSignal.timeout(20_000)
+  const stream = await fetch(`${url}/v1/events`, { headers: { authorization: `Bearer ${as}` }, signal })
+  t.equal(stream.status, 200)
+  mock.timers.enable({ apis: ['Date'], now: expiresMs + 1 })
+  t.teardown(() => mock.timers.reset())
+  await t.resolves(stream.text(), 'the stream ends')
   t.match(await ask('GET /v1/events', { as }), { status: 401, text: /"short\\" expired at/ })
   await node.tokens.create('short', { may: ['events'] })
   t.match(await ask('GET /v1/events', { as }), { status: 401 }, 'the next one of that name is another one')
@@ -308,11 +313,12 @@ t.test('the log says who did what cannot be undone, and who was refused, now and
   const lines: { readonly fields: LogFields; readonly text: string }[] = []
   const log: Log = { ...silentLog, warn: (fields, text) => void lines.push({ fields, text }) }
   const { node, ask } = await serve(t, { log })
-  const body = '{"subject":"ann@example.org"}'
+  const body = '{"subject":"ann@example.org","force":true}'
+  await node.addMember('12D3KooWOld', 'old')
   const as = await tokenFor(node, 'forget')
   await ask('POST /v1/subjects/forget', { as, body })
   await ask('POST /v1/tokens', { as: 'master', body: '{"name":"new","may":["metrics"]}' })
-  await ask('DELETE /v1/members/12D3KooWTest', { as: 'master' })
+  await ask('DELETE /v1/members/12D3KooWOld', { as: 'master' })
   await eventually(
     () => lines.length === 3,
     () => `three lines: ${JSON.stringify(lines)}`,
@@ -321,7 +327,7 @@ t.test('the log says who did what cannot be undone, and who was refused, now and
     { fields: { audit: 'forgetSubject', caller: 'holder-forget', status: 200 } },
     { fields: { audit: 'createToken', caller: 'the token of the node', name: 'new', may: ['metrics'] } },
     {
-      fields: { audit: 'removeMember', peerId: '12D3KooWTest' },
+      fields: { audit: 'removeMember', peerId: '12D3KooWOld' },
       text: /^audit: the token of the node called removeMember, with the answer 200$/,
     },
   ])
@@ -339,13 +345,14 @@ t.test('the log says who did what cannot be undone, and who was refused, now and
 t.test('the log names also who hangs up before the answer', async t => {
   const lines: { readonly fields: LogFields; readonly text: string }[] = []
   const write = (fields: LogFields, text: string): void => void lines.push({ fields, text })
-  const node = createCoreNode()
+  const node = await startMemoryNode(t)
   const hangUp = new AbortController()
-  const forget = node.forget.bind(node)
+  const { forget } = node
+  const forgetting = Promise.withResolvers<unknown>()
   node.forget = async (subject, options) => {
     hangUp.abort()
     await eventually(() => lines.length === 2, 'two lines')
-    return await forget(subject, options)
+    return await forget(subject, options).finally(() => forgetting.resolve(subject))
   }
   const tcp = { host: '127.0.0.1', port: 0 }
   const log = { ...silentLog, info: write, warn: write }
@@ -355,7 +362,7 @@ t.test('the log names also who hangs up before the answer', async t => {
   const headers = { 'content-type': 'application/json' }
   const call = { method: 'POST', headers, body: '{"subject":"ann"}', signal }
   await t.rejects(fetch(`${server.url}/v1/subjects/forget`, call), { name: 'AbortError' })
-  await eventually(() => node.forgotten.length === 1, 'it is done')
+  await forgetting.promise
   t.match(
     lines.map(({ fields, text }) => [fields['status'], text]),
     [
