@@ -1,4 +1,5 @@
 // Threads that load plugins share the parser that strips their types.
+// Runs in its own process: it counts the threads that the process starts.
 import t from 'tap'
 import { shareTypeStripper, stripTypes } from '../../src/plugin/type-stripper.ts'
 

@@ -4,6 +4,7 @@
 import { checkPartition, createRemoteAggregates, serveAggregates } from '../../client/remote-aggregates.ts'
 import { serveAppends } from '../../client/remote-appends.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
+import { createMemberCalls } from '../../cluster/member-calls.ts'
 import { createMemberContacts } from '../../cluster/member-contacts.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -125,6 +126,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
       return obstacle === undefined || !isReplica ? null : { text: obstacle.text, details: {} }
     },
   })
+  const members = createMemberCalls({ self: mesh.peerId, rpc, router, leaderWait, state, log })
   const remote = createRemoteAggregates(rpc)
   const groupedTypes = createGroupedTypes({
     ...{ rpc, clock, router, leaderWait, store, state, dataPartitions },
@@ -310,6 +312,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
 
   const parts = {
     rpc,
+    members,
     memberContacts,
     engine,
     host,

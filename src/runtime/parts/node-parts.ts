@@ -7,6 +7,7 @@ import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { CopyLimits } from '../../cluster/copying.ts'
 import type { Leaving } from '../../cluster/decommission/leaving.ts'
 import type { PaceLimits } from '../../cluster/disk-pace.ts'
+import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { MemberContacts } from '../../cluster/member-contacts.ts'
 import type { Membership } from '../../cluster/membership.ts'
 import type { Reconciler } from '../../cluster/reconciler.ts'
@@ -111,6 +112,7 @@ export interface NodePartsInit {
 export interface NodeParts {
   /** As it was given, with ways around links that do not work. */
   readonly rpc: Detours
+  readonly members: MemberCalls
   readonly memberContacts: MemberContacts
   readonly engine: RaftEngine
   readonly host: AggregateHost
