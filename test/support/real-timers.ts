@@ -15,6 +15,14 @@ const starters: readonly (readonly [owner: object, name: string])[] = [
   [AbortSignal, 'timeout'],
 ]
 
+/** Excludes tap's deadline timers, and timers that libp2p still starts after an earlier test has closed its node. */
+function isFromProject({ stack = '' }: Error): boolean {
+  const callers = stack.split('\n').slice(2)
+  if (callers[0]?.includes('@tapjs')) return false
+  const files = callers.filter(line => /\.[cm]?[jt]s:\d/.test(line))
+  return files.length === 0 || files.some(line => !line.includes('node_modules'))
+}
+
 /** Calls `fail` for each real timer that starts before `restore`, except between `allow` and the function that it returns. */
 export function forbidRealTimers(fail: (error: Error) => void) {
   let allowances = 0
@@ -25,8 +33,7 @@ export function forbidRealTimers(fail: (error: Error) => void) {
         const error = new Error(
           `a real ${name} was started on virtual time. Use world.clock or world.outside.`,
         )
-        // tap has its own timers, for the deadline of a test.
-        if (!error.stack?.split('\n')[2]?.includes('@tapjs')) fail(error)
+        if (isFromProject(error)) fail(error)
       }
       return start.apply(owner, parameters)
     }
