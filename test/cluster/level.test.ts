@@ -122,7 +122,7 @@ t.test('members can be downgraded until an hour after the last upgrade', async t
   await cluster.run(2000)
   running['b'] = 2
   await cluster.run(hour - 10_000)
-  t.equal(cluster.state().level, 1, 'the hour begins anew when one went back')
+  t.equal(cluster.state().level, 1, 'a downgrade restarts the hour')
   running['c'] = null
   await cluster.run(20_000)
   t.equal(cluster.state().level, 1, 'one that does not answer may run anything')

@@ -1,4 +1,4 @@
-// Members that do not come back: who is marked as missing, what that moves, and what never happens by itself.
+// Members that stay down: when they are marked as missing, which replicas then move, and what never happens automatically.
 import t from 'tap'
 import {
   applyControllerCommand,
@@ -73,7 +73,7 @@ const missing = (names: Readonly<Record<string, number>>) => (peerId: string) =>
 const next = (state: ClusterState, names: Readonly<Record<string, number>>) =>
   nextMark(state, missing(names), replacingTimes)
 
-t.test('after ten minutes the replicas of a missing member go to others, and come back with it', t => {
+t.test('after ten minutes the replicas of a missing member move to others, and they return with it', t => {
   const four = clusterOf(['a', 'b', 'c', 'd'])
   t.equal(next(four, { d: 599_000 }), null)
   const mark = next(four, { d: 600_000 })
@@ -94,7 +94,7 @@ t.test('after ten minutes the replicas of a missing member go to others, and com
   t.end()
 })
 
-t.test('nothing shrinks by itself: as many machines as replicas, and one more that goes', t => {
+t.test('a member is not marked as missing if no other node can take its replicas', t => {
   t.equal(next(clusterOf(['a', 'b', 'c']), { c: 3_600_000 }), null)
   t.equal(next(clusterOf(['a', 'b', 'c', 'd', 'e'], 5), { c: 3_600_000 }), null)
   const four = clusterOf(['a', 'b', 'c', 'd'])
@@ -108,7 +108,7 @@ t.test('nothing shrinks by itself: as many machines as replicas, and one more th
   t.end()
 })
 
-t.test('whoever is marked, in whatever zones: no partition loses a voter, and a present one leads', t => {
+t.test('for any missing members and zones, no partition loses a voter and a reachable node leads', t => {
   const random = seededRandom(16)
   const pick = (most: number): number => Math.floor(random() * most)
   const wrong: string[] = []
@@ -137,7 +137,7 @@ t.test('whoever is marked, in whatever zones: no partition loses a voter, and a 
   t.end()
 })
 
-t.test('0 means never, and the time can be changed', t => {
+t.test('replaceAfterMs can be changed, and 0 turns replacement off', t => {
   const four = clusterOf(['a', 'b', 'c', 'd'])
   const never = after(four, { type: 'change-settings', settings: { replaceAfterMs: 0 } })
   t.equal(next(never, { d: 1e9 }), null)
@@ -161,7 +161,7 @@ const join = (state: ClusterState, name: string, peer: string): ClusterState => 
   })
 }
 
-t.test('a node that joins under the name of a missing member takes its place', t => {
+t.test('a node that joins under the name of a missing member replaces it', t => {
   const joined = join(clusterOf(['a', 'b', 'c']), 'c', 'c2')
   t.notOk(isHeldBy(joined, 'c2'), 'it waits until c is missing for certain')
   t.equal(next(joined, { c: 29_000 }), null)
@@ -180,7 +180,7 @@ t.test('a node that joins under the name of a missing member takes its place', t
   t.end()
 })
 
-t.test('a name says who is replaced when one member has it, and somebody chose it', t => {
+t.test('a name identifies the member to replace only if it is unique and was chosen explicitly', t => {
   const three = clusterOf(['a', 'b', 'c'])
   const replacedBy = (state: ClusterState, more: Partial<ClusterNode>) =>
     memberReplacedBy(state, node('x', more))
@@ -205,7 +205,7 @@ t.test('a name says who is replaced when one member has it, and somebody chose i
   t.end()
 })
 
-t.test('no two voters in one zone where that is possible', t => {
+t.test('voters are spread over zones where that is possible', t => {
   const zones = { a: 'x', b: 'x', c: 'x', d: 'y', e: 'z' }
   const put = (names: readonly (keyof typeof zones)[]) =>
     names.map(name => ({ type: 'put-node', node: node(name, { zone: zones[name] }) }) as const)
@@ -256,7 +256,7 @@ async function decisions(seconds: number, answerOf: (second: number) => readonly
   return decided
 }
 
-t.test('a voter that does not answer says neither that a member is there nor that it is missed', async t => {
+t.test('a voter that does not answer counts neither for nor against a missing member', async t => {
   const missed = { mark: { type: 'mark-node', peerId: idOf('c'), isMissing: true } }
   t.match(await decisions(40, () => [idOf('c')]), [missed])
   t.same(await decisions(300, () => null), [], 'nobody knows, so nothing is decided')

@@ -1,4 +1,4 @@
-// A joining node stores the members that it was told about. It needs them until it has the log of the controller.
+// A joining node stores the members that it learns about. It needs them until it has the log of the controller.
 import t from 'tap'
 import { readClusterSettings, readContacts, writeClusterSettings } from '../../src/platform/node-settings.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'

@@ -146,10 +146,10 @@ t.test('an isolated leader acknowledges nothing, rejects nothing and answers no 
     t.same(
       codes.slice(0, 5),
       Array.from({ length: 5 }, () => 'OUTCOME_UNKNOWN'),
-      'everything under way ends together',
+      'all pending calls fail together',
     )
-    t.equal(codes[5], 'UNAVAILABLE', 'the caller is told that nothing is known')
-    t.not(old.parts.engine.status(partition)?.role, 'leader', 'without its majority it steps down by itself')
+    t.equal(codes[5], 'UNAVAILABLE', 'the routed command times out')
+    t.not(old.parts.engine.status(partition)?.role, 'leader', 'without quorum it steps down')
 
     const successor = await nextLeader(world, partition, old)
     t.match(await caller.execute(counter, id, add(1)), { type: 'accepted', sequence: 2 })

@@ -36,7 +36,11 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
   const lostAt = clock.now() / 1000
   await clock.advance(65_000)
   t.match(noContact.text(), /for 6\d s\. Start them/)
-  t.match(told.map(at => Math.round(at - lostAt)).join(' '), /^(29|30) (59|60)$/, 'it begins anew')
+  t.match(
+    told.map(at => Math.round(at - lostAt)).join(' '),
+    /^(29|30) (59|60)$/,
+    'the interval starts again at 30 s',
+  )
   noContact.stop()
 })
 

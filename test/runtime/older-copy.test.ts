@@ -54,7 +54,7 @@ t.test('what two of three nodes acknowledged survives when one of them is reset 
     await settle(world)
     await world.until(
       () => isOlderCopy({ peerId: 'b', store: older }, { peerId: 'c', store: c }),
-      'c has heard that b has gone on',
+      'c knows that b has written more',
     )
     world.kill('c')
     await addToAll(find(world, 'a'))
@@ -80,7 +80,7 @@ t.test('what two of three nodes acknowledged survives when one of them is reset 
     t.ok(plan.groups.every(({ action, votersLeft }) => action === 'recover' && votersLeft === 1))
     await recover(plan, survivors, { timeMs: 0 })
     const again = planRecovery(survivors)
-    t.same(again.olderCopies, [], 'what it is recovered from is what it goes on with')
+    t.same(again.olderCopies, [], 'after recovery, the copy no longer counts as stale')
     t.ok(again.groups.every(({ action }) => action === 'keep'))
 
     await startMember(world, 'a')
@@ -91,7 +91,7 @@ t.test('what two of three nodes acknowledged survives when one of them is reset 
         membersOf(world).every(({ parts }) =>
           groups.every(group => parts.table.leaderOf(group).leader !== null),
         ),
-      'whoever refuses it knows that every partition is led',
+      'every node knows a leader of every partition',
     )
     const spare = await failureOn(world, 'b', older)
     t.match(spare, {
@@ -123,10 +123,7 @@ t.test('the leader recognizes a copy that is only moments old', t =>
     world.kill(follower.peerId)
     t.match(await failureOn(world, follower.peerId, older), { code: 'STORE_OUTDATED' })
     const stranger = { peerId: 'd', store: createMemoryStore() }
-    t.ok(
-      isOlderCopy({ peerId: follower.peerId, store: older }, stranger),
-      'from now on it says so to everyone',
-    )
+    t.ok(isOlderCopy({ peerId: follower.peerId, store: older }, stranger), 'the copy is now marked as stale')
   }),
 )
 
@@ -151,7 +148,7 @@ t.test('members of the first release, which lack the check, count as agreeing', 
     })
     watch.start()
     await Promise.all([mesh.start(), old.start()])
-    t.notOk(watch.hasAgreed('old'), 'nobody has before there is a connection')
+    t.notOk(watch.hasAgreed('old'), 'a peer has not agreed before it is connected')
     await mesh.connect('/memory/old', { signal: new AbortController().signal })
     await world.until(() => watch.hasAgreed('old'), 'it agrees')
     watch.wrote()

@@ -105,7 +105,7 @@ t.test('two survivors of five keep their events, copy them to new nodes, and exc
     const said: string[] = []
     const log = { ...silentLog, warn: (_: object, text: string) => void said.push(text) }
     for (let start = 0; start < 2; start += 1) await tellRecovery(survivor(stores, 'a').store, log)
-    t.match(said, [/^audit: ann recovered this cluster .* at 1970/], 'the node tells it once')
+    t.match(said, [/^audit: ann recovered this cluster .* at 1970/], 'the node logs the recovery once')
     t.equal(said.length, 1)
     t.match(
       readHistory(survivors[0]?.store ?? createMemoryStore(), first.clusterId),
@@ -122,7 +122,7 @@ t.test('two survivors of five keep their events, copy them to new nodes, and exc
     t.equal(
       a.parts.state().settings?.cuts,
       '0',
-      'the order of events begins anew: old cuts may name what is lost',
+      'the global order starts again, because old barriers may refer to lost entries',
     )
     await addToAll(a, 1)
     for (const id of ids) {
@@ -237,7 +237,7 @@ t.test('a lost majority that kept running does no harm when it meets the survivo
     t.match(
       await a.loadAggregate(counter, id),
       { state: { total: 0 } },
-      'what the lost acknowledged since is lost',
+      'what the lost nodes acknowledged since is discarded',
     )
     for (const { peerId, parts } of back) t.equal(parts.failure(), undefined, peerId)
   }),
@@ -317,7 +317,7 @@ t.test('the global order starts again when a partition is lost, even if no node 
     t.equal(
       foldController(store.log(0), lastIndex).state.settings?.cuts,
       '7',
-      'cuts of before name entries that partition 3 will only have much later',
+      'old barriers refer to entries that partition 3 no longer has',
     )
   }),
 )

@@ -130,7 +130,7 @@ t.test('handlers and process managers resume from their checkpoints on the next 
     await settle(world)
     world.kill(second.peerId)
     for (const id of ['a', 'b', 'c', 'd']) await first.execute(counter, id, add(1))
-    await world.until(() => isMirrored(4), 'the next leader goes on')
+    await world.until(() => isMirrored(4), 'the next leader resumes')
     await world.until(
       () => new Set(handled).size === 32,
       () => `${new Set(handled).size} of 32 handled`,
@@ -143,14 +143,14 @@ t.test('a node waits for an unavailable store, and answers when the store is bac
   onVirtualTime(t, async world => {
     const memory = createSharedMemory()
     const store = createMemorySharedStore({ memory })
-    let isAway = false
+    let isDown = false
     const guarded = Object.fromEntries(
       Object.entries(store).map(([name, method]) => [
         name,
         typeof method !== 'function'
           ? method
           : async (...given: unknown[]) => {
-              if (isAway) throw new GlynError('UNAVAILABLE', 'store memory: connection refused')
+              if (isDown) throw new GlynError('UNAVAILABLE', 'store memory: connection refused')
               return await (method as (...all: unknown[]) => unknown)(...given)
             },
       ]),
@@ -158,13 +158,13 @@ t.test('a node waits for an unavailable store, and answers when the store is bac
     const options = { partitions, replicas: 1 }
     const node = await startMember(world, 'n0', { ...options, store: guarded })
     await node.execute(counter, 'a', add(1))
-    isAway = true
+    isDown = true
     await t.rejects(node.execute(counter, 'a', add(1), { commandId: 'x', timeoutMs: 300 }), {
       code: 'UNAVAILABLE',
       message: /connection refused/,
     })
     const waiting = node.execute(counter, 'a', add(1), { commandId: 'x' })
-    isAway = false
+    isDown = false
     t.match(await waiting, { type: 'accepted', sequence: 2 })
     t.equal(node.parts.failure(), undefined)
   }),
