@@ -1,5 +1,6 @@
 // A trace goes from the caller through the node that is asked, the leader, the event, handlers and what they send; queries link to it.
 // The SDK here is the smallest that there can be: what it would export is in a list.
+// Runs in its own process: the product keeps the first tracer that it finds.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Context, context, ROOT_CONTEXT, type Span, type SpanOptions, trace } from '@opentelemetry/api'
 import t from 'tap'
