@@ -1,4 +1,4 @@
-// The public library: everything that `import … from 'glyn-node'` offers. The only barrel.
+// The public API of `glyn-node`. This is the only barrel file.
 
 export type { ClusterActivity, Flow, FlowBox, FlowLine, Speed, SpeedItem } from './api/activity.ts'
 export type { ArchiveApi, ArchiveRepair, ArchiveSync } from './api/archive-api.ts'

@@ -1,3 +1,3 @@
-// `glyn-node/zod`: the zod that comes with this package, so that a config folder needs no package of its own. Apart from the library,
-// because the thread of a query that imports that has no use for it.
+// `glyn-node/zod` re-exports the bundled zod, so that a config folder needs no dependencies. It is a separate entry
+// point so that query threads that import the library do not load zod.
 export { z } from 'zod'

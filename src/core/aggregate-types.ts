@@ -1,4 +1,4 @@
-// What the compiler knows of a definition: its state, commands, events and the codes of its rejections.
+// Helper types that extract the state, commands, events and rejection codes from an aggregate definition.
 import type { Aggregate, AnyAggregate } from './aggregate.ts'
 import type { Command } from './command.ts'
 import type { DomainEvent, EnvelopeOf } from './event.ts'
@@ -22,14 +22,14 @@ export type CommandOf<Definition extends AnyAggregate> = NonNullable<Definition[
 /** The events of an aggregate, as its code writes them: `EventOf<typeof bankAccount>`. */
 export type EventOf<Definition extends AnyAggregate> = Parameters<Definition['apply']>[1]
 
-/** The events of an aggregate, as readers see them; `event.type` tells what `event.data` is. */
+/** The events of an aggregate as readers see them. `event.type` narrows the type of `event.data`. */
 export type EnvelopesOf<Definition extends AnyAggregate> = EnvelopeOf<EventOf<Definition>>
 
-/** The codes with which an aggregate says no: `CodeOf<typeof bankAccount>`. */
+/** The rejection codes of an aggregate: `CodeOf<typeof bankAccount>`. */
 export type CodeOf<Definition extends AnyAggregate> = Extract<
   ReturnType<Definition['handle']>,
   { readonly rejected: true }
 >['code']
 
-/** How a command to an aggregate may end. */
+/** The possible outcomes of a command to an aggregate. */
 export type OutcomeOf<Definition extends AnyAggregate> = Outcome<EventOf<Definition>, CodeOf<Definition>>

@@ -1,4 +1,5 @@
-// Aggregates: a type, an empty state, `handle` that decides and `apply` that remembers.
+// Defines aggregates: a type name, an initial state, `handle` to decide commands and `apply` to fold events into the
+// state.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { checkEventSchemas, checkSynchronous, inWords } from './check-definition.ts'
 import type { Command, CommandContext } from './command.ts'
@@ -16,7 +17,7 @@ import {
 
 export type { EventRename, EventSplit, Upcast, UpcastChain, Upcasts } from './upcast-chains.ts'
 
-/** The domain says no. A value, made with {@link reject}, never thrown. */
+/** A command refused by a business rule. It is created with {@link reject} and returned, never thrown. */
 export interface Rejection<Code extends string = string> {
   readonly rejected: true
   readonly code: Code
@@ -25,8 +26,8 @@ export interface Rejection<Code extends string = string> {
 }
 
 /**
- * Says no to a command: `return reject('insufficient_funds', 'balance is 3, asked for 5', { balance: 3 })`. The code is for
- * programs and part of the aggregate's type; the message is for people; `details` are JSON.
+ * Rejects a command: `return reject('insufficient_funds', 'balance is 3, asked for 5', { balance: 3 })`. The code is
+ * machine-readable and becomes part of the aggregate's type. The message is for people. `details` must be JSON.
  */
 export function reject<const Code extends string>(
   code: Code,
@@ -38,12 +39,12 @@ export function reject<const Code extends string>(
     : { rejected: true, code, message, details }
 }
 
-/** What `handle` returns: one event, several, none (`[]`), or a no. */
+/** The result of `handle`: one event, several, none (`[]`), or a rejection. */
 export type Decision<Event, Code extends string = string> = Event | readonly Event[] | Rejection<Code>
 
 /**
- * A type of aggregate. `Cmd` is what `handle` is given and `Sent` what a caller sends: they differ where a schema changes
- * what it checks (a default, a trimmed text). `Code` are the codes of its rejections.
+ * The definition of an aggregate type. `Cmd` is what `handle` receives and `Sent` is what a caller sends. They differ
+ * if a schema transforms its input, for example with a default. `Code` is the union of the rejection codes.
  */
 export interface Aggregate<
   State,
@@ -52,79 +53,87 @@ export interface Aggregate<
   Code extends string = string,
   Sent extends Command = Cmd,
 > {
-  /** Letters, digits, `_`, `.` and `-`, beginning with a letter; 128 at most. */
+  /** The type name: up to 128 letters, digits, `_`, `.` and `-`, starting with a letter. */
   readonly type: string
-  /** The state before any event. JSON. */
+  /** The state before the first event. It must be JSON. */
   readonly emptyState: State
-  /** Decides. Pure: same state, command and context, same answer. A node always gives a context. */
+  /**
+   * Decides a command. It must be pure: the same state, command and context give the same result. A node always passes
+   * a context.
+   */
   handle(state: State, command: Cmd, context?: CommandContext): Decision<Event, Code>
-  /** Remembers. Pure: returns the next state and leaves the given one as it is. */
+  /** Returns the state after an event. It must be pure and must not mutate `state`. */
   apply(state: State, event: Event): State
-  /** A snapshot after every so many events; none when left out. A positive integer. */
+  /** The number of events between snapshots, a positive integer. If omitted, no snapshots are taken. */
   readonly snapshotEvery?: number
   /**
-   * Aggregates whose ids begin with the same key before a slash (`course-7/seat-12`) are a group, with those of other grouped types: `handle`
-   * may change several of them at once, see `group` in its context. Fixed with the first event of the type.
+   * Enables multi-aggregate commands. Aggregates of grouped types whose ids share the key before the first slash
+   * (`course-7/seat-12`) form a group, and `handle` can change several of them atomically through `group` in its
+   * context. The setting cannot change once the type has events.
    */
   readonly grouped?: boolean
-  /** Schemas by command type. When given, other command types are refused before they reach `handle`. */
+  /** Schemas by command type. If set, other command types are refused before they reach `handle`. */
   readonly commands?: { readonly [Type in Cmd['type']]?: StandardSchemaV1 }
   /**
-   * The chain of each type of event whose schema has changed, without a gap. New events are written with the version that
-   * the chain ends at, 1 without a chain. Of a type that was renamed, under its former name: `{ to: 'MemberRegistered' }`.
-   * Of one that has become several: `{ into: ['Paid', 'Shipped'], split: data => […] }`.
+   * The upcaster chain of each event type whose schema has changed. A chain must have no gaps. New events get the
+   * version at the end of the chain, or 1 if there is no chain. List a renamed type under its former name with `{ to:
+   * 'MemberRegistered' }`, and a split type with `{ into: ['Paid', 'Shipped'], split: data => […] }`.
    */
   readonly upcast?: { readonly [Type in Event['type']]?: UpcastChain | EventRename | EventSplit } & Upcasts
   /**
-   * All types of events that `apply` knows. When given, an event of another type is a mistake: in `handle`, and in the history.
-   * Without it nobody notices one.
+   * All event types that `apply` knows. If set, any other type is an error, whether `handle` returns it or the history
+   * contains it. If omitted, unknown types go unnoticed.
    */
   readonly events?: readonly Event['type'][]
   /**
-   * Schemas by event type, in its newest version. What `handle` yields must pass, and `import --check --records` asks them, too. They change nothing,
-   * and nothing that is stored is refused.
+   * Schemas for the newest version of each event type. They validate the events that `handle` returns, and the input of
+   * `import --check --records`. They never transform data and do not apply to stored events.
    */
   readonly eventSchemas?: { readonly [Type in Event['type']]?: StandardSchemaV1 }
-  /** For the compiler only; never there at run time. */
+  /** Carries types for the compiler. It does not exist at run time. */
   readonly '~types'?: { readonly sent: Sent } | undefined
   /**
-   * Whom the data of an event are about: they are stored encrypted with a key of this subject, and can be forgotten with it.
-   * Undefined: they rest as they are. Pure. A name of 1 to 256 bytes, best one that says nothing: `customer-4711`.
+   * Returns the data subject of an event, for crypto-shredding: the data is encrypted with the subject's key and can be
+   * erased by destroying that key. Return undefined to store the data unencrypted. The function must be pure. A subject
+   * has 1 to 256 bytes and should be a pseudonym, such as `customer-4711`.
    */
   subject?(event: Event, aggregateId: string): string | undefined
-  /** In place of `apply`, for an event of this type whose data are forgotten. When left out, it is passed over. Pure. */
+  /** Replaces `apply` for an event whose data was erased. It must be pure. If omitted, such events are skipped. */
   forgotten?(state: State, eventType: Event['type']): State
   /**
-   * What an aggregate in this state holds as the only one in the cluster: `({ email }) => [`email:${email}`]`. A command after which it would
-   * hold what another aggregate holds is rejected with the code `claimed`. Pure.
+   * Returns the values that must be unique in the cluster for this state: `({ email }) => [`email:${email}`]`. A
+   * command that would take a value held by another aggregate is rejected with the code `claimed`. The function must be
+   * pure.
    */
   claims?(state: State, aggregateId: string): readonly string[]
   /**
-   * With `claims`: a command after which their list has a text more than once is rejected with the code `claimed`, too, such as the booking of
-   * an hour that the same patient has booked already. Otherwise an aggregate may take again what it holds.
+   * Also rejects a command with the code `claimed` if `claims` would list a value twice, as when a patient books the
+   * same hour again. By default, an aggregate may claim a value that it already holds.
    */
   readonly claimsOnce?: boolean
   /**
-   * An aggregate whose last command has yielded one of these events has ended. After `keepFor` all its events are removed, and it takes no more
-   * commands. Every query that reads the type has to say `needsEnded: false`.
+   * Retention for finished aggregates. An aggregate has ended if its last command produced one of these events. After
+   * `keepFor`, all its events are removed and it accepts no more commands. Every query that reads the type must set
+   * `needsEnded: false`.
    */
   readonly ends?: Retention<Event['type']>
   /**
-   * Closes the books: each of these events sets the whole state, so that `apply` needs nothing of what came before its command. That is removed
-   * after `keepFor`, and the aggregate goes on. Every query that reads the type has to say `needsEnded: false`.
+   * Retention for long-lived aggregates ("closing the books"). Each of these events sets the whole state, like a
+   * balance carried forward, so `apply` needs no events of earlier commands. Those are removed after `keepFor`, and the
+   * aggregate stays usable. Every query that reads the type must set `needsEnded: false`.
    */
   readonly carry?: Retention<Event['type']>
 }
 
-/** Any aggregate: every definition can be given where this is asked for. */
+/** The type that every aggregate definition is assignable to. */
 export type AnyAggregate = Aggregate<unknown>
 
-/** Schemas by command type, as `commands` of an aggregate has them. */
+/** Schemas by command type, as in the `commands` field of an aggregate. */
 export interface CommandSchemas {
   readonly [type: string]: StandardSchemaV1
 }
 
-/** The commands that schemas let through, as `handle` gets them. */
+/** The validated commands, as `handle` receives them. */
 export type CheckedCommand<Schemas extends CommandSchemas> = {
   readonly [Type in keyof Schemas & string]: {
     readonly type: Type
@@ -141,8 +150,8 @@ export type SentCommand<Schemas extends CommandSchemas> = {
 }[keyof Schemas & string]
 
 /**
- * What is inferred from: `One` event alone, `Many` in a list, and those that `apply` says it knows, which may be more: events
- * of former days.
+ * The shape from which types are inferred. `One` is a single returned event and `Many` an event in a returned list.
+ * `Known` is what `apply` accepts, which may include event types that are no longer written.
  */
 interface Inferred<
   State,
@@ -151,7 +160,7 @@ interface Inferred<
   Many extends DomainEvent,
   Known extends DomainEvent,
   Code extends string,
-  Given extends Upcasts,
+  Upcasters extends Upcasts,
   Claim extends string,
   Grouped extends boolean,
 > extends Pick<
@@ -162,50 +171,56 @@ interface Inferred<
   readonly emptyState: State
   handle(state: State, command: Cmd, context: CommandContext): One | readonly Many[] | Rejection<Code>
   apply(state: State, event: Known): State
-  readonly upcast?: Given
+  readonly upcast?: Upcasters
   claims?(state: State, aggregateId: string): readonly Claim[]
-  /** Texts: as types they would take the place of those that are inferred from handle. */
+  /** These are plain strings, because literal types would override the event types inferred from `handle`. */
   readonly events?: readonly string[]
   readonly eventSchemas?: { readonly [type: string]: StandardSchemaV1 }
   readonly ends?: Retention
   readonly carry?: Retention
 }
 
-/** An aggregate with `claims` rejects commands with a code of its own, and a grouped one with those of the others that it asks. */
+/**
+ * Adds the code `claimed` if the aggregate has `claims`, and any code if it is grouped, because other group members may
+ * reject.
+ */
 type CodeWith<Code extends string, Claim, Grouped> =
   | Code
   | ([Claim] extends [never] ? never : 'claimed')
   | (Grouped extends true ? string & {} : never)
 
-/** The types whose events have a chain, and no other name. Where nothing was inferred there are none. */
-type Chained<Given extends Upcasts> = string extends keyof Given
+/** The event types that have an upcaster chain and were not renamed or split. It is `never` if nothing was inferred. */
+type Chained<Upcasters extends Upcasts> = string extends keyof Upcasters
   ? never
   : {
-      readonly [Type in keyof Given]: Given[Type] extends EventRename | EventSplit ? never : Type
-    }[keyof Given]
+      readonly [Type in keyof Upcasters]: Upcasters[Type] extends EventRename | EventSplit ? never : Type
+    }[keyof Upcasters]
 
-/** A chain is of an event that `apply` knows; of another one nobody would ever use it. Where no event is known nothing can be said. */
-type Upcasting<Known extends DomainEvent, Given extends Upcasts> = [Known] extends [never]
+/**
+ * Requires that each chain belongs to an event that `apply` knows, since any other would be unused. Skipped if no
+ * events are known.
+ */
+type Upcasting<Known extends DomainEvent, Upcasters extends Upcasts> = [Known] extends [never]
   ? unknown
-  : [Chained<Given>] extends [Known['type']]
+  : [Chained<Upcasters>] extends [Known['type']]
     ? unknown
     : {
         readonly upcast: {
-          readonly [Type in Exclude<Chained<Given>, Known['type']>]: EventRename | EventSplit
+          readonly [Type in Exclude<Chained<Upcasters>, Known['type']>]: EventRename | EventSplit
         }
       }
 
-/** Where `handle` yields lists only, the compiler takes the list for the one event too. */
+/** Excludes arrays, which the compiler also infers for `One` if `handle` returns only lists. */
 type Alone<One> = Exclude<One, readonly unknown[]>
 
-/** `apply` has to know every event that `handle` yields. */
+/** Requires that `apply` accepts every event that `handle` returns. */
 type Applies<State, Yielded, Known> = [Yielded] extends [Known]
   ? unknown
   : { readonly apply: (state: State, event: Yielded) => State }
 
 /**
- * A `switch` in `apply` that forgets an event returns undefined, and the state would be that or another. Only where it is so
- * before any event is it meant. Who compiles without `strictNullChecks` is told by the node.
+ * Catches a `switch` in `apply` that misses an event and so returns undefined. An undefined state is allowed only if
+ * `emptyState` is undefined too. Without `strictNullChecks`, the node reports the mistake at run time.
  */
 type Whole<State> = unknown extends State
   ? unknown
@@ -216,16 +231,19 @@ type Whole<State> = unknown extends State
       : unknown
 
 /**
- * The same type. Where a definition is written in place, as in `aggregates: [defineAggregate({ … })]`, the compiler also infers from what is
- * asked for there, which is any event. It cannot look through this one, so only the definition counts.
+ * An identity type that blocks inference. For an inline definition, as in `aggregates: [defineAggregate({ … })]`, the
+ * compiler would otherwise also infer from the expected type, which allows any event.
  */
 type Found<Event extends DomainEvent> = [Event] extends [infer Same extends DomainEvent] ? Same : never
 
 /**
- * Checks the definition and returns it, typed. Commands come from the schemas in `commands`, or else from the second
- * parameter of `handle`; events from what `handle` returns, or from the second parameter of `apply`; the state from
- * `emptyState`, `handle` and `apply`; the codes of rejections from `reject(…)` in `handle`. Type arguments
- * `<State, Command, Event, Code>` say the same by hand. Throws INVALID_ARGUMENT that names the field, and
+ * Validates an aggregate definition and returns it with inferred types:
+ * - Commands come from the schemas in `commands`, or else from the second parameter of `handle`.
+ * - Events come from the result of `handle`, or from the second parameter of `apply`.
+ * - The state comes from `emptyState`, `handle` and `apply`.
+ * - Rejection codes come from the calls to `reject(…)` in `handle`.
+ *
+ * You can also pass the type arguments `<State, Command, Event, Code>`. Throws INVALID_ARGUMENT, naming the field, or
  * NON_POSITIVE_ARGUMENT for `snapshotEvery`.
  */
 export function defineAggregate<
@@ -237,13 +255,13 @@ export function defineAggregate<
   Many extends DomainEvent<Kind> = never,
   Known extends DomainEvent = Alone<One> | Many,
   Code extends string = never,
-  const Given extends Upcasts = Upcasts,
+  const Upcasters extends Upcasts = Upcasts,
   Claim extends string = never,
   Grouped extends boolean = false,
 >(
-  definition: Inferred<State, CheckedCommand<Schemas>, One, Many, Known, Code, Given, Claim, Grouped> & {
+  definition: Inferred<State, CheckedCommand<Schemas>, One, Many, Known, Code, Upcasters, Claim, Grouped> & {
     readonly commands: Schemas
-  } & Upcasting<Known, Given> &
+  } & Upcasting<Known, Upcasters> &
     Applies<State, Alone<One> | Many, Known> &
     Whole<State>,
 ): Aggregate<
@@ -262,13 +280,13 @@ export function defineAggregate<
   Many extends DomainEvent<Kind> = never,
   Known extends DomainEvent = Alone<One> | Many,
   Code extends string = never,
-  const Given extends Upcasts = Upcasts,
+  const Upcasters extends Upcasts = Upcasts,
   Claim extends string = never,
   Grouped extends boolean = false,
 >(
-  definition: Inferred<State, Cmd, One, Many, Known, Code, Given, Claim, Grouped> &
+  definition: Inferred<State, Cmd, One, Many, Known, Code, Upcasters, Claim, Grouped> &
     Pick<Aggregate<State, Cmd>, 'commands'> &
-    Upcasting<Known, Given> &
+    Upcasting<Known, Upcasters> &
     Applies<State, Alone<One> | Many, Known> &
     Whole<State>,
 ): Aggregate<State, Cmd, Found<Known>, CodeWith<Code, Claim, Grouped>>
@@ -277,11 +295,11 @@ export function defineAggregate<
   Cmd extends Command = Command,
   Event extends DomainEvent = DomainEvent,
   Code extends string = string,
-  const Given extends Upcasts = Upcasts,
+  const Upcasters extends Upcasts = Upcasts,
 >(
   definition: Omit<Aggregate<State, Cmd, Event, Code>, 'handle'> & {
     handle(state: State, command: Cmd, context: CommandContext): Decision<Event, Code>
-  } & { readonly upcast?: Given } & Upcasting<Event, Given> &
+  } & { readonly upcast?: Upcasters } & Upcasting<Event, Upcasters> &
     Whole<State>,
 ): Aggregate<State, Cmd, Event, Code>
 export function defineAggregate(definition: AnyAggregate): AnyAggregate {

@@ -1,11 +1,11 @@
-// For our own mistakes. These checks stay on in production: a node that broke an invariant stops.
+// Assertions for internal invariants. They stay enabled in production, so a node that violates one stops.
 
-/** We were wrong. Never caught to go on; the process ends with the message. */
+/** Indicates a bug in glyn-node. Never catch it to continue: the process exits with the message. */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError'
 }
 
-/** Throws an {@link InvariantError} unless `condition` holds. Pass a function where the text is costly. */
+/** Throws an {@link InvariantError} unless `condition` holds. Pass a function if the message is expensive to build. */
 export function invariant(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new InvariantError(typeof message === 'string' ? message : message())
 }

@@ -1,36 +1,43 @@
-// Who is to blame when something fails, and what follows. Queries, handlers, processes and consumers take events several at a time, and a
-// thread that ends or a lease that runs out does not say at which of them. So all of those come again one by one, and only what failed
-// alone counts.
+// Attributes a failure to an event and decides what happens next. Queries, handlers, process managers and consumers
+// take events in batches, and a crashed thread or an expired lease does not identify the faulty event. A failed batch
+// is therefore redelivered one event at a time, and only the failure of a single event counts as an attempt.
 //
-// | under way | attempts | `onError`      | next                                                                  |
-// | --------- | -------- | -------------- | --------------------------------------------------------------------- |
-// | none      | any      | any            | `again`: a disk or a database is to blame, which will work some time  |
-// | several   | any      | any            | `singly`, up to the last of them; it counts for none                  |
-// | one       | any      | `stop`         | `stop`                                                                |
-// | one       | any      | `retry`        | `again`, for ever                                                     |
-// | one       | too few  | `park`, `skip` | `again`                                                               |
-// | one       | enough   | `park`, `skip` | `park`, `skip`                                                        |
+// | in flight | attempts  | `onError`      | next                                                           |
+// | --------- | --------- | -------------- | -------------------------------------------------------------- |
+// | none      | any       | any            | `again`: a disk or a database failed and is expected to return |
+// | several   | any       | any            | `singly`, up to the last of them; no attempt is counted        |
+// | one       | any       | `stop`         | `stop`                                                         |
+// | one       | any       | `retry`        | `again`, indefinitely                                          |
+// | one       | remaining | `park`, `skip` | `again`                                                        |
+// | one       | exhausted | `park`, `skip` | `park`, `skip`                                                 |
 
 export type Verdict = 'again' | 'singly' | 'park' | 'skip' | 'stop'
 
 export interface FailurePolicy {
   readonly onError: 'retry' | 'park' | 'skip' | 'stop'
-  /** Before it is parked or skipped. */
+  /** The number of attempts before an event is parked or skipped. */
   readonly attemptsMax: number
-  /** That failed already, at the same event. */
+  /** The number of attempts that have already failed for this event. */
   readonly attempts: number
 }
 
-const forEver: FailurePolicy = { onError: 'retry', attemptsMax: Number.POSITIVE_INFINITY, attempts: 0 }
+const retryIndefinitely: FailurePolicy = {
+  onError: 'retry',
+  attemptsMax: Number.POSITIVE_INFINITY,
+  attempts: 0,
+}
 
-/** `underWay`: what may have failed; 1 also where the failure says which one it was. `attempts`: with this one, where it counts. */
+/**
+ * `inFlight` is the number of events that may have caused the failure, or 1 if the error identifies the event. The
+ * returned `attempts` includes this failure if it counts.
+ */
 export function blame(
-  underWay: number,
-  { onError, attemptsMax, attempts }: FailurePolicy = forEver,
+  inFlight: number,
+  { onError, attemptsMax, attempts }: FailurePolicy = retryIndefinitely,
 ): { readonly next: Verdict; readonly attempts: number } {
-  if (underWay !== 1) return { next: underWay === 0 ? 'again' : 'singly', attempts }
+  if (inFlight !== 1) return { next: inFlight === 0 ? 'again' : 'singly', attempts }
   const counted = attempts + 1
   if (onError === 'stop') return { next: 'stop', attempts: counted }
-  const isOver = onError !== 'retry' && counted >= attemptsMax
-  return { next: isOver ? onError : 'again', attempts: counted }
+  const isExhausted = onError !== 'retry' && counted >= attemptsMax
+  return { next: isExhausted ? onError : 'again', attempts: counted }
 }

@@ -1,8 +1,8 @@
-// A large object as it was written, and what has changed since. Neither is ever changed, so later states share both.
+// A large object, represented as a base and an overlay of changes. Both are immutable, so later states can share them.
 
 type Parts = Readonly<Record<string, unknown>>
 
-/** `isLast`: it was deleted before, so it stands behind all others now. */
+/** `isLast` means that the key was deleted and added again, so it now comes last in key order. */
 export type Change = { readonly value: unknown; readonly isLast: boolean } | 'deleted'
 
 export class ChangedObject {
@@ -15,13 +15,13 @@ export class ChangedObject {
     this.changes = changes
   }
 
-  /** Written anew when it is first asked for: that takes as long as a copy. Not to be changed. */
+  /** Returns the merged object, which must not be mutated. The first call costs as much as a copy. */
   whole(): Parts {
     this.#whole ??= withChanges(this.base, this.changes)
     return this.#whole
   }
 
-  /** As {@link whole}, for somebody who changes it. The parts are shared. */
+  /** Like {@link whole}, but returns a shallow copy that the caller may mutate. */
   copy(): Record<string, unknown> {
     return this.#whole === undefined ? withChanges(this.base, this.changes) : { ...this.#whole }
   }
@@ -35,7 +35,7 @@ export class ChangedObject {
   }
 }
 
-/** A new object, with its keys in the order in which they would stand if they had been changed in place. */
+/** Returns a new object whose keys have the order that in-place changes would have produced. */
 export function withChanges(base: Parts, changes: ReadonlyMap<string, Change>): Record<string, unknown> {
   const whole: Record<string, unknown> =
     Object.getPrototypeOf(base) === null ? Object.assign(Object.create(null), base) : { ...base }

@@ -1,8 +1,8 @@
-// What is said of a field of a definition that people wrote, whatever it defines.
+// Validation helpers shared by all kinds of user-written definitions.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { showValue } from './format.ts'
 
-/** A value in the place of a field, in words. */
+/** Describes a field's value for an error message. */
 export const inWords = (found: unknown): string =>
   found === undefined
     ? 'missing'
@@ -12,11 +12,14 @@ export const inWords = (found: unknown): string =>
         : 'a function'
       : showValue(found)
 
-/** As it was written: a function that returns a promise without the word is found when it does. */
+/** Detects only the `async` keyword. Other functions that return a promise are caught when they are called. */
 export const isAsync = (value: unknown): boolean =>
   typeof value === 'function' && value.constructor.name === 'AsyncFunction'
 
-/** Whoever asks needs the answer at once. What becomes of a promise is nobody's any more then, and must not end the process. */
+/**
+ * For callers that need a synchronous result. A promise is abandoned, so its rejection is suppressed to keep the
+ * process alive.
+ */
 export function isPromise(value: unknown): boolean {
   const { then } = (typeof value === 'object' && value !== null ? value : {}) as { then?: unknown }
   if (typeof then !== 'function') return false
@@ -24,7 +27,7 @@ export function isPromise(value: unknown): boolean {
   return true
 }
 
-/** Somebody needs the answer at once, inside of a decision or a transaction: a promise would be taken for it, and its result be lost. */
+/** Refuses async functions. Inside a decision or a transaction, the promise would be mistaken for the result. */
 export function checkSynchronous(
   fields: Readonly<Record<string, unknown>>,
   complain: (field: string, found: unknown, allowed: string) => never,
@@ -33,7 +36,7 @@ export function checkSynchronous(
     if (isAsync(value)) complain(field, value, 'a synchronous one, which returns its result and no promise')
 }
 
-/** Of the definition of an aggregate. */
+/** Validates the `eventSchemas` field of an aggregate definition. */
 export function checkEventSchemas(
   { events, eventSchemas }: { readonly events?: unknown; readonly eventSchemas?: unknown },
   complain: (field: string, found: unknown, allowed: string) => never,

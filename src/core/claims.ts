@@ -1,4 +1,5 @@
-// What an aggregate holds as the only one in the cluster, such as an e-mail address: the `claims` of its definition say it of each state.
+// Claims are values that are unique in the cluster, such as e-mail addresses. An aggregate's `claims` function derives
+// them from its state.
 
 import { type AnyAggregate, type Rejection, reject } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
@@ -10,38 +11,39 @@ import { onLoan } from './state-access.ts'
 import { systemPrefix } from './system-types.ts'
 
 /**
- * A command that every aggregate with claims knows: it reserves what the aggregate holds already, for types that had events before they had
- * claims. Rejected with all that others hold, too: `details: { taken: [{ claim, aggregate }] }`.
+ * A built-in command that reserves the claims an aggregate already holds. It backfills types that had events before
+ * they had claims. A rejection lists all conflicts: `details: { taken: [{ claim, aggregate }] }`.
  */
 export const claimCommand = `${systemPrefix}Claim`
 
-/** Of one aggregate at a time. Each that is new to it costs a command of its own. */
+/** The limit per aggregate state. Each new claim costs a separate command. */
 const claimsMax = 100
-/** UTF-16 units. An e-mail address has 254 at most. */
+/** In UTF-16 code units. An e-mail address has at most 254. */
 const lengthMax = 512
 
 type Claiming = Pick<AnyAggregate, 'type' | 'claims' | 'claimsOnce'>
 
-/** "ü" is one character in Unicode, or two. Texts that look the same are the same claim. */
-const lookOf = (claim: string): string => claim.normalize('NFC')
+/** Unicode can encode "ü" as one code point or two. Both forms are the same claim. */
+const normalize = (claim: string): string => claim.normalize('NFC')
 
 export const isAmong = (claims: readonly string[], claim: string): boolean =>
-  claims.some(one => one === claim || lookOf(one) === lookOf(claim))
+  claims.some(one => one === claim || normalize(one) === normalize(claim))
 
 /**
- * All that are reserved for a claim. 0.3.0 reserves only the text as it was: whoever comes later with the other spelling finds it, and is found.
+ * Returns all Unicode forms to reserve for a claim. Version 0.3.0 reserves only the string as written, so reserving
+ * every form detects conflicts with it in both directions.
  */
 export const spellingsOf = (claim: string): readonly string[] => [
-  ...new Set([claim, lookOf(claim), claim.normalize('NFD')]),
+  ...new Set([claim, normalize(claim), claim.normalize('NFD')]),
 ]
 
-/** In an order that is the same everywhere, each once. Throws AGGREGATE_FAILED. */
+/** Returns the distinct claims in a deterministic order. Throws AGGREGATE_FAILED. */
 export function claimsOf(definition: Claiming, state: unknown, aggregateId: string): readonly string[] {
   const found = listedClaims(definition, state, aggregateId)
-  return [...new Map(found.map(claim => [lookOf(claim), claim])).values()].sort()
+  return [...new Map(found.map(claim => [normalize(claim), claim])).values()].sort()
 }
 
-/** As the code lists them. Throws AGGREGATE_FAILED. */
+/** Returns the claims as the aggregate's code lists them. Throws AGGREGATE_FAILED. */
 function listedClaims({ type, claims }: Claiming, state: unknown, aggregateId: string): readonly string[] {
   if (claims === undefined) return []
   const fail = (what: string, cause?: unknown): never => {
@@ -67,24 +69,24 @@ function listedClaims({ type, claims }: Claiming, state: unknown, aggregateId: s
 export interface Holder {
   readonly id: string
   readonly state: unknown
-  /** Of its last event; without any, it does not hold what its empty state says. */
+  /** The sequence of the last event. An aggregate without events holds no claims, whatever its empty state lists. */
   readonly sequence: number
 }
 
 export const heldBy = (definition: Claiming, { id, state, sequence }: Holder): readonly string[] =>
   sequence === 0 ? [] : claimsOf(definition, state, id)
 
-/** What the aggregate holds after a command and did not hold before. Throws AGGREGATE_FAILED. */
+/** Returns the claims that a command adds. Throws AGGREGATE_FAILED. */
 export function newClaims(definition: Claiming, before: Holder, stateAfter: unknown): readonly string[] {
   const after = claimsOf(definition, stateAfter, before.id)
   if (after.length === 0) return after
-  const held = new Set(heldBy(definition, before).map(lookOf))
-  return after.filter(claim => !held.has(lookOf(claim)))
+  const held = new Set(heldBy(definition, before).map(normalize))
+  return after.filter(claim => !held.has(normalize(claim)))
 }
 
 /**
- * The answer to a command after which the aggregate itself has a text once more, where its type says `claimsOnce`. What it has twice already
- * is in nobody's way. Throws AGGREGATE_FAILED.
+ * With `claimsOnce`, returns a rejection if a command adds a claim that the aggregate already has. Duplicates that
+ * existed before the command are tolerated. Throws AGGREGATE_FAILED.
  */
 export function claimedTwice(
   definition: Claiming,
@@ -94,32 +96,35 @@ export function claimedTwice(
   if (definition.claimsOnce !== true) return undefined
   const left = new Map<string, number>()
   if (sequence > 0)
-    for (const claim of listedClaims(definition, state, id).map(lookOf))
+    for (const claim of listedClaims(definition, state, id).map(normalize))
       left.set(claim, (left.get(claim) ?? 0) + 1)
   const seen = new Set<string>()
   for (const claim of listedClaims(definition, stateAfter, id)) {
-    const look = lookOf(claim)
-    const before = left.get(look) ?? 0
-    if (seen.has(look) && before <= 0)
+    const normalized = normalize(claim)
+    const before = left.get(normalized) ?? 0
+    if (seen.has(normalized) && before <= 0)
       return reject('claimed', `${claim} is taken by this aggregate already`, { claim })
-    seen.add(look)
-    left.set(look, before - 1)
+    seen.add(normalized)
+    left.set(normalized, before - 1)
   }
   return undefined
 }
 
 export interface TakenClaim {
   readonly claim: string
-  /** Who holds it, too. */
+  /** The other aggregate that holds the claim. */
   readonly aggregate: AggregateKey
 }
 
-/** Of the outcome of {@link claimCommand}. Undefined where it has to be sent again: of a retry that was rejected only the code may be kept. */
+/**
+ * Returns the conflicts in the outcome of {@link claimCommand}. Undefined means that the command must be sent again,
+ * because a rejected retry may have kept only its code.
+ */
 export function takenIn(outcome: Outcome): readonly TakenClaim[] | undefined {
   if (outcome.type === 'accepted') return []
   return ((outcome.details ?? {}) as { readonly taken?: readonly TakenClaim[] }).taken
 }
 
-/** The answer to a command that would take what another aggregate holds. */
+/** The rejection for a command that would take another aggregate's claim. */
 export const claimed = (claim: string): Rejection<'claimed'> =>
   reject('claimed', `${claim} is taken by another aggregate`, { claim })

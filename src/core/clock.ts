@@ -1,16 +1,16 @@
-// Time and chance as arguments. Nothing in the cluster code reads a clock or a dice of its own.
+// Time and randomness are injected. Cluster code never uses the global clock or random number generator.
 
-/** Stops what was scheduled. Calling it again, or after it ran, does nothing. */
+/** Cancels a scheduled action. It does nothing if the action has already run or was cancelled. */
 export type Cancel = () => void
 
 export interface Clock {
-  /** Monotonic milliseconds. For every timer and deadline. */
+  /** Returns monotonic milliseconds. All timers and deadlines use this time. */
   now(): number
-  /** Milliseconds since 1970 UTC. Only ever data, never an order or a timer. */
+  /** Returns milliseconds since 1970 UTC. Use it only as data, never for ordering or timers. */
   wallTime(): number
-  /** Runs `action` once after `delayMs`, however long that is. */
+  /** Runs `action` once after `delayMs`. The delay has no upper limit. */
   after(delayMs: number, action: () => void): Cancel
-  /** Runs `action` once, after the I/O that is already waiting has been taken in (`setImmediate`). */
+  /** Runs `action` once, after pending I/O has been processed (`setImmediate`). */
   soon(action: () => void): Cancel
   /** Only the clock of a test cluster skips idle time. */
   readonly skips?: TimeSkips

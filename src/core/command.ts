@@ -1,4 +1,4 @@
-// What a caller asks of an aggregate, and the names that travel with it.
+// Types for commands, their options and their context.
 import { GlynError } from './errors.ts'
 import { NotJson, toJson } from './json.ts'
 import type { Position } from './position.ts'
@@ -9,30 +9,33 @@ export interface AggregateKey {
   readonly id: string
 }
 
-/** A command as a domain writes it: `{ type: 'DepositMoney', data: { amount: 100 } }`. */
+/** A command in domain code: `{ type: 'DepositMoney', data: { amount: 100 } }`. */
 export interface Command<Type extends string = string, Data = unknown> {
   readonly type: Type
   readonly data: Data
 }
 
-/** A flat map of strings that travels with a command into its events: trace ids, the user, … */
+/** A flat map of strings that is copied from a command to its events, such as a trace id or the user. */
 export type Metadata = Readonly<Record<string, string>>
 
 /**
- * What `handle` knows of a command beside its data: `handle(state, command, { id, time })`. It is fixed where the command is decided, and
- * what was decided is stored: a retry gets the first outcome, whatever the time is by then.
+ * The third argument of `handle`: `handle(state, command, { id, time })`. The context is fixed when the command is
+ * decided. The decision is stored, so a retry gets the first outcome regardless of the current time.
  */
 export interface CommandContext {
   /** The id of the aggregate. */
   readonly id: string
-  /** Of the aggregate's last event before this command; 0 for none. */
+  /** The sequence of the aggregate's last event before this command, or 0 if it has none. */
   readonly sequence: number
-  /** ISO 8601 in UTC, by the clock of the leader: the `time` of the events that follow. It may be earlier than that of an event before. */
+  /**
+   * The leader's time, as ISO 8601 in UTC. It becomes the `time` of the new events and may be earlier than that of a
+   * previous event.
+   */
   readonly time: string
   readonly commandId: string
-  /** As the caller sent it; the events get it, too. */
+  /** The metadata that the caller sent. It is copied to the events. */
   readonly metadata: Metadata
-  /** The other aggregates of its group. Only for types that are `grouped`: otherwise it throws. */
+  /** Gives access to the other aggregates of the group. Its methods throw unless the type is `grouped`. */
   readonly group: AggregateGroup
 }
 
@@ -46,18 +49,21 @@ type Target =
     }
 
 /**
- * What a command may do with other aggregates whose ids begin with the same key (`course-7/…`). All that it changes is committed together
- * or not at all.
+ * Lets a command read and change other aggregates whose ids start with the same key (`course-7/…`). All changes commit
+ * atomically.
  */
 export interface AggregateGroup {
-  /** The state of another aggregate, with what this command has changed so far. Of one without events it is the empty state. */
+  /**
+   * Returns another aggregate's state, including this command's changes so far. Without events, this is the empty
+   * state.
+   */
   state<Of extends Target>(
     aggregate: Of,
     id: string,
   ): Of extends { readonly emptyState: infer State } ? State : unknown
   /**
-   * Has another aggregate decide a command, as part of this one: `group.execute(seat, 'course-7/seat-12', { type: 'Take', data: { … } })`.
-   * When it rejects that, this command is rejected, too, and nothing is changed anywhere.
+   * Runs a command on another aggregate as part of this one: `group.execute(seat, 'course-7/seat-12', { type: 'Take',
+   * data: { … } })`. If that aggregate rejects it, the outer command is rejected too and nothing changes.
    */
   execute<Of extends Target>(
     aggregate: Of,
@@ -70,31 +76,36 @@ export interface AggregateGroup {
   ): void
 }
 
-/** Events of the group that refuse a command when they came after `after`. Lists that are left out let all pass. */
+/**
+ * An append condition: the command is refused if the group has a matching event after `after`. An omitted list matches
+ * everything.
+ */
 export interface Unless {
-  /** What the caller has read: a token, or a `position`. Of several, the earliest. */
+  /** The position token or `position` of the caller's read. After several reads, pass the earliest. */
   readonly after: string | Position
   readonly aggregateTypes?: readonly string[]
-  /** An event that was renamed since counts under both names. */
+  /** A renamed event type matches under both names. */
   readonly eventTypes?: readonly string[]
   readonly aggregateIds?: readonly string[]
 }
 
-/** What a command asks of the leader of its aggregate. */
+/** Conditions that the aggregate's leader checks before it decides a command. */
 export interface CommandOptions {
   /**
-   * The `sequence` of the state that the command is based on; 0 for an aggregate without events. Where the aggregate has moved on, the
-   * command is refused with SEQUENCE_CONFLICT, and `details.sequence` says where it is. A retry of an accepted command gets its outcome.
+   * Enables optimistic concurrency control. Pass the `sequence` of the state that the command is based on, or 0 for an
+   * aggregate without events. On a mismatch, the command fails with SEQUENCE_CONFLICT and `details.sequence` holds the
+   * current sequence. A retry of an accepted command gets the original outcome.
    */
   readonly expectedSequence?: number
   /**
-   * For an aggregate of a group: refuses the command with SEQUENCE_CONFLICT if one of these events came after what the caller has read.
-   * A retry of an accepted command gets its outcome.
+   * For a grouped aggregate, fails the command with SEQUENCE_CONFLICT if a matching event was committed after the
+   * caller's read. A retry of an accepted command gets the original outcome.
    */
   readonly unless?: Unless
   /**
-   * A token: whoever reads all events in one order (`order: 'cluster'`) gets the events of this command after what the token stands for. Throws
-   * QUERY_LAGGING if the order does not get there in time. Without such readers there is no order, and the command is decided at once.
+   * A position token. In the global order (`order: 'cluster'`), this command's events come after that position. Throws
+   * QUERY_LAGGING if the order does not reach it in time. If no reader uses the global order, the command is decided
+   * immediately.
    */
   readonly after?: string
 }
@@ -106,22 +117,22 @@ export interface CommandEnvelope extends CommandOptions {
   readonly commandId: string
   readonly metadata: Metadata
   /**
-   * Also a rejection, or that there was nothing to do, is stored under the id: a retry is told the same, for ever. For
-   * commands that a program sends by itself, where a retry that is decided afresh would be a second command.
+   * Also stores a rejection or an outcome without events, so that every retry gets the same result. Automatically sent
+   * commands need this, because deciding a retry again would amount to a second command.
    */
   readonly keepsOutcome?: boolean
   /**
-   * An earlier attempt with this id was sent, and what became of it is not known: it may still arrive. So a rejection, or that
-   * there was nothing to do, is logged before it is answered, and no other attempt takes effect afterwards.
+   * True if an earlier attempt with this id has an unknown outcome and may still arrive. A rejection or an outcome
+   * without events is then logged before the reply, so that no other attempt can take effect later.
    */
   readonly retry?: boolean
-  /** The command of the same caller before this one, which may have no answer yet. Never leaves the node. */
+  /** The id of the same caller's previous command, which may still be in flight. This field never leaves the node. */
   readonly behind?: string
 }
 
 /**
- * The command as every node gives it to `handle`, whoever leads: its data went through JSON, `{}` when left out. Throws
- * INVALID_ARGUMENT for data that JSON would change.
+ * Round-trips the data through JSON, so that `handle` sees the same command on every leader. The data defaults to `{}`.
+ * Throws INVALID_ARGUMENT for data that JSON would change.
  */
 export function toJsonCommand({ type, data }: Command): Command {
   try {
@@ -132,6 +143,6 @@ export function toJsonCommand({ type, data }: Command): Command {
   }
 }
 
-/** The command as it is sent once more, after an attempt whose fate is unknown. */
+/** Marks a command as the retry of an attempt whose outcome is unknown. */
 export const asRetry = (command: CommandEnvelope, isRetry: boolean): CommandEnvelope =>
   isRetry && command.retry !== true ? { ...command, retry: true } : command

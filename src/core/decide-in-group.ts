@@ -1,5 +1,5 @@
-// One decision over several aggregates of a group: whoever is asked may look at the others, and have them decide commands of their own.
-// What they say together counts or nothing of it does.
+// Decides a command that spans several aggregates of a group. The addressed aggregate may read the others and run
+// commands on them. The combined result is atomic.
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { type AggregateGroup, type AggregateKey, type CommandContext, toJsonCommand } from './command.ts'
 import { checkCarried, type Decided, decide } from './decide.ts'
@@ -14,27 +14,28 @@ import { onCopies, type StateAccess } from './state-access.ts'
 export interface Member {
   readonly definition: AnyAggregate
   readonly state: unknown
-  /** Of its last event. */
+  /** The sequence of its last event. */
   readonly sequence: number
 }
 
 export type DecidedInGroup =
   | Decided
-  /** It cannot be decided without this one: load it, and decide anew. */
+  /** The caller must load this aggregate and decide the command again. */
   | { readonly type: 'missing'; readonly aggregate: AggregateKey }
 
-/** For types that are not grouped. */
+/** The group for types that are not grouped. Every call throws. */
 export const noGroup: AggregateGroup = {
   state: () => refuse('`group` is for types that are declared with `grouped: true`'),
   execute: () => refuse('`group` is for types that are declared with `grouped: true`'),
 }
 
 /**
- * As `decide`, with a group in the context. `find`: another aggregate, and its definition if `handle` has named it by that; undefined while it
- * is not loaded. `contextOf`: for whoever of them decides. Throws the same, and AGGREGATE_FAILED for what cannot be done in a group.
+ * Like `decide`, with a group in the context. `find` returns another aggregate, or undefined if it is not loaded. It
+ * receives the definition if `handle` passed one. `contextOf` builds the context of each deciding aggregate. Throws the
+ * errors of `decide`, and AGGREGATE_FAILED for an operation that a group does not allow.
  */
 export function decideInGroup(
-  asked: Member & { readonly id: string },
+  addressed: Member & { readonly id: string },
   command: Parameters<typeof decide>[2],
   {
     find,
@@ -43,14 +44,14 @@ export function decideInGroup(
   }: {
     readonly find: (aggregate: AggregateKey, definition: AnyAggregate | undefined) => Member | undefined
     readonly contextOf: (
-      place: { readonly id: string; readonly sequence: number },
+      member: { readonly id: string; readonly sequence: number },
       group: AggregateGroup,
     ) => CommandContext
-    /** The code is called once: what others decide for it counts. */
+    /** Must call the code only once, because the commands that it runs on other aggregates have effects. */
     readonly access?: StateAccess
   },
 ): DecidedInGroup {
-  const { definition, id } = asked
+  const { definition, id } = addressed
   const others = new Map<
     string,
     Member & { readonly aggregate: AggregateKey; readonly events: readonly RecordedEvent[] }
@@ -82,27 +83,27 @@ export function decideInGroup(
     return other
   }
 
-  const isAsked = (target: Parameters<AggregateGroup['state']>[0], otherId: string): boolean =>
+  const isAddressed = (target: Parameters<AggregateGroup['state']>[0], otherId: string): boolean =>
     otherId === id && definition.type === (typeof target === 'string' ? target : target.type)
 
-  const looking: AggregateGroup = {
+  const readOnlyGroup: AggregateGroup = {
     state: (target, otherId) =>
       access.look(
-        isAsked(target, otherId) ? asked.state : take(target, otherId).state,
+        isAddressed(target, otherId) ? addressed.state : take(target, otherId).state,
         '',
         own => own,
       ) as never,
     execute: () => refuse('an aggregate that is asked by another one changes only itself'),
   }
   const group: AggregateGroup = {
-    ...looking,
-    execute(target, otherId, given) {
-      if (isAsked(target, otherId))
+    ...readOnlyGroup,
+    execute(target, otherId, innerCommand) {
+      if (isAddressed(target, otherId))
         refuse(`${definition.type}/${id} is the one that decides; allowed: others of its group`)
       const other = take(target, otherId)
-      const { type, data } = given as { readonly type: string; readonly data?: unknown }
+      const { type, data } = innerCommand as { readonly type: string; readonly data?: unknown }
       const sequence = other.sequence + other.events.length
-      const context = contextOf({ id: otherId, sequence }, looking)
+      const context = contextOf({ id: otherId, sequence }, readOnlyGroup)
       const decided = decide(other.definition, other.state, toJsonCommand({ type, data }), context, access)
       if (decided.type === 'rejected') {
         rejection = decided.rejection
@@ -118,12 +119,12 @@ export function decideInGroup(
   let decided: Decided | undefined
   let failure: unknown
   try {
-    const context = contextOf({ id, sequence: asked.sequence }, group)
-    decided = decide(definition, asked.state, command, context, access)
+    const context = contextOf({ id, sequence: addressed.sequence }, group)
+    decided = decide(definition, addressed.state, command, context, access)
   } catch (error) {
     failure = error
   }
-  // Also where `handle` has caught what was thrown to end it.
+  // These checks also apply if `handle` caught the exception that was meant to abort it.
   if (missing !== undefined) return { type: 'missing', aggregate: missing }
   if (rejection !== undefined) return { type: 'rejected', rejection }
   if (decided === undefined) throw failure
@@ -135,7 +136,7 @@ export function decideInGroup(
       `${definition.type}: handle(${command.type}) changes ${names} and yields no event of its own; allowed: with one, which keeps the id of the command`,
     )
   }
-  // One of them may have been asked several times.
+  // An aggregate may have received several commands, so check their events together.
   for (const other of changed) checkCarried(other.definition, other.events, other.state)
   return { ...decided, others: changed }
 }

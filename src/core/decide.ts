@@ -1,4 +1,4 @@
-// One decision: a command meets a state. And its counterpart: a recorded event meets a state.
+// Runs an aggregate's code: decides a command against a state, and applies a recorded event to a state.
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey, Command, CommandContext } from './command.ts'
@@ -37,11 +37,11 @@ export type Decided =
       readonly type: 'accepted'
       readonly events: readonly RecordedEvent[]
       readonly state: unknown
-      /** What the same command leads to in others of its group. */
+      /** The changes that the command makes to other aggregates of the group. */
       readonly others?: readonly OtherChange[]
     }
 
-/** Events of an aggregate that another one has asked, and its state after them. */
+/** The events that a command produced in another aggregate of the group, and the resulting state. */
 export interface OtherChange {
   readonly aggregate: AggregateKey
   readonly definition: AnyAggregate
@@ -50,9 +50,9 @@ export interface OtherChange {
 }
 
 /**
- * Checks the command, asks `handle`, and applies what it yields. Throws UNKNOWN_COMMAND, INVALID_COMMAND,
- * MESSAGE_TOO_LARGE, and AGGREGATE_FAILED when the aggregate's own code throws or yields what is not an event. The state stays
- * as it is, whatever that code does.
+ * Validates the command, calls `handle` and applies the resulting events. `state` is never mutated, whatever the
+ * aggregate's code does. Throws UNKNOWN_COMMAND, INVALID_COMMAND or MESSAGE_TOO_LARGE, and AGGREGATE_FAILED if that
+ * code throws or returns something other than events.
  */
 export function decide(
   aggregate: AnyAggregate,
@@ -84,7 +84,10 @@ export function decide(
   return { type: 'accepted', events, state: next }
 }
 
-/** Throws AGGREGATE_FAILED where the events of one command close the books, and the state after them needs earlier ones. */
+/**
+ * Throws AGGREGATE_FAILED if a command produces a `carry` event but the resulting state still depends on earlier
+ * events.
+ */
 export function checkCarried(
   aggregate: AnyAggregate,
   events: readonly RecordedEvent[],
@@ -93,7 +96,7 @@ export function checkCarried(
   const carried = carriedIn(aggregate, events)
   if (carried === undefined) return
   const what = `${aggregate.type}: ${carried.type} is in carry.events, so the events of its command`
-  // One more says that the books are closed.
+  // One more event is needed for the tombstone of the earlier ones.
   if (events.length >= limits.eventsPerCommandMax)
     throw new GlynError('MESSAGE_TOO_LARGE', `${what} have to be fewer than ${limits.eventsPerCommandMax}`)
   const alone = events.reduce(
@@ -109,7 +112,7 @@ export function checkCarried(
   )
 }
 
-/** As {@link applyEvent}, for an event that is not stored yet: without a state after it, it never is. */
+/** Like {@link applyEvent}, for a new event. Throws if `apply` returns no state, so that the event is never stored. */
 export function applyNew(aggregate: AnyAggregate, state: unknown, event: Required<DomainEvent>): unknown {
   const next = applyEvent(aggregate, state, event)
   if (next !== undefined || aggregate.emptyState === undefined) return next
@@ -118,8 +121,8 @@ export function applyNew(aggregate: AnyAggregate, state: unknown, event: Require
 }
 
 /**
- * `apply`, after the event was upcast to its newest version; for each part of one that is several now. The state is given away: the code may
- * change it. Throws AGGREGATE_FAILED with `details: { misfit }`.
+ * Upcasts the event and calls `apply`, once per part if the event is split. The aggregate's code may mutate `state`.
+ * Throws AGGREGATE_FAILED with `details: { misfit }`.
  */
 export function applyEvent(aggregate: AnyAggregate, state: unknown, event: Required<DomainEvent>): unknown {
   if (event.type === forgottenEventType) return applyForgotten(aggregate, state, event.data as Forgotten)
@@ -138,7 +141,7 @@ export function applyEvent(aggregate: AnyAggregate, state: unknown, event: Requi
   return next
 }
 
-/** What is gone is passed over, unless the aggregate says what is left of it: for each type that it may have become. */
+/** Skips an erased event, or calls the aggregate's `forgotten` for each type that the event may have been upcast to. */
 function applyForgotten(aggregate: AnyAggregate, state: unknown, { type }: Forgotten): unknown {
   if (type === null || aggregate.forgotten === undefined) return state
   const call = `${aggregate.type}: forgotten(${type})`
@@ -160,7 +163,7 @@ function failedAt(call: string, cause: unknown): GlynError {
   return new GlynError('AGGREGATE_FAILED', text, { cause, details })
 }
 
-/** The command with the data that its schema returned. */
+/** Validates the command and returns it with the output of its schema. */
 function checkCommand(aggregate: AnyAggregate, command: Command): Command {
   const schemas = aggregate.commands as AnyAggregate['commands'] & Record<string, unknown>
   if (schemas === undefined) return command
@@ -177,7 +180,7 @@ function checkCommand(aggregate: AnyAggregate, command: Command): Command {
   const validate = (data: unknown) =>
     validateAtOnce(schema, data, `${aggregate.type}: the schema of ${command.type}`)
   let result = validate(command.data)
-  // What is left out is `{}`, as over HTTP, unless the schema wants nothing at all.
+  // Omitted data defaults to `{}`, as over HTTP, unless the schema accepts undefined.
   if (result.issues !== undefined && command.data === undefined) result = validate({})
   if (result.issues === undefined) return { type: command.type, data: result.value }
   const { issues, text } = schemaIssues(result.issues)
@@ -200,7 +203,7 @@ function callHandle(
   }
 }
 
-/** The event as it is stored, and its data as every later reader gets them. */
+/** Returns the event in its stored form, and its data as later readers will see it. */
 function record(
   aggregate: AnyAggregate,
   command: Command,
@@ -210,7 +213,7 @@ function record(
     throw new GlynError('AGGREGATE_FAILED', `${aggregate.type}: handle(${command.type}) yielded ${what}`)
   }
   if (typeof event !== 'object' || event === null) {
-    // What a `switch` without this case returns.
+    // A `switch` without a case for this command returns undefined.
     const hint = event === undefined ? `. Does ${aggregate.type} have a command ${command.type}?` : ''
     return complain(`${String(event)}; allowed: { type, data }, a list of them, or reject(…)${hint}`)
   }
@@ -219,7 +222,7 @@ function record(
     return complain('a promise; allowed: events, because handle is synchronous')
   }
   if (typeof type !== 'string' || type === '') return complain('an event without a type')
-  // No character takes more than three bytes, so most texts need no counting.
+  // A UTF-16 code unit takes at most three bytes, so most strings need not be encoded.
   if (type.length * 3 > limits.nameBytesMax && bytesOf(type) > limits.nameBytesMax) {
     return complain(`an event type of ${bytesOf(type)} bytes; allowed: ${limits.nameBytesMax}`)
   }

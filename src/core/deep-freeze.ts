@@ -1,6 +1,6 @@
-// A state that nobody can change in place.
+// Makes a state immutable.
 
-/** Plain objects and lists, all the way down. Returns the value. */
+/** Freezes plain objects and arrays recursively, and returns the value. */
 export function deepFreeze<Value>(value: Value): Value {
   if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value
   const prototype: unknown = Object.getPrototypeOf(value)

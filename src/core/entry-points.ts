@@ -1,8 +1,8 @@
-// The modules that are loaded by their place and not by an import: the executable, the library, the code of threads and of child
-// processes. A checkout runs them from `src`. The build bundles each of them into the same place in `dist`, and what several of them
-// need into files in `dist/chunks`. This module is always in one of those, so it lies one folder deep in both.
+// Lists the modules that are loaded by path: the executable, the library, and the code of threads and child processes.
+// A checkout runs them from `src`. The build bundles each to the same path in `dist` and puts shared code in
+// `dist/chunks`. This module always ends up in a chunk, so it is one folder deep in both layouts.
 
-/** Without extension, as they lie in `src`. */
+/** The paths are relative to `src` and have no extension. */
 export const entryPoints = [
   'cli/main',
   'index',
@@ -21,7 +21,10 @@ export const entryPoints = [
   'store/sqlite/sqlite-writer-thread',
 ] as const
 
-/** `path` is relative to `src` or `dist`. `import.meta.url` of other modules does not say where they were written. */
+/**
+ * Resolves a path relative to `src` or `dist`. Other modules cannot use `import.meta.url` for this, because bundling
+ * moves them.
+ */
 export const ownFileUrl = (path: string): URL => new URL(`../${path}`, import.meta.url)
 
 export const entryPointUrl = (name: (typeof entryPoints)[number]): URL =>

@@ -1,4 +1,4 @@
-// The one table of failures of the world: code, whether a retry can help, and the exit code of the CLI.
+// Defines every error code, whether a retry can help, and the CLI's exit code.
 
 interface ErrorKind {
   readonly retryable: boolean
@@ -105,10 +105,10 @@ export const errorTable = {
   INTERNAL: kind(false, 1, 'A mistake of ours. Please report it.'),
 } as const satisfies Record<string, ErrorKind>
 
-/** The stable names of the failures of the world: see docs/errors.md. */
+/** The stable codes of operational errors. See docs/errors.md. */
 export type ErrorCode = keyof typeof errorTable
 
-/** The plain form of a {@link GlynError}, as `--json`, HTTP and the wire carry it. */
+/** The serialized form of a {@link GlynError}, used by `--json`, HTTP and the peer protocol. */
 export interface ErrorBody {
   readonly code: string
   readonly message: string
@@ -116,7 +116,7 @@ export interface ErrorBody {
   readonly details?: unknown
 }
 
-/** The world failed. Recognise it by `code`. A rejection by the domain is never a GlynError. */
+/** An operational error, identified by its `code`. A rejection by domain code is never a GlynError. */
 export class GlynError extends Error {
   override readonly name = 'GlynError'
   readonly code: ErrorCode
@@ -134,7 +134,7 @@ export class GlynError extends Error {
 export const isErrorCode = (code: unknown): code is ErrorCode =>
   typeof code === 'string' && Object.hasOwn(errorTable, code)
 
-/** True for every GlynError, also one of another copy of this package. */
+/** Returns true for any GlynError, even one from another copy of this package. */
 export function isGlynError(error: unknown): error is GlynError {
   return (
     error instanceof Error && error.name === 'GlynError' && isErrorCode((error as { code?: unknown }).code)
@@ -146,8 +146,8 @@ export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): error i
 }
 
 /**
- * True when a command that failed so may have been carried out, or may still be: it arrived somewhere, or nobody knows. The next
- * attempt is a retry, and says so.
+ * Returns true if a command that failed with this error may have taken effect, or still may. The next attempt must then
+ * be marked as a retry.
  */
 export const mayHaveArrived = (error: unknown): boolean =>
   !hasCode(error, 'NOT_LEADER', 'PEER_UNREACHABLE', 'NODE_NOT_RUNNING')
@@ -166,18 +166,18 @@ export function toErrorBody(error: unknown): ErrorBody {
   }
 }
 
-/** The GlynError that a peer or a server described. An unknown code becomes INTERNAL, its name kept in the text. */
+/** Rebuilds an error that a peer or server sent. An unknown code becomes INTERNAL and is kept in the message. */
 export function fromErrorBody(body: ErrorBody): GlynError {
   if (isErrorCode(body.code)) return new GlynError(body.code, body.message, { details: body.details })
   return new GlynError('INTERNAL', `${body.code}: ${body.message}`, { details: body.details })
 }
 
-// What an error says, with what lies behind it: `fetch failed` alone does not tell that the connection was refused.
+// Messages include the chain of causes, because `fetch failed` alone does not reveal that the connection was refused.
 
-/** So deep people wrap errors. */
+/** The number of nested causes to include. */
 const causesMax = 5
 
-/** Of whatever was thrown. Our own errors say everything themselves. */
+/** Returns the message of any thrown value, with its causes. A GlynError's message is already complete. */
 export function fullMessage(error: unknown): string {
   const parts: string[] = []
   let at = error
@@ -190,7 +190,7 @@ export function fullMessage(error: unknown): string {
   return parts.join(': ')
 }
 
-/** A connection that was tried at several addresses has an error for each, and none of its own. */
+/** A connection attempt to several addresses fails with one error per address and no message of its own. */
 function ownMessage(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   if (error.message === '' && error instanceof AggregateError && error.errors.length > 0)

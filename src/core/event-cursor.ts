@@ -1,37 +1,38 @@
-// Where a stream of events is, as a text that resumes it without a gap or a duplicate: the ids of /v1/events.
+// A cursor is a string that resumes an event stream without gaps or duplicates. Cursors are the event ids of
+// /v1/events.
 import { GlynError } from './errors.ts'
 import type { EventEnvelope } from './event.ts'
 import { parseEventId } from './record.ts'
 import { createMovingToken, orderOf, parseToken } from './token.ts'
 
-/** Of the cluster: from here on all members read places between the parts of an event. */
+/** From this cluster level on, all members understand positions between the parts of a split event. */
 export const partsLevel = 4
 
 export interface EventCursor {
   /** The token to subscribe from. */
   readonly token: string
   /**
-   * Takes the next event of the subscription. Returns the text that resumes after it, or null for an event that was seen
-   * before the cursor was written.
+   * Advances past the subscription's next event. Returns the cursor that resumes after it, or null if the event was
+   * already delivered before the stream resumed.
    */
   advance(event: EventEnvelope): string | null
 }
 
-/** A place within an entry. */
+/** A position within a log entry. */
 export interface PlaceInEntry {
   readonly index: number
-  /** Events that have passed. */
+  /** The number of events delivered. */
   readonly seen: number
-  /** Of the next event, where `upcast` makes several of it: parts that have passed. */
+  /** The number of parts delivered of the next event, if `upcast` splits it. */
   readonly parts: number
 }
 
-/** An entry of which `met` of the seen events have passed again since the stream was resumed. */
+/** A partly delivered entry. `met` counts the events that were read again since the stream resumed. */
 interface OpenEntry extends PlaceInEntry {
   readonly met: number
 }
 
-/** What follows a token: `+partition:index:seen`, and `+partition:index:seen.parts` between the parts of an event. */
+/** Formats the suffix of a cursor: `+partition:index:seen`, or `+partition:index:seen.parts` within a split event. */
 export const formatOpen = (open: ReadonlyMap<number, PlaceInEntry>): string =>
   [...open]
     .map(
@@ -41,22 +42,24 @@ export const formatOpen = (open: ReadonlyMap<number, PlaceInEntry>): string =>
     .join('')
 
 /**
- * A cursor is a token of whole entries, and `+partition:index:seen` for each entry after them of which some events have
- * passed: an entry holds the events of one command, and a stream may be cut between them. There are several when a stream
- * that was cut in one partition begins with another one, and is cut there too. A plain token is a cursor. `isPast`: the
- * events that have passed do not come again. The parts of an event count as one. Throws INVALID_ARGUMENT.
+ * A cursor is a position token for whole entries, followed by `+partition:index:seen` for each partly delivered entry.
+ * An entry holds the events of one command, and a stream can be interrupted between them. Several entries are open if a
+ * resumed stream starts with another partition and is interrupted there too. A plain token is a valid cursor.
+ *
+ * Set `isPast` if the source does not repeat delivered events. The parts of a split event count as one event. Throws
+ * INVALID_ARGUMENT.
  */
 export function createEventCursor(
   text: string,
   { isPast = false }: { readonly isPast?: boolean } = {},
 ): EventCursor {
-  const place = parsePlace(text)
-  const { token } = place
+  const cursor = parsePlace(text)
+  const { token } = cursor
   const whole = createMovingToken(parseToken(token), { isPacked: false })
   const open = new Map<number, OpenEntry>()
-  for (const [partition, entry] of place.open)
+  for (const [partition, entry] of cursor.open)
     open.set(partition, isPast ? { ...entry, met: entry.seen } : { ...entry, parts: 0, met: 0 })
-  /** Of the entry that the stream is in: the events of an entry follow each other. */
+  /** The partition of the current entry. The events of an entry are consecutive. */
   let current: number | null = null
 
   const complete = (partition: number): void => {
@@ -77,7 +80,7 @@ export function createEventCursor(
       const { part = 1 } = parseEventId(event.id) ?? {}
       if (part > 1) open.set(partition, { index, seen, met, parts: parts === 0 ? 0 : part })
       else {
-        // One that the stream began in the middle of is over, too.
+        // A split event in which the stream resumed is now complete too.
         const now = met + (parts === 0 ? 1 : 2)
         open.set(partition, { index, seen: Math.max(seen, now), met: now, parts: 0 })
         if (met < seen) return null
@@ -87,7 +90,7 @@ export function createEventCursor(
   }
 }
 
-/** What a cursor says: a token of whole entries, and of which entries after it some events have passed, by partition. */
+/** Parses a cursor into the token of whole entries and the partly delivered entries, by partition. */
 export function parsePlace(text: string): {
   readonly token: string
   readonly open: ReadonlyMap<number, PlaceInEntry>

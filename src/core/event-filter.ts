@@ -1,4 +1,4 @@
-// Which events a reader wants.
+// Filters that select the events a reader receives.
 
 import type { AnyAggregate } from './aggregate.ts'
 import type { EventOf } from './aggregate-types.ts'
@@ -7,40 +7,45 @@ import type { EventEnvelope } from './event.ts'
 import { showValue } from './format.ts'
 import { type Forgotten, forgottenEventType, type Removed, removedEventType } from './system-types.ts'
 
-/** Names that are left out let all pass. */
+/** Selects events by aggregate type and event type. An omitted list matches everything. */
 export interface EventFilter {
   readonly aggregateTypes?: readonly string[]
   readonly eventTypes?: readonly string[]
 }
 
-/** The same by definition: events of these aggregates, of these types only when they are given. The compiler then knows what comes. */
+/**
+ * Selects the events of these aggregate definitions, optionally only some types. The compiler infers the event types
+ * from it.
+ */
 export interface AggregatesFilter<
   Definition extends AnyAggregate,
   Type extends FilteredType<Definition> = EventOf<Definition>['type'],
 > {
-  /** Definitions; their `type` counts. One at least. */
+  /** At least one definition. Only its `type` is used at run time. */
   readonly aggregates: readonly Definition[]
   readonly eventTypes?: readonly Type[]
 }
 
-/** One of the two forms, and no mix of them. */
+/** A filter by names or by definitions, but not both. */
 export type EitherFilter<Definition extends AnyAggregate, Type extends FilteredType<Definition>> =
   | (EventFilter & { readonly aggregates?: undefined })
   | AggregatesFilter<Definition, Type>
 
-/** What readers get in place of an event whose data are forgotten, if their filter has its type. */
+/** Replaces an event whose data was erased. Readers receive it if their filter includes its type. */
 export interface ForgottenEvent {
   readonly type: 'glyn.Forgotten'
   readonly data: Forgotten
 }
 
-/** What readers get when the events of an aggregate before this one count no more, if their filter has its type. */
+/**
+ * A tombstone: the aggregate's earlier events no longer count. Readers receive it if their filter includes its type.
+ */
 export interface RemovedEvent {
   readonly type: 'glyn.Removed'
   readonly data: Removed
 }
 
-/** What {@link AggregatesFilter} may name. */
+/** The event types that an {@link AggregatesFilter} may list. */
 export type FilteredType<Definition extends AnyAggregate> =
   | EventOf<Definition>['type']
   | ForgottenEvent['type']
@@ -52,7 +57,10 @@ export type FilteredEvents<Definition extends AnyAggregate, Type extends string>
   { readonly type: Type }
 >
 
-/** The definition of a reader as it is stored: its filter by names. The same object where it is so already. */
+/**
+ * Converts a reader's filter by definitions into the stored form, by names. Returns the same object if there is nothing
+ * to convert.
+ */
 export function withNamedFilter<Reader extends object>(
   reader: Reader,
 ): Reader & { readonly filter?: EventFilter } {
@@ -71,31 +79,33 @@ export function withNamedFilter<Reader extends object>(
   return { ...reader, filter: { aggregateTypes: types, ...others } }
 }
 
-/** What a subscription takes, beside types: one aggregate. */
+/** A filter for subscriptions, which can also select a single aggregate. */
 export interface SubscriptionFilter extends EventFilter {
-  /** Only the aggregate with this id. The filter then names one type. */
+  /** Selects the aggregate with this id. The filter must then list exactly one aggregate type. */
   readonly aggregateId?: string
-  /** Only from this sequence on. Needs an `aggregateId`. */
+  /** Skips events before this sequence. Requires `aggregateId`. */
   readonly fromSequence?: number
 }
 
-/** By aggregate type: names that types of events had before, and those that they have now: one as a rule, several or none after a split. */
+/**
+ * For each aggregate type, maps former event types to current ones: one after a rename, and any number after a split.
+ */
 export type RenamedTypes = ReadonlyMap<string, ReadonlyMap<string, readonly string[]>>
 
-/** What `aggregateId` and `fromSequence` say, and not the types. */
+/** Checks `aggregateId` and `fromSequence`, but not the types. */
 export const isOfAggregate = (
   { aggregateId, fromSequence = 1 }: SubscriptionFilter,
   event: { readonly aggregateId: string; readonly sequence: number },
 ): boolean =>
   aggregateId === undefined || (event.aggregateId === aggregateId && event.sequence >= fromSequence)
 
-/** Whether the types of a row of history pass. */
+/** Checks the types of a stored event against the filter. */
 export const passesStored = (
   { aggregateTypes, eventTypes }: EventFilter,
   { aggregateType, type }: { readonly aggregateType: string; readonly type: string },
 ): boolean => (aggregateTypes?.includes(aggregateType) ?? true) && (eventTypes?.includes(type) ?? true)
 
-/** The same, where a type counts as what it is called now, in the event as in the filter: either may be older than that name. */
+/** Like `passesStored`, but compares current type names, because the event or the filter may predate a rename. */
 export function passesSinceRenamed(
   filter: EventFilter,
   row: { readonly aggregateType: string; readonly type: string },
@@ -110,7 +120,7 @@ export function passesSinceRenamed(
   return eventTypes?.some(type => nowOf(type).some(name => now.includes(name))) === true
 }
 
-/** Types of events that the filter knows by a former name, with those of now. */
+/** Returns the former event types that the filter lists, each with its current types. */
 export const formerNames = (
   { aggregateTypes, eventTypes = [] }: EventFilter,
   renamed: RenamedTypes,
@@ -123,7 +133,7 @@ export const formerNames = (
 
 const noNames: RenamedTypes = new Map()
 
-/** The same of an event as readers get it. */
+/** Like `passesSinceRenamed`, for an event envelope. */
 export const passesFilter = (
   filter: EventFilter,
   { aggregate, type }: Pick<EventEnvelope, 'aggregate' | 'type'>,
@@ -131,9 +141,9 @@ export const passesFilter = (
 ): boolean => passesSinceRenamed(filter, { aggregateType: aggregate.type, type }, renamed)
 
 /**
- * What to look for in a store, which knows events as they were written: everything that can pass the filter, and maybe more. An
- * event whose data were forgotten has another type than where it is stored. What says that they were, or that events are gone, comes always:
- * copies have to follow.
+ * Widens a filter for a store, which knows events only under the types they were written with. The result may match
+ * more than the filter does. An erased event is delivered under a type other than its stored one. Erasure notices and
+ * tombstones always match, because derived copies must follow them.
  */
 export function toStoredFilter<Filter extends EventFilter>(
   filter: Filter,
@@ -151,7 +161,7 @@ export function toStoredFilter<Filter extends EventFilter>(
 const isListOfNames = (value: unknown): boolean =>
   Array.isArray(value) && value.length > 0 && value.every(name => typeof name === 'string')
 
-/** What each field may be, for the program and for people. */
+/** The validator of each field, and a description of its allowed values. */
 const fields = new Map<string, readonly [isAllowed: (value: unknown) => boolean, allowed: string]>([
   ['aggregateTypes', [isListOfNames, 'a list of one name at least']],
   ['eventTypes', [isListOfNames, 'a list of one name at least']],

@@ -1,11 +1,13 @@
-// One order of the events of all partitions. It follows from the logs alone, so it is the same on every node and in every rebuild.
+// The global order of events across partitions. It is derived from the logs alone, so it is the same on every node and
+// in every rebuild.
 //
-// What is committed stays committed, whoever tells of it. So the leader of partition 1 writes there how far all partitions are, as far as it has
-// heard: a cut. An event belongs to the first cut that reaches its index. A cut reaches the other partitions through what it says, and
-// partition 1 through its own entry. The order is: cut, partition, index, and partition 1 comes last. Scalog orders its shards in this way.
+// The leader of partition 1 writes the commit indexes that it knows of all partitions to its log. Such a record is an
+// ordering barrier, called a cut as in Scalog, which orders its shards the same way. An event belongs to the first cut
+// that covers its index. A cut covers other partitions through the indexes it lists, and partition 1 through its own
+// entry. Events are ordered by cut, partition and index, with partition 1 last.
 //
-// Nothing can come late, because a cut names only what is committed. No clock is asked. A cut that repeats or falls behind others (its leader
-// had heard less) reaches nothing new, and changes nothing.
+// No event can arrive late, because a cut lists only committed entries, and commits are permanent. No clock is
+// involved. A cut from a leader with stale knowledge covers nothing new and has no effect.
 import type { AnyAggregate } from './aggregate.ts'
 import type { AggregateKey, Command } from './command.ts'
 import type { DomainEvent } from './event.ts'
@@ -13,46 +15,52 @@ import type { Positions } from './position.ts'
 import type { StoredEvent } from './record.ts'
 import { systemPrefix } from './system-types.ts'
 
-/** For whoever asks for the order where there is none. */
+/** The error message for a request for the global order on a shared store. */
 export const noOrder =
   "`order: 'cluster'` needs a local store: a shared one gives events no order between partitions; allowed here: no `order`"
 
-/** The partition whose log has the cuts. */
+/** The partition whose log holds the cuts. */
 export const cutsPartition = 1
 
-/** Through which index a partition is reached. */
+/** The last index of a partition that a cut covers. */
 export type Reach = readonly [partition: number, index: number]
 
-/** Each is read in turn, as far as it was not read yet; then partition 1, through the entry of the cut. */
+/** Readers process the unread entries of each reach in turn, and then partition 1 up to the cut's own entry. */
 export interface Cut {
-  /** Of its entry, in partition 1. */
+  /** The index of the cut's entry in partition 1. */
   readonly index: number
   readonly reaches: readonly Reach[]
 }
 
 interface CutData {
   readonly reaches: readonly Reach[]
-  /** In every {@link markEvery}th: how far the cuts before it reach, all together, but for partition 1. */
+  /** Present in every {@link markEvery}th cut: the combined reach of all earlier cuts, except in partition 1. */
   readonly before?: readonly Reach[]
 }
 
-/** Whoever comes with places that are of no order, as those of a command, finds by these where its part of the order begins. */
+/**
+ * The interval of marked cuts. They locate a position that is not from the order, such as a command's, within the
+ * order.
+ */
 export const markEvery = 50
 
 interface CutsState {
   readonly count: number
-  /** By partition. */
+  /** The highest covered index, by partition. */
   readonly reached: Readonly<Record<string, number>>
 }
 
-/** Lists of cuts. A restored or recovered cluster begins another one: the old one may name entries that are lost. */
+/**
+ * Each instance is a list of cuts. A restored or recovered cluster starts a new list, because the old one may refer to
+ * lost entries.
+ */
 export const cutsAggregate: AnyAggregate = {
   type: `${systemPrefix}cuts`,
   emptyState: { count: 0, reached: {} },
-  // A new leader of partition 1 reads what follows the last snapshot, and not the list.
+  // Snapshots spare a new leader of partition 1 from reading the whole list.
   snapshotEvery: 1000,
   handle({ count, reached }: CutsState, { data }: Command<'Cut', CutData>) {
-    // A new leader says again what others have said.
+    // A new leader may repeat what earlier leaders recorded.
     const reaches = data.reaches.filter(([partition, index]) => index > (reached[partition] ?? 0))
     const before = Object.entries(reached).map(([partition, index]): Reach => [Number(partition), index])
     return { type: 'Cut', data: (count + 1) % markEvery === 0 ? { reaches, before } : { reaches } }
@@ -63,7 +71,7 @@ export const cutsAggregate: AnyAggregate = {
   }),
 }
 
-/** Outside of the hash: it lives in partition 1. */
+/** This aggregate is not placed by hash. It always lives in partition 1. */
 export const cutsKey = (list: string): AggregateKey => ({ type: cutsAggregate.type, id: list })
 
 export const toCut = ({ index, data }: Pick<StoredEvent, 'index' | 'data'>): Cut => ({
@@ -72,8 +80,8 @@ export const toCut = ({ index, data }: Pick<StoredEvent, 'index' | 'data'>): Cut
 })
 
 /**
- * What a reader of all partitions reads of a cut, one after the other: each comes again until the reader has reached it. Positions say
- * everything about where a reader is: it is through with a cut exactly when it has passed its entry.
+ * Yields the reaches of a cut in order, repeating each until the reader has caught up with it. Positions alone describe
+ * a reader's progress: it has finished a cut exactly when it has passed the cut's entry.
  */
 export function* unreached(
   { index, reaches }: Cut,
@@ -83,17 +91,20 @@ export function* unreached(
   for (const reach of [...reaches, own]) while (positionOf(reach[0]) < reach[1]) yield reach
 }
 
-/** Of every {@link markEvery}th cut: whether a reader at these places is through with all before it. */
+/**
+ * For a marked cut (see {@link markEvery}), returns whether a reader at these positions has finished everything before
+ * it.
+ */
 export function hasPassedMark(
-  places: Positions,
+  positions: Positions,
   { index, data }: Pick<StoredEvent, 'index' | 'data'>,
 ): boolean {
   const { before = [] } = JSON.parse(data) as CutData
   const own: Reach = [cutsPartition, index]
-  return [own, ...before].every(([partition, reached]) => (places.get(partition) ?? 0) >= reached)
+  return [own, ...before].every(([partition, reached]) => (positions.get(partition) ?? 0) >= reached)
 }
 
-/** What the next cut says: partitions that are further than the last one reached. */
+/** Returns the content of the next cut: the partitions that have advanced since the last one. */
 export const newReaches = (heads: Positions, reached: Positions): readonly Reach[] =>
   [...heads]
     .filter(([partition, index]) => partition !== cutsPartition && index > (reached.get(partition) ?? 0))
@@ -103,13 +114,14 @@ export const newReaches = (heads: Positions, reached: Positions): readonly Reach
 export interface Stretch {
   readonly partition: number
   readonly throughIndex: number
-  /** Of its first event; null without any. */
+  /** The time of its first event, or null if it has none. */
   readonly timeMs: number | null
 }
 
 /**
- * The order of a history from before the first cut: by the latest time so far in each partition, because clocks of leaders differ. Times in
- * the future do not count: one wrong date would keep everything after it to the end. Stretches of one partition come in their order.
+ * Orders history that predates the first cut. It uses the running maximum of each partition's times, because the clocks
+ * of leaders differ. Future times are ignored, since one wrong date would push all later entries to the end. The
+ * stretches of each partition must be passed in log order.
  */
 export function orderByTime(stretches: readonly Stretch[], nowMs: number): readonly Reach[] {
   const latest = new Map<number, number>()

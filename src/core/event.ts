@@ -1,8 +1,8 @@
-// What happened, as a domain writes it and as readers see it.
+// Types for events, as domain code writes them and as readers receive them.
 import type { AggregateKey, Metadata } from './command.ts'
 import type { Position } from './position.ts'
 
-/** An event as a domain writes it. `version` is the version of its schema, the newest of its chain when left out. */
+/** An event in domain code. `version` is its schema version and defaults to the newest one of its upcaster chain. */
 export interface DomainEvent<Type extends string = string, Data = unknown> {
   readonly type: Type
   readonly data: Data
@@ -12,12 +12,12 @@ export interface DomainEvent<Type extends string = string, Data = unknown> {
 /** A committed event as every reader sees it, in the library, the CLI and the HTTP API. */
 export interface EventEnvelope<Event extends DomainEvent = DomainEvent> {
   /**
-   * `<aggregate type>/<aggregate id>/<sequence>`: unique within a scope, and the same in every store. Where `upcast` has made several of a
-   * stored event, those behind the first end in `#2`, `#3` …
+   * `<aggregate type>/<aggregate id>/<sequence>`, which is unique within a scope and the same in every store. If
+   * `upcast` splits a stored event, the ids of the later parts end in `#2`, `#3` and so on.
    */
   readonly id: string
   readonly aggregate: AggregateKey
-  /** Place within the aggregate: 1, 2, 3 … without gaps. */
+  /** The event's number within its aggregate, from 1 and without gaps. */
   readonly sequence: number
   readonly position: Position
   readonly type: Event['type']
@@ -25,23 +25,26 @@ export interface EventEnvelope<Event extends DomainEvent = DomainEvent> {
   readonly data: Event['data']
   readonly metadata: Metadata
   readonly commandId: string
-  /** When the leader decided, ISO 8601 in UTC. Data, never an order: positions and sequences order. */
+  /** The time of the leader's decision, as ISO 8601 in UTC. Order events by position or sequence, never by time. */
   readonly time: string
-  /** Id of the key that the data rest encrypted with; left out where they rest as they are. */
+  /** The id of the key that encrypts the stored data. It is absent if the data is not encrypted. */
   readonly key?: string
 }
 
-/** The same, one for each type of event: `switch (event.type)` tells what `event.data` is. */
+/** A union with one envelope per event type, so that `switch (event.type)` narrows `event.data`. */
 export type EnvelopeOf<Event extends DomainEvent> = Event extends DomainEvent ? EventEnvelope<Event> : never
 
-/** Some events of a stream that come together. Readers of one node get the same objects: they are not changed. */
+/** A batch of events from a stream. Readers on one node share these objects and must not mutate them. */
 export interface EventBatch<Envelope extends EventEnvelope = EventEnvelope> {
-  /** None, where a filter kept all of them out. */
+  /** Empty if the filter excluded every event. */
   readonly events: readonly Envelope[]
-  /** After each event, the place to go on from. It may be within the events of one command, which a token cannot say. */
+  /**
+   * For each event, the cursor that resumes after it. Unlike a position token, a cursor can point between the events of
+   * one command.
+   */
   readonly places: readonly string[]
-  /** The place after all up to here, also after what a filter kept out. */
+  /** The cursor after the whole batch, including filtered events. */
   readonly end: string
-  /** What `make` returns. It is made once for all readers who give this name. */
+  /** Returns the result of `make`, which is cached for all readers that pass the same name. */
   form<Form>(name: string, make: () => Form): Form
 }

@@ -1,6 +1,6 @@
-// Numbers and values in words, for people.
+// Formats numbers and values for messages.
 
-/** One unit, or two where the second matters: `35 s`, `12 min`, `3 h 5 min`, `4 d 2 h`. */
+/** Formats a duration with one or two units: `35 s`, `12 min`, `3 h 5 min`, `4 d 2 h`. */
 export function formatDuration(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1000))
   if (seconds < 120) return `${seconds} s`
@@ -12,23 +12,23 @@ export function formatDuration(ms: number): string {
   return hours % 24 === 0 ? `${days} d` : `${days} d ${hours % 24} h`
 }
 
-/** `1, 2, 5` or, of many, `1, 2, 3 and 29 more`. */
+/** Formats ids as `1, 2, 5`, or as `1, 2, 3 and 29 more` if there are many. */
 export const formatIds = (ids: readonly number[]): string =>
   ids.length <= 5 ? ids.join(', ') : `${ids.slice(0, 3).join(', ')} and ${ids.length - 3} more`
 
 export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1)
 
-/** A value that somebody gave, as an error names it: whatever it is, and no more of it than people read. */
+/** Formats any input value for an error message, truncated to a readable length. */
 export function showValue(value: unknown, charactersMax = 120): string {
   try {
     return (JSON.stringify(value) ?? String(value)).slice(0, charactersMax)
   } catch {
-    // A bigint, or an object that holds itself.
+    // The value is a bigint or has a circular reference.
     return (typeof value === 'object' ? 'an object that is no JSON' : String(value)).slice(0, charactersMax)
   }
 }
 
-/** A list of objects as a table: the answer of a query often is one. Null for anything else. */
+/** Converts a list of objects, a common query result, to a table. Returns null for anything else. */
 export function tableOf(value: unknown): {
   readonly columns: readonly string[]
   readonly rows: readonly Readonly<Record<string, unknown>>[]

@@ -1,4 +1,4 @@
-// A small, stable, non-cryptographic hash. Its values place data: they must never change.
+// A small, non-cryptographic hash. It determines where data is stored, so its values must never change.
 
 /**
  * FNV-1a over the UTF-8 bytes of `text`, finished with MurmurHash3's avalanche, as an unsigned 32-bit integer.
@@ -18,5 +18,5 @@ export function hash32(text: string): number {
 }
 
 const encoder = new TextEncoder()
-/** Most texts are short: an array for each would cost more than the hash. */
+/** Most strings are short, and allocating an array for each would cost more than hashing it. */
 const scratch = new Uint8Array(1024)

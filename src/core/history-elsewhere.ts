@@ -1,33 +1,33 @@
-// Old events may rest in the archive only. Whoever reads them from the store of this node is refused, never given less: the error names
-// what is missing, so that it can be fetched, and the read repeated.
+// Old events may be offloaded to the archive. A local read of such events fails instead of returning partial results.
+// The error lists the missing blocks, so that the caller can fetch them and retry.
 import { GlynError, isGlynError } from './errors.ts'
 
-/** Committed entries of one partition whose events this node has left to the archive. */
+/** A range of committed entries of one partition whose events this node has offloaded. */
 export interface ElsewhereBlock {
-  /** Of the block in this store. */
+  /** The block's number in this store. */
   readonly number: number
   readonly partition: number
   readonly firstIndex: number
   readonly lastIndex: number
-  /** Of the entry before the first, and of the last: they prove what comes back. */
+  /** The hashes of the entry before the block and of its last entry. They verify the fetched data. */
   readonly previousHash: Uint8Array
   readonly hash: Uint8Array
-  /** The increment of the archive that has the first of these entries; those after it may have the others. */
+  /** The archive increment that holds the first entry. Later increments may hold the rest. */
   readonly series: number
   readonly increment: number
 }
 
-/** Where nobody fetches what is missing, callers are told UNAVAILABLE. */
+/** Callers see UNAVAILABLE unless a layer above fetches the missing blocks. */
 export class HistoryElsewhere extends GlynError {
-  /** One at least; the one that was read first, and what its reader will want next. */
+  /** Never empty. The block that was read comes first, followed by those that the reader will need next. */
   readonly blocks: readonly ElsewhereBlock[]
 
   constructor(blocks: readonly ElsewhereBlock[], archive: string | undefined) {
     const [first] = blocks
-    const place = archive === undefined ? 'the archive' : `the archive ${archive}`
+    const location = archive === undefined ? 'the archive' : `the archive ${archive}`
     super(
       'UNAVAILABLE',
-      `partition ${first?.partition}: the events of the entries ${first?.firstIndex} to ${first?.lastIndex} rest in ${place} only, and a running node reads them there`,
+      `partition ${first?.partition}: the events of the entries ${first?.firstIndex} to ${first?.lastIndex} rest in ${location} only, and a running node reads them there`,
     )
     this.blocks = blocks
   }
@@ -41,7 +41,7 @@ export const isArchiveWait = (message: string | undefined): boolean =>
 export const archiveWaitAdvice =
   'it continues automatically when the archive delivers the events; check that the archive is reachable and undamaged'
 
-/** The archive has failed to give them, here or on the node that was asked. */
+/** Returns true if the archive failed to deliver events, on this node or on the node that served the request. */
 export const isArchiveFailure = (error: unknown): boolean =>
   isGlynError(error) &&
   ((error.details as { readonly archive?: unknown } | undefined)?.archive !== undefined ||

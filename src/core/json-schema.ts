@@ -1,14 +1,14 @@
-// What a Standard Schema accepts, in the words of JSON Schema: for documents, and for forms.
+// Converts a Standard Schema to JSON Schema, for documentation and forms.
 import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec'
 
-/** Undefined where the library of the schema cannot tell: Standard Schema leaves it to each of them. */
+/** Returns undefined if the schema's library does not support the conversion, which is optional in Standard Schema. */
 export function toJsonSchema(schema: StandardSchemaV1): object | undefined {
   const { jsonSchema } = schema['~standard'] as Partial<StandardJSONSchemaV1.Props>
   if (jsonSchema === undefined) return undefined
   try {
     const { $schema: _, ...made } = jsonSchema.input({
       target: 'draft-2020-12',
-      // Of zod: a part that JSON Schema has no words for may be anything.
+      // This zod option lets a part that JSON Schema cannot express accept anything.
       libraryOptions: { unrepresentable: 'any' },
     })
     return made

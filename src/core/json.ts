@@ -1,22 +1,22 @@
-// What JSON can say, and what it would say otherwise. `JSON.stringify` makes null of NaN and {} of a Set, `JSON.parse` rounds
-// 9007199254740993: what rests for ever would not be what was meant, and nobody would be told.
+// JSON conversion without silent data loss. `JSON.stringify` turns NaN into null and a Set into {}, and `JSON.parse`
+// rounds 9007199254740993. Without these checks, wrong data would be stored permanently.
 
 const encoder = /* @__PURE__ */ new TextEncoder()
 const decoder = /* @__PURE__ */ new TextDecoder()
 
-/** JSON in UTF-8, as it goes to other nodes and threads. The bytes have a buffer of their own. */
+/** Encodes a value as UTF-8 JSON for other nodes and threads. The result has its own buffer. */
 export const encodeJson = (value: unknown): Uint8Array<ArrayBuffer> => encoder.encode(JSON.stringify(value))
 export const decodeJson = <T = unknown>(bytes: Uint8Array): T => JSON.parse(decoder.decode(bytes)) as T
 
-/** Something that JSON, or JavaScript reading it, would change. The message names it: `data.tags is a Set; allowed: JSON`. */
+/** Thrown for a value that a JSON round trip would change, for example `data.tags is a Set; allowed: JSON`. */
 export class NotJson extends Error {
   override readonly name = 'NotJson'
 }
 
 /**
- * The value as `JSON.parse(JSON.stringify(value))` gives it, in the time of a copy. Properties that are undefined are left
- * out, and an object with `toJSON` becomes its result. Throws {@link NotJson} for what would be lost: NaN, Infinity, bigints,
- * symbols, functions, and objects that keep what they hold to themselves, as Map, Set, Error, RegExp and Promise do.
+ * Returns the result of `JSON.parse(JSON.stringify(value))` at the cost of a copy. Undefined properties are omitted,
+ * and `toJSON` is honoured. Throws {@link NotJson} for values that would be lost: NaN, Infinity, bigints, symbols,
+ * functions, and objects with internal state such as Map, Set, Error, RegExp and Promise.
  */
 export function toJson(value: unknown, name: string): unknown {
   try {
@@ -27,10 +27,12 @@ export function toJson(value: unknown, name: string): unknown {
   }
 }
 
-/** The place of a part is written out for a complaint only. Of the whole value, the key is null. */
+/**
+ * Keys are passed separately, so that the path of a primitive is built only for an error. The root has the key null.
+ */
 type Key = string | number | null
 
-function convert(value: unknown, holder: string, key: Key): unknown {
+function convert(value: unknown, parentPath: string, key: Key): unknown {
   switch (typeof value) {
     case 'string':
     case 'boolean':
@@ -38,42 +40,42 @@ function convert(value: unknown, holder: string, key: Key): unknown {
       return value
     case 'number':
       // JSON has no -0.
-      return Number.isFinite(value) ? value + 0 : refuse(pathOf(holder, key), String(value))
+      return Number.isFinite(value) ? value + 0 : refuse(pathOf(parentPath, key), String(value))
     case 'object':
       if (value === null) return null
       return typeof (value as { readonly toJSON?: unknown }).toJSON === 'function'
-        ? convertResult(value as { toJSON(key: string): unknown }, holder, key)
-        : convertObject(value, pathOf(holder, key))
+        ? convertResult(value as { toJSON(key: string): unknown }, parentPath, key)
+        : convertObject(value, pathOf(parentPath, key))
     default:
-      return refuse(pathOf(holder, key), `a ${typeof value}`)
+      return refuse(pathOf(parentPath, key), `a ${typeof value}`)
   }
 }
 
-/** `toJSON` is not asked again for what it returned. */
-function convertResult(value: { toJSON(key: string): unknown }, holder: string, key: Key): unknown {
+/** As in `JSON.stringify`, `toJSON` is not called again on its own result. */
+function convertResult(value: { toJSON(key: string): unknown }, parentPath: string, key: Key): unknown {
   const result = value.toJSON(String(key ?? ''))
-  if (result === null && tagOf(value) === 'Date') return refuse(pathOf(holder, key), 'an invalid Date')
+  if (result === null && tagOf(value) === 'Date') return refuse(pathOf(parentPath, key), 'an invalid Date')
   return typeof result === 'object' && result !== null
-    ? convertObject(result, pathOf(holder, key))
-    : convert(result, holder, key)
+    ? convertObject(result, pathOf(parentPath, key))
+    : convert(result, parentPath, key)
 }
 
 function convertObject(value: object, path: string): unknown {
   if (Array.isArray(value))
-    // An element cannot be left out.
-    return Array.from(value, (part: unknown, place) => convert(part, path, place) ?? null)
+    // An array element cannot be omitted, so undefined becomes null.
+    return Array.from(value, (part: unknown, index) => convert(part, path, index) ?? null)
   const isPlain = Object.getPrototypeOf(value) === Object.prototype
   if (!isPlain) {
     if (isRaw(value)) return fromJson(value.rawJSON, path)
     const tag = tagOf(value)
     if (tag === 'Number' || tag === 'String' || tag === 'Boolean') return convert(value.valueOf(), path, null)
-    if (isClosed(value, tag)) return refuse(path, `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}`)
+    if (hasInternalState(value, tag)) return refuse(path, `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}`)
   }
   const parts = value as Readonly<Record<string, unknown>>
   const converted: Record<string, unknown> = {}
   for (const key of Object.keys(parts)) {
     const part = parts[key]
-    // A method of its own that an instance of a class has is none of its data.
+    // An own method of a class instance is not data.
     const isMethod = typeof part === 'function' && (!isPlain || key === 'toJSON')
     const result = isMethod ? undefined : convert(part, path, key)
     if (result === undefined) continue
@@ -86,15 +88,15 @@ function convertObject(value: object, path: string): unknown {
 
 const property = { enumerable: true, writable: true, configurable: true }
 
-/** `Set` of a Set; `Object` of plain objects and of most instances of classes. */
+/** Returns `Set` for a Set, and `Object` for plain objects and most class instances. */
 const tagOf = (value: object): string => Object.prototype.toString.call(value).slice(8, -1)
 
-/** What it holds is not in its properties, or not only there. */
-const isClosed = (value: object, tag: string): boolean =>
+/** Returns true if the object holds data outside its properties. */
+const hasInternalState = (value: object, tag: string): boolean =>
   /^(Error|Map|Set|RegExp|Promise|[A-Z]\w+Array)$/.test(tag) ||
   (tag !== 'Object' && Object.keys(value).length === 0)
 
-/** Digits that a program gave with `JSON.rawJSON`. */
+/** Detects values created with `JSON.rawJSON`. */
 const isRaw = (value: object): value is { readonly rawJSON: string } =>
   (JSON as unknown as { isRawJSON(value: unknown): boolean }).isRawJSON(value)
 
@@ -102,16 +104,16 @@ const refuse = (path: string, found: string): never => {
   throw new NotJson(`${path} is ${found}; allowed: JSON`)
 }
 
-const pathOf = (holder: string, key: Key): string => {
-  if (key === null) return holder
-  if (typeof key === 'number') return `${holder}[${key}]`
-  if (!/^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(key)) return `${holder}[${JSON.stringify(key)}]`
-  return holder === '' ? key : `${holder}.${key}`
+const pathOf = (parentPath: string, key: Key): string => {
+  if (key === null) return parentPath
+  if (typeof key === 'number') return `${parentPath}[${key}]`
+  if (!/^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(key)) return `${parentPath}[${JSON.stringify(key)}]`
+  return parentPath === '' ? key : `${parentPath}.${key}`
 }
 
 /**
- * `JSON.parse` for what comes in: it changes no number. `where` begins a complaint. Throws SyntaxError, and {@link NotJson} for
- * a whole number beyond 2^53 that JavaScript would round.
+ * Parses input without changing any number. `where` is the prefix of error messages. Throws SyntaxError, or
+ * {@link NotJson} for an integer beyond 2^53 that JavaScript would round.
  */
 export function fromJson(text: string, where: string): unknown {
   if (!mayBeRounded(text)) return JSON.parse(text) as unknown
@@ -120,15 +122,15 @@ export function fromJson(text: string, where: string): unknown {
   return value
 }
 
-/** `JSON.parse` for what is written again, and not looked at: there, `JSON.stringify` gives back every digit. */
+/** Parses JSON that will only be serialized again. `JSON.stringify` of the result preserves every digit. */
 export const fromJsonToWrite = (text: string): unknown =>
   mayBeRounded(text)
     ? parseWith(text, source => (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(source))
     : (JSON.parse(text) as unknown)
 
 /**
- * `JSON.parse` for what rests already and is never refused: code sees numbers, as JavaScript rounds them, and `JSON.stringify`
- * of the whole object or list gives back every digit.
+ * Parses stored JSON, which must never be refused. Code sees rounded numbers, but `JSON.stringify` of the whole object
+ * or array preserves every digit.
  */
 export function fromStoredJson(text: string): unknown {
   const value = JSON.parse(text) as unknown
@@ -139,11 +141,11 @@ export function fromStoredJson(text: string): unknown {
   return value
 }
 
-/** A copy of what {@link fromStoredJson} returned, which shares nothing with it. */
+/** Returns a deep copy of a result of {@link fromStoredJson}. */
 export function copyJson(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return withDigitsOf(value, value.map(copyJson))
-  // A spread also copies a key __proto__ as what it is.
+  // A spread copies a `__proto__` key as an ordinary property.
   const copy = { ...value } as Record<string, unknown>
   for (const key of Object.keys(copy)) {
     const part = copy[key]
@@ -152,7 +154,7 @@ export function copyJson(value: unknown): unknown {
   return withDigitsOf(value, copy)
 }
 
-/** What writes the digits that JavaScript rounds is no part of the data. */
+/** Copies the hidden `toJSON` that preserves large numbers. It is not part of the data. */
 function withDigitsOf(value: object, copy: object): object {
   const exact = Object.getOwnPropertyDescriptor(value, 'toJSON')
   return exact === undefined || exact.enumerable === true
@@ -160,7 +162,7 @@ function withDigitsOf(value: object, copy: object): object {
     : Object.defineProperty(copy, 'toJSON', exact)
 }
 
-/** The same for an event in its envelope, whose data are also taken by themselves. */
+/** Like {@link fromStoredJson} for an event envelope, whose `data` may also be serialized separately. */
 export function parseEnvelope<Envelope extends { readonly data?: unknown }>(text: string): Envelope {
   const event = JSON.parse(text) as Envelope
   if (!mayBeRounded(text)) return event
@@ -168,7 +170,7 @@ export function parseEnvelope<Envelope extends { readonly data?: unknown }>(text
   return data === undefined ? event : { ...event, data: fromStoredJson(JSON.stringify(data)) }
 }
 
-/** Cheap: true for every text with a number that JavaScript rounds, and for a few others. */
+/** A fast check that is true for all JSON with a number that JavaScript rounds. It has a few false positives. */
 export const mayBeRounded = (text: string): boolean => /(?:^|[[:,\s])-?(?:\d{16}|\d[\d.]*[eE])/.test(text)
 
 class Rounded {
@@ -186,13 +188,13 @@ function parseWith(text: string, replace: (source: string) => unknown): unknown 
   return JSON.parse(text, revive) as unknown
 }
 
-/** Fractions are rounded everywhere, and everybody knows. */
+/** Only integers count, because the rounding of fractions is expected. */
 const isRounded = (value: number, source: string): boolean =>
   !Number.isSafeInteger(value) &&
   (Number.isInteger(value) || !Number.isFinite(value)) &&
   digitsOf(source) !== digitsOf(String(value))
 
-/** Those that count: of -1200, 1.2e3 and 1200.0 they are 12. */
+/** Returns the significant digits: 12 for -1200, 1.2e3 and 1200.0. */
 const digitsOf = (number: string): string =>
   number
     .replace(/[eE].*$/, '')

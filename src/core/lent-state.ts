@@ -1,23 +1,27 @@
-// A large state in the hands of code that may change it. To copy it for each command would take longer than all else. So the code sees its
-// large objects through proxies, and what it changes is kept beside them: states before and after share the rest.
+// Copy-on-write access to a large state for code that may mutate it. Copying the state for each command would dominate
+// the cost. The code therefore sees large objects through proxies, which record changes in an overlay. The old and new
+// states share everything else.
 import { type Change, ChangedObject, withChanges } from './changed-object.ts'
 import { copySmall, copyState, isPlain, noteSize, type Parts, type Size, sizeOf } from './own-state.ts'
 
-/** With more of them, or more than this share of its values, an object is written anew. */
+/** An overlay is merged into a new object when it exceeds this many changes, or this share of the object's values. */
 const changesMax = 1024
 const changesShareMax = 1 / 8
-/** Places in states that code goes through as a whole. */
-const habitsMax = 1000
+/** The limit on remembered paths of objects that the code enumerates. */
+const enumeratedPathsMax = 1000
 
 interface Use {
   readonly name: string
-  /** Where code goes through all of an object a copy is faster than a proxy. */
-  readonly habits: Set<string>
-  /** What the code returns is the next state. Otherwise it shares nothing with this one. */
+  /** The paths of objects that the code enumerates. For these, a copy is faster than a proxy. */
+  readonly enumeratedPaths: Set<string>
+  /** True if the code's result is the next state. Otherwise, the result shares nothing with the state. */
   readonly isKept: boolean
 }
 
-/** Calls the code with a state that it may change. It is called again, with a copy, when it wants what a proxy cannot do, and when it throws. */
+/**
+ * Calls the code with a state that it may mutate. If the code throws or does something that a proxy cannot support, it
+ * is called again with a full copy.
+ */
 export function lend(state: unknown, code: (state: unknown) => unknown, use: Use): unknown {
   const small = copySmall(state)
   if (small !== undefined) return code(small.copy)
@@ -26,55 +30,56 @@ export function lend(state: unknown, code: (state: unknown) => unknown, use: Use
     const result = loan.takeBack(code(loan.give(state, use.name)))
     if (!loan.isRefused) return result
   } catch {
-    // If that was not for a proxy, it is thrown again.
+    // If a proxy did not cause the error, the second call throws it again.
   }
   return code(copyState(state, true))
 }
 
 class Loan {
-  /** The code wanted something that a proxy cannot do, and may not have noticed. */
+  /** True if the code attempted an operation that a proxy cannot support, possibly without noticing. */
   isRefused = false
   readonly #use: Use
   readonly #lent = new Map<unknown, LentObject>()
-  /** Of its parts: while nothing else is lent than the state as a whole, that can be in none of them. */
+  /** The copied parts of the state. While only the root is proxied, they cannot contain a proxy. */
   readonly #copies = new Set<unknown>()
 
   constructor(use: Use) {
     this.#use = use
   }
 
-  give(value: unknown, place: string): unknown {
+  give(value: unknown, path: string): unknown {
     const small = copySmall(value)
     const object = value as object
-    // Lists are copied fast, and searched slowly through a proxy.
-    const isCopied = !(object instanceof ChangedObject || isPlain(object)) || this.#use.habits.has(place)
+    // Arrays are fast to copy and slow to search through a proxy.
+    const isCopied =
+      !(object instanceof ChangedObject || isPlain(object)) || this.#use.enumeratedPaths.has(path)
     if (small !== undefined || isCopied) {
       const copy = small === undefined ? copyState(value, true) : small.copy
       this.#copies.add(copy)
       return copy
     }
-    const lent = new LentObject(object, place, this)
+    const lent = new LentObject(object, path, this)
     this.#lent.set(lent.proxy, lent)
     return lent.proxy
   }
 
-  goesThrough(place: string): void {
-    if (this.#use.habits.size >= habitsMax) this.#use.habits.clear()
-    this.#use.habits.add(place)
+  noteEnumeration(path: string): void {
+    if (this.#use.enumeratedPaths.size >= enumeratedPathsMax) this.#use.enumeratedPaths.clear()
+    this.#use.enumeratedPaths.add(path)
   }
 
-  /** What the code has made: wherever it has put something that was lent stands what that has become. */
+  /** Replaces every proxy in the code's result with the value that the proxy now represents. */
   takeBack(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value
     const lent = this.#lent.get(value)
     if (lent !== undefined) return this.#use.isKept ? lent.end() : copyState(value, true)
     if (this.#copies.has(value) && this.#lent.size === 1) return value
     if (Array.isArray(value)) {
-      for (let place = 0; place < value.length; place += 1) {
-        const part: unknown = value[place]
+      for (let index = 0; index < value.length; index += 1) {
+        const part: unknown = value[index]
         if (typeof part !== 'object' || part === null) continue
         const own = this.takeBack(part)
-        if (own !== part) value[place] = own
+        if (own !== part) value[index] = own
       }
       return value
     }
@@ -99,25 +104,25 @@ class Loan {
   }
 }
 
-/** One object in the hands of the code. */
+/** The proxy and the recorded changes of one object. */
 class LentObject {
   readonly proxy: object
   readonly #source: Parts | ChangedObject
-  readonly #place: string
+  readonly #path: string
   readonly #loan: Loan
   readonly #base: Parts
   readonly #size: Size
   readonly #before: ReadonlyMap<string, Change>
-  /** What the code has written. */
+  /** The properties that the code has written or deleted. */
   readonly #written = new Map<string, Change>()
-  /** Parts that the code was given, and may have changed. */
-  readonly #given = new Map<string, unknown>()
+  /** The child objects that the code has read and may have mutated. */
+  readonly #children = new Map<string, unknown>()
   readonly #handler: ProxyHandler<object>
   #whole: Parts | undefined
 
-  constructor(source: Parts | ChangedObject, place: string, loan: Loan) {
+  constructor(source: Parts | ChangedObject, path: string, loan: Loan) {
     this.#source = source
-    this.#place = place
+    this.#path = path
     this.#loan = loan
     const isWhole = !(source instanceof ChangedObject) || source.isWhole
     this.#base = source instanceof ChangedObject ? (isWhole ? source.whole() : source.base) : source
@@ -136,25 +141,25 @@ class LentObject {
       setPrototypeOf: refuse,
       preventExtensions: refuse,
     }
-    // A proxy has to say of a frozen object what that is. While an object is as it was, nothing is faster than to ask it.
-    const canBeAsked = Object.isExtensible(this.#base)
-    if (!canBeAsked || !isWhole || this.#size.hasParts) this.#answer()
-    const target = canBeAsked ? this.#base : (Object.create(Object.getPrototypeOf(this.#base)) as object)
+    // A proxy must report a frozen target truthfully. An unchanged object is fastest as its own target, without traps.
+    const canBeTarget = Object.isExtensible(this.#base)
+    if (!canBeTarget || !isWhole || this.#size.hasParts) this.#installTraps()
+    const target = canBeTarget ? this.#base : (Object.create(Object.getPrototypeOf(this.#base)) as object)
     this.proxy = new Proxy(target, this.#handler)
   }
 
-  /** As the code leaves it. */
+  /** Returns the object with the code's changes. */
   end(): unknown {
     for (const [key, change] of this.#written)
       if (change !== 'deleted')
         this.#written.set(key, { ...change, value: this.#loan.takeBack(change.value) })
-    for (const [key, given] of this.#given) {
-      const value = this.#loan.takeBack(given)
+    for (const [key, child] of this.#children) {
+      const value = this.#loan.takeBack(child)
       const before = this.#find(key)
       if (before !== undefined && before !== 'deleted' && before.value !== value)
         this.#written.set(key, { value, isLast: before.isLast })
     }
-    this.#given.clear()
+    this.#children.clear()
     if (this.#written.size === 0) return this.#source
     const changes = this.#changes()
     const { isLarge, count } = this.#size
@@ -190,11 +195,11 @@ class LentObject {
       return (Object.getPrototypeOf(this.#base) as Parts | null)?.[key as string]
     const { value } = found
     if (typeof value !== 'object' || value === null || this.#written.has(key)) return value
-    const known = this.#given.get(key)
+    const known = this.#children.get(key)
     if (known !== undefined) return known
-    const given = this.#loan.give(value, `${this.#place}/${this.#size.isLarge ? '*' : key}`)
-    this.#given.set(key, given)
-    return given
+    const child = this.#loan.give(value, `${this.#path}/${this.#size.isLarge ? '*' : key}`)
+    this.#children.set(key, child)
+    return child
   }
 
   #write(key: string, value: unknown): boolean {
@@ -212,20 +217,20 @@ class LentObject {
 
   #change(key: string, change: Change): void {
     this.#written.set(key, change)
-    this.#given.delete(key)
+    this.#children.delete(key)
     this.#whole = undefined
-    if (this.#handler.has === undefined) this.#answer()
+    if (this.#handler.has === undefined) this.#installTraps()
   }
 
   #keys(): (string | symbol)[] {
-    if (this.#size.isLarge) this.#loan.goesThrough(this.#place)
+    if (this.#size.isLarge) this.#loan.noteEnumeration(this.#path)
     if (this.#written.size > 0) this.#whole ??= withChanges(this.#base, this.#changes())
     else if (this.#source instanceof ChangedObject) this.#whole = this.#source.whole()
     return Reflect.ownKeys(this.#whole ?? this.#base)
   }
 
-  /** From now on it says by itself what it has. */
-  #answer(): void {
+  /** Installs the traps that report properties from the overlay instead of the target. */
+  #installTraps(): void {
     this.#handler.has = (target, key) =>
       isKey(key) && this.#has(key) ? true : key in (Object.getPrototypeOf(target) ?? {})
     this.#handler.getOwnPropertyDescriptor = (_, key) =>
@@ -240,5 +245,5 @@ const noChanges: ReadonlyMap<string, Change> = new Map()
 const isLast = (change: Change | undefined): boolean =>
   change !== undefined && change !== 'deleted' && change.isLast
 
-/** With any other, an assignment does something else than to write it. */
+/** Excludes symbols and `__proto__`, whose assignment is not a plain write of data. */
 const isKey = (key: string | symbol): key is string => typeof key === 'string' && key !== '__proto__'

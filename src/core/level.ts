@@ -1,23 +1,29 @@
-// The level of a cluster says what every member can read. Releases mix while a cluster is upgraded, and one may be stepped back:
-// until all members understand more, nothing is written that the oldest release among them cannot read. The controller's log
-// holds the level; it only rises (see `cluster/raise-level.ts`). As the cluster version of etcd and CockroachDB.
+// The cluster level is the newest format that every member can read, like the cluster version in etcd and CockroachDB.
+// Releases mix during an upgrade, and a member may be downgraded, so nothing is written that the oldest release cannot
+// read. The controller's log holds the level, which only increases (see `cluster/raise-level.ts`).
 import { GlynError } from './errors.ts'
 
-/** What the first release, 0.1.0, reads. It knows of no levels: whoever says nothing understands this one. */
+/** The level of release 0.1.0, which predates levels. A member that reports no level has this one. */
 export const firstLevel = 1
 
 /** Members that understand this level record whether they offload old events, and place replicas accordingly (`cluster/full-copy.ts`). */
 export const levelForFullCopies = 5
 
-/** Of whatever may have been said or written by the first release. */
+/** Returns the level of a message or record that may come from the first release. */
 export const levelOf = ({ level }: { readonly level?: number }): number => level ?? firstLevel
 
 export interface ReleaseLevels {
   /** The highest level that the release understands. */
   readonly understood: number
-  /** The highest one that anything needs which it writes. The cluster is raised no further: that would shut out older releases for nothing. */
+  /**
+   * The highest level that the release needs for writing. Raising the cluster further would needlessly lock out older
+   * releases.
+   */
   readonly needed: number
-  /** Members can go back for this long after the last one was upgraded: a fault of a new release shows in its first hour. */
+  /**
+   * How long members can still be downgraded after the last one was upgraded. Faults of a new release tend to show in
+   * the first hour.
+   */
   readonly wayBackMs: number
 }
 
@@ -27,7 +33,7 @@ export interface ReleaseLevels {
  */
 export const thisRelease: ReleaseLevels = { understood: 5, needed: 4, wayBackMs: 3_600_000 }
 
-/** For whoever is shut out because its release is older than what was written. */
+/** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,
   { level, understood }: { readonly level: number; readonly understood: number },

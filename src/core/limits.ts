@@ -1,4 +1,4 @@
-// The bounds of the data model. Bounds of a mechanism live beside the mechanism.
+// The limits of the data model. Other limits are defined next to the mechanism that they bound.
 
 export const limits = {
   /** UTF-8 bytes of an aggregate type, an aggregate id, a command type, an event type, a command id. */
@@ -9,9 +9,9 @@ export const limits = {
   entryBytesMax: 2 * 1024 * 1024,
   /** Events that one command may yield. */
   eventsPerCommandMax: 1000,
-  /** Other aggregates of its group that one command may look at or change. */
+  /** The number of other aggregates in its group that one command may read or change. */
   aggregatesPerCommandMax: 100,
-  /** UTF-8 bytes of the JSON of one message to queries: signed gossip is for small things. */
+  /** UTF-8 bytes of the JSON of one message to queries. Signed gossip is meant for small payloads. */
   messageBytesMax: 64 * 1024,
   metadataEntriesMax: 64,
   partitionsMax: 1024,

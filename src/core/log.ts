@@ -1,17 +1,17 @@
-// The port for logging: what pino offers, and all that the cluster code may know of it.
+// The logging port: the subset of pino that cluster code may use.
 
-/** What a line of the log is about, by name. JSON, errors under `err` or `error`. */
+/** The structured fields of a log line, as JSON. Errors go under `err` or `error`. */
 export type LogFields = Readonly<Record<string, unknown>>
 
-/** Where a node writes its log: pino fits, and so does anything with these four. */
+/** The logger of a node. Pino fits, as does any object with these four methods. */
 export interface Log {
-  /** For whoever looks for a mistake. */
+  /** Logs details for troubleshooting. */
   debug(fields: LogFields, message: string): void
-  /** A change that matters. */
+  /** Logs a significant change. */
   info(fields: LogFields, message: string): void
-  /** Something is not as it should be, and the node goes on. */
+  /** Logs a problem that the node can tolerate. */
   warn(fields: LogFields, message: string): void
-  /** Something failed. */
+  /** Logs a failure. */
   error(fields: LogFields, message: string): void
 }
 

@@ -1,4 +1,4 @@
-// What may name a thing that is stored: aggregate types and ids, command ids.
+// Validates stored names: aggregate types, aggregate ids and command ids.
 
 import type { AggregateKey } from './command.ts'
 import { GlynError } from './errors.ts'
@@ -12,8 +12,8 @@ export function checkAggregateKey(aggregate: AggregateKey): void {
 }
 
 /**
- * Throws INVALID_ARGUMENT unless `value` is a text of 1 to `limits.nameBytesMax` bytes without control characters, and one
- * that comes back from UTF-8 as it was: two names that are stored as one would claim the same events.
+ * Throws INVALID_ARGUMENT unless `value` is a string of 1 to `limits.nameBytesMax` bytes that has no control characters
+ * and survives a UTF-8 round trip. Otherwise, two names could be stored as one and share their events.
  */
 export function checkName(field: string, value: unknown): asserts value is string {
   const isFine =
@@ -32,5 +32,5 @@ export function checkName(field: string, value: unknown): asserts value is strin
   )
 }
 
-/** A decoder may drop the mark at the beginning; elsewhere it is invisible, and of no use either. */
+/** A decoder may drop a leading byte order mark. In other positions, the mark is invisible and useless. */
 const unstorable = /[\p{Cc}\p{Cs}\uFEFF]/u

@@ -1,28 +1,28 @@
-// How a command ended: a value, whether the domain said yes or no.
+// The outcome of a command. Acceptance and rejection are both returned as values.
 import type { AggregateKey } from './command.ts'
 import type { DomainEvent, EnvelopeOf } from './event.ts'
 import type { Position } from './position.ts'
 
-/** The events are durable. */
+/** The outcome of an accepted command. Its events are durable. */
 export interface Accepted<Event extends DomainEvent = DomainEvent> {
   readonly type: 'accepted'
   readonly commandId: string
   readonly aggregate: AggregateKey
-  /** Empty for a command that had nothing to say. */
+  /** Empty if the command produced no events. */
   readonly events: readonly EnvelopeOf<Event>[]
   /** The sequence of the aggregate after this command. */
   readonly sequence: number
-  /** Where the events rest. For a command without events: how far the aggregate's partition was. */
+  /** The position of the events, or the current position of the partition if there are none. */
   readonly position: Position
-  /** Waited for with `--after`: read-your-writes on any node. */
+  /** A position token. Pass it as `--after` to read your writes on any node. */
   readonly token: string
-  /** Replicas known to hold the events on their fsynced disks when the answer was given. */
+  /** The number of replicas known to have fsynced the events at the time of the reply. */
   readonly replicas: number
-  /** True when this id had been decided before: these are the first outcome's events. */
+  /** True if this command id was already decided. The events are then those of the first outcome. */
   readonly replayed: boolean
 }
 
-/** The domain said no. Nothing was stored. */
+/** The outcome of a command that domain code rejected. No events were stored. */
 export interface Rejected<Code extends string = string> {
   readonly type: 'rejected'
   readonly commandId: string
@@ -31,15 +31,18 @@ export interface Rejected<Code extends string = string> {
   readonly details?: unknown
 }
 
-/** As processes get it: what made the aggregate say no was committed before this place. */
+/** A rejection as process managers receive it. The events that caused it were committed before `position`. */
 export interface RejectedAt extends Rejected {
   readonly position: Position
 }
 
-/** How a command ended. */
+/** The result of a command: accepted or rejected. */
 export type Outcome<Event extends DomainEvent = DomainEvent, Code extends string = string> =
   | Accepted<Event>
   | Rejected<Code>
 
-/** Instead of the message of a rejection or an error, where the aggregate has a `subject`, and no key to keep it under. */
+/**
+ * Replaces the message of a rejection or error if the aggregate has a `subject` but no key is available to encrypt the
+ * message.
+ */
 export const reasonNotKept = 'the reason is not kept, because it may speak of people'

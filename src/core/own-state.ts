@@ -1,65 +1,65 @@
-// The state of an aggregate is what its events say, whatever its code does with it. People write `state.items.push(…);
-// return state`, and a state is shared: by the decision before that is not committed yet, by readers, and `emptyState` by all
-// aggregates of a type. So the code of an aggregate is only given what is its own to change: a copy, or what stands for one.
+// Copies states, so that only events determine an aggregate's state. Users write `state.items.push(…); return state`,
+// but a state is shared with uncommitted decisions and with readers, and `emptyState` is shared by all aggregates of a
+// type. Aggregate code therefore only receives a copy or a proxy.
 import { ChangedObject } from './changed-object.ts'
 
 export type Parts = Readonly<Record<string, unknown>>
 
-/** Values that are copied for one event of a replay. */
+/** The number of values that are copied per event during a replay. */
 const replayedMax = 256
 /** A state with more values is large. */
 const smallMax = 512
 
-/** What is left of them; a copy for a decision has no bound. */
-let left = Number.POSITIVE_INFINITY
-/** Only what is copied whole is wanted. */
+/** The number of values that the current copy may still include. A copy for a decision is unlimited. */
+let budget = Number.POSITIVE_INFINITY
+/** True if a partial copy is useless to the caller. */
 let isWholeWanted = false
-/** Something was not copied. */
-let isCut = false
+/** True if the current copy is partial. */
+let isPartial = false
 
-/** Copies of objects with more values than `replayedMax`. To count them again each time would take as long as to copy them. */
+/** Copies with more than `replayedMax` values. Counting them each time would cost as much as copying them. */
 const ownLarge = new WeakSet<object>()
-/** Of objects with more values than `smallMax`. */
+/** The cached sizes of objects with more than `smallMax` values. */
 const sizes = new WeakMap<object, Size>()
 
 export interface Size {
   readonly count: number
   readonly isLarge: boolean
-  /** Some of its values are objects. */
+  /** True if some values are objects. */
   readonly hasParts: boolean
 }
 
 /**
- * An equal state that shares nothing with the given one, but for instances of classes: a state is JSON, and only their own
- * code could copy them. Where nobody else has the given state, as in a replay, parts that are too large to be copied for each
- * event stay: all that matters there is what the code took into it from outside, with `return emptyState` or `{ ...fresh }`.
+ * Returns a deep copy. Class instances are not copied, because a state is JSON and only their own code could copy them.
+ * If the state is not shared, as in a replay, parts that are too large to copy per event are kept. In that case the
+ * copy only has to protect objects that the code brought in, as with `return emptyState` or `{ ...fresh }`.
  */
 export function copyState(state: unknown, isShared: boolean): unknown {
-  left = isShared ? Number.POSITIVE_INFINITY : replayedMax
+  budget = isShared ? Number.POSITIVE_INFINITY : replayedMax
   isWholeWanted = false
   return copyToTheEnd(state)
 }
 
-/** The same copy as for a state that is shared. Undefined for a large state. */
+/** Returns a full copy of a small state, or undefined for a large one. */
 export function copySmall(state: unknown): { readonly copy: unknown } | undefined {
-  left = smallMax
+  budget = smallMax
   isWholeWanted = true
-  isCut = false
+  isPartial = false
   const copied = copyToTheEnd(state)
-  return isCut ? undefined : { copy: copied }
+  return isPartial ? undefined : { copy: copied }
 }
 
 function copyToTheEnd(state: unknown): unknown {
   try {
     return copy(state)
   } catch (error) {
-    // It holds itself: no JSON, and no copy has an end.
+    // The state has a circular reference, so it is not JSON and cannot be copied.
     if (error instanceof RangeError) return state
     throw error
   }
 }
 
-/** Not an instance of a class. */
+/** Returns false for class instances. */
 export function isPlain(value: object): value is Parts {
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype === Object.prototype || prototype === null
@@ -77,7 +77,7 @@ export function sizeOf(parts: Parts): Size {
   return noteSize(parts, count, hasParts)
 }
 
-/** Whoever has counted them anyway saves the next one from doing so. */
+/** Caches the size of a large object for which the caller has already counted the values. */
 export function noteSize(parts: Parts, count: number, hasParts: boolean): Size {
   const size = { count, isLarge: count > smallMax, hasParts }
   if (size.isLarge) sizes.set(parts, size)
@@ -88,13 +88,13 @@ function copy(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return copyList(value)
   if (!isPlain(value)) return copyOther(value)
-  if (left !== Number.POSITIVE_INFINITY && (left <= 0 || isKnownLarge(value))) return cut(value)
+  if (budget !== Number.POSITIVE_INFINITY && (budget <= 0 || isKnownLarge(value))) return skip(value)
   const own = Object.getPrototypeOf(value) === null ? Object.assign(Object.create(null), value) : { ...value }
   copyParts(own, value)
   return own
 }
 
-/** `own` is another object than `value`, and still has the same parts. */
+/** Deepens `own`, which is a shallow copy of `value`. */
 function copyParts(own: Record<string, unknown>, value: Parts): void {
   let count = 0
   let hasParts = false
@@ -105,43 +105,43 @@ function copyParts(own: Record<string, unknown>, value: Parts): void {
     hasParts = true
     own[key] = copy(part)
   }
-  left -= count
-  if (left < 0) isCut = true
-  // Not the one that was copied: it may be a constant of the code, which others take over, too.
+  budget -= count
+  if (budget < 0) isPartial = true
+  // Only the copy is marked. The original may be a constant that other aggregates use too.
   if (count > replayedMax) ownLarge.add(own)
   noteSize(value, count, hasParts)
 }
 
 const isKnownLarge = (value: object): boolean => (isWholeWanted ? sizes.has(value) : ownLarge.has(value))
 
-function cut<Value>(value: Value): Value {
-  isCut = true
-  left = isWholeWanted ? 0 : left
+function skip<Value>(value: Value): Value {
+  isPartial = true
+  budget = isWholeWanted ? 0 : budget
   return value
 }
 
 function copyList(list: readonly unknown[]): readonly unknown[] {
-  if (list.length > left) return cut(list)
-  left -= list.length
+  if (list.length > budget) return skip(list)
+  budget -= list.length
   const copied = list.slice()
-  for (let place = 0; place < copied.length; place += 1) {
-    const part = copied[place]
-    if (typeof part === 'object' && part !== null) copied[place] = copy(part)
+  for (let index = 0; index < copied.length; index += 1) {
+    const part = copied[index]
+    if (typeof part === 'object' && part !== null) copied[index] = copy(part)
   }
   return copied
 }
 
-/** No JSON, and yet there are states with them. */
+/** Copies values that are not JSON but still occur in states. */
 function copyOther(value: object): object {
   if (value instanceof Map || value instanceof Set) {
-    if (value.size > left) return cut(value)
-    left -= value.size
+    if (value.size > budget) return skip(value)
+    budget -= value.size
     return value instanceof Map
       ? new Map(Array.from(value, ([key, part]) => [key, copy(part)]))
       : new Set(Array.from(value, copy))
   }
   if (value instanceof ChangedObject) {
-    if (isWholeWanted) return cut(value)
+    if (isWholeWanted) return skip(value)
     const own = value.copy()
     copyParts(own, own)
     return own

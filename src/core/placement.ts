@@ -3,22 +3,22 @@
 import { hash32 } from './hash.ts'
 
 export interface Placement {
-  /** An odd number of them. The first is the preferred leader. */
+  /** The number of voters is odd. The first is the preferred leader. */
   readonly voters: readonly string[]
   readonly learners: readonly string[]
 }
 
-/** What counts for a placement beside the hash. */
+/** The node properties that affect placement, in addition to the hash. */
 export interface NodeTraits {
-  /** What fails at once: a room, a data centre. Left out: the node is a zone of its own. */
+  /** The failure domain, such as a room or a data centre. If omitted, the node is its own zone. */
   readonly zone?: string | undefined
-  /** It has been away for so long that others take its replicas, where there are others. */
+  /** True if the node has been down so long that other nodes, if available, take over its replicas. */
   readonly isMissing?: boolean | undefined
 }
 
 /**
- * The nodes in the order in which this partition takes them: each time the one that is not missing, whose zone has been taken the
- * fewest times, and whose hash is the highest. The order of the input does not matter.
+ * Ranks the nodes for a partition. Each step prefers a node that is not missing, then the least used zone, then the
+ * highest hash. The order of the input does not matter.
  */
 export function rankNodes(
   partition: number,
@@ -37,7 +37,7 @@ export function rankNodes(
   const taken = new Map<string, number>()
   return byHash
     .map(one => {
-      // The second of a zone comes after the first of every other.
+      // A zone's second node ranks after the first node of every other zone.
       const round = one.zone === undefined ? 0 : (taken.get(one.zone) ?? 0)
       if (one.zone !== undefined) taken.set(one.zone, round + 1)
       return { ...one, round }
@@ -46,7 +46,7 @@ export function rankNodes(
     .map(({ node }) => node)
 }
 
-/** Up to `replicas` of the nodes; the largest odd number of those vote, the rest listen. */
+/** Picks up to `replicas` nodes. The largest odd number of them are voters, and the rest are learners. */
 export function placePartition(
   partition: number,
   nodes: readonly string[],

@@ -1,10 +1,10 @@
-// Where something stands: a place in one partition's log.
+// Positions in the logs of partitions.
 
-/** A place in the log of one partition. Indexes start at 1. */
+/** A position in the log of one partition. Indexes start at 1. */
 export interface Position {
   readonly partition: number
   readonly index: number
 }
 
-/** How far a reader is: the last index it has seen, by partition. A partition that is missing stands at 0. */
+/** A reader's progress: the last index that it has seen in each partition. A missing partition is at 0. */
 export type Positions = ReadonlyMap<number, number>

@@ -1,56 +1,56 @@
-// Many items of which only the first is wanted: a binary heap. To add or take one costs the logarithm of their number.
+// A binary heap. Push and pop take logarithmic time.
 
 export interface PriorityQueue<Item> {
-  /** The first one. */
+  /** Returns the first item without removing it. */
   peek(): Item | undefined
   push(item: Item): void
-  /** Takes the first one out. */
+  /** Removes and returns the first item. */
   pop(): Item | undefined
   readonly size: number
-  /** Drops all others. Costs as much as there are. */
+  /** Removes all items that do not match, in linear time. */
   keep(isWanted: (item: Item) => boolean): void
 }
 
 export function createPriorityQueue<Item>(
   isBefore: (one: Item, other: Item) => boolean,
 ): PriorityQueue<Item> {
-  /** Invariant: none is before the one at half its place. */
+  /** Invariant: no item sorts before its parent. */
   let heap: Item[] = []
 
-  /** Puts the item where it belongs, at `place` or above. */
-  function rise(item: Item, from: number): void {
-    let place = from
-    while (place > 0) {
-      const parent = (place - 1) >> 1
+  /** Sifts the item up from the index `from`. */
+  function siftUp(item: Item, from: number): void {
+    let index = from
+    while (index > 0) {
+      const parent = (index - 1) >> 1
       const above = heap[parent] as Item
       if (!isBefore(item, above)) break
-      heap[place] = above
-      place = parent
+      heap[index] = above
+      index = parent
     }
-    heap[place] = item
+    heap[index] = item
   }
 
-  /** Puts the item where it belongs, at `place` or below. */
-  function sink(item: Item, from: number): void {
-    let place = from
+  /** Sifts the item down from the index `from`. */
+  function siftDown(item: Item, from: number): void {
+    let index = from
     for (;;) {
-      let child = 2 * place + 1
+      let child = 2 * index + 1
       if (child >= heap.length) break
       if (child + 1 < heap.length && isBefore(heap[child + 1] as Item, heap[child] as Item)) child += 1
       if (!isBefore(heap[child] as Item, item)) break
-      heap[place] = heap[child] as Item
-      place = child
+      heap[index] = heap[child] as Item
+      index = child
     }
-    heap[place] = item
+    heap[index] = item
   }
 
   return {
     peek: () => heap[0],
-    push: item => rise(item, heap.push(item) - 1),
+    push: item => siftUp(item, heap.push(item) - 1),
     pop() {
       const [first] = heap
       const last = heap.pop()
-      if (heap.length > 0) sink(last as Item, 0)
+      if (heap.length > 0) siftDown(last as Item, 0)
       return first
     },
     get size() {
@@ -58,7 +58,7 @@ export function createPriorityQueue<Item>(
     },
     keep(isWanted) {
       heap = heap.filter(isWanted)
-      for (let place = (heap.length >> 1) - 1; place >= 0; place -= 1) sink(heap[place] as Item, place)
+      for (let index = (heap.length >> 1) - 1; index >= 0; index -= 1) siftDown(heap[index] as Item, index)
     },
   }
 }

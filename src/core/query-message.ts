@@ -1,4 +1,4 @@
-// A message to queries that is no event: shaped like one, told to every node, and stored nowhere.
+// Transient messages to queries. They resemble events, but are broadcast to every node and never stored.
 
 import type { AggregateKey } from './command.ts'
 import { GlynError } from './errors.ts'
@@ -7,28 +7,28 @@ import { NotJson, toJson } from './json.ts'
 import { limits } from './limits.ts'
 import { checkAggregateKey, checkName } from './names.ts'
 
-/** What a caller publishes. `data` is any JSON value, `{}` when left out. */
+/** A message to publish. `data` is any JSON value and defaults to `{}`. */
 export interface NewQueryMessage<Type extends string = string, Data = unknown> {
   readonly type: Type
   readonly data?: Data
-  /** The aggregate that it is about, if it is about one. It need not exist. */
+  /** The aggregate that the message concerns, if any. It need not exist. */
   readonly aggregate?: AggregateKey
 }
 
-/** What `onMessage` of a query is given. */
+/** The message that a query's `onMessage` receives. */
 export interface QueryMessage<Type extends string = string, Data = unknown> {
-  /** Unique: a UUIDv7. */
+  /** A unique UUIDv7. */
   readonly id: string
   readonly type: Type
   readonly data: Data
   readonly aggregate: AggregateKey | null
-  /** When it was published, ISO 8601 in UTC, by the clock of the publisher. */
+  /** The time of publication on the publisher's clock, as ISO 8601 in UTC. */
   readonly time: string
-  /** Peer id of the node that it was published on. */
+  /** The peer id of the publishing node. */
   readonly publisher: string
 }
 
-/** Checked, with `data` as JSON text. */
+/** A validated message, with `data` serialized as JSON. */
 export interface CheckedMessage {
   readonly type: string
   readonly data: string

@@ -1,4 +1,4 @@
-// What one log entry of kind `command` remembers: the events of one command, with everything readers need.
+// The content of a `command` log entry: the events of one command and everything that readers need with them.
 import type { AggregateKey } from './command.ts'
 import { hash32 } from './hash.ts'
 
@@ -22,11 +22,11 @@ export interface CommandRecord {
   readonly events: readonly RecordedEvent[]
 }
 
-/** One row of history: one event with its place. The shape that stores hand to readers. */
+/** One event with its position, as stores return it to readers. */
 export interface StoredEvent {
   readonly partition: number
   readonly index: number
-  /** Place within the entry, from 0. */
+  /** The event's zero-based index within the entry. */
   readonly offset: number
   readonly aggregateType: string
   readonly aggregateId: string
@@ -39,19 +39,21 @@ export interface StoredEvent {
   readonly metadata: string
   readonly commandId: string
   readonly timeMs: number
-  /** Of an event that was opened: the id of the key that `data` are encrypted with where they rest. */
+  /** For a decrypted event, the id of the key that encrypts the stored `data`. */
   readonly key?: string
-  /** Of an event that is several now: 1, 2, 3 …, with the same place and sequence. Never stored. */
+  /**
+   * For a split event, the part number from 1. All parts share the position and sequence. This field is never stored.
+   */
   readonly part?: number
 }
 
-/** Which event of an aggregate, and which part of it. */
+/** Identifies an event within an aggregate, and optionally one of its parts. */
 export interface PartPlace {
   readonly sequence: number
   readonly part?: number
 }
 
-/** Where an event rests, and which part of it is meant: all that it has now when left out. */
+/** Identifies an event. If `part` is omitted, it refers to all current parts. */
 export interface EventPlace extends PartPlace {
   readonly aggregate: AggregateKey
 }
@@ -65,24 +67,24 @@ export const eventIdOf = ({
 }: Pick<StoredEvent, 'aggregateType' | 'aggregateId' | 'sequence' | 'part'>): string =>
   `${aggregateType}/${aggregateId}/${sequence}${part === 1 ? '' : `#${part}`}`
 
-/** Null for what is no such id. The id of an aggregate may have slashes. */
+/** Returns null for a malformed id. An aggregate id may contain slashes. */
 export function parseEventId(id: string): EventPlace | null {
   const match = /^([^/]+)\/(.+)\/(\d{1,15})(?:#(\d{1,6}))?$/s.exec(id)
   if (match === null) return null
   const [, type = '', aggregateId = '', sequence = '', part] = match
-  const place = { aggregate: { type, id: aggregateId }, sequence: Number(sequence) }
-  return part === undefined ? place : { ...place, part: Number(part) }
+  const locator = { aggregate: { type, id: aggregateId }, sequence: Number(sequence) }
+  return part === undefined ? locator : { ...locator, part: Number(part) }
 }
 
-/** Of one aggregate. An event that is whole is its own first part. */
+/** Compares two events of one aggregate. An event that is not split counts as part 1. */
 export const isBefore = (one: PartPlace, other: PartPlace): boolean =>
   one.sequence < other.sequence || (one.sequence === other.sequence && (one.part ?? 1) < (other.part ?? 1))
 
-/** As a field that is left out where the event is whole. */
+/** Returns `part` as an object to spread, which is empty if the event is not split. */
 export const partIn = ({ part }: { readonly part?: number | undefined }): Pick<PartPlace, 'part'> =>
   part === undefined ? {} : { part }
 
-/** What comes next may be no part any more, but the event behind it. */
+/** Returns the next part or event. The next part may not exist, in which case the next event follows. */
 export const placeAfter = ({ sequence, part }: PartPlace): PartPlace =>
   part === undefined ? { sequence: sequence + 1 } : { sequence, part: part + 1 }
 
@@ -107,13 +109,13 @@ export function toStoredEvents(
   }))
 }
 
-/** An entry of a partition. A shared store that lost entries gives their indexes out again; the hash tells them apart. */
+/** Identifies a log entry. A shared store that lost entries reuses their indexes, so the hash distinguishes them. */
 export interface EntryRef {
   readonly index: number
   readonly hash: number
 }
 
-/** The same for all events of an entry. */
+/** All events of an entry give the same result. */
 export const entryRefOf = (
   event: Pick<StoredEvent, 'index' | 'aggregateType' | 'aggregateId' | 'commandId' | 'timeMs'>,
 ): EntryRef => ({

@@ -1,4 +1,4 @@
-// A voter is (peer id, storage id): a node that lost its disk comes back as another voter.
+// A replica is identified by peer id and storage id, so a node that lost its disk returns as a different voter.
 
 /** `<peer id>/<storage id>`. */
 export type ReplicaId = string

@@ -1,19 +1,22 @@
-// Events that need not stay for ever: all of an aggregate that has ended, and those before one that carries the state on.
+// Retention removes all events of an ended aggregate, and the events before one that carries the state forward.
 import { durationMs } from './delay.ts'
 import { isPlain } from './own-state.ts'
 import type { RecordedEvent } from './record.ts'
 import { isOwnEvent, type Removed, removedEventType } from './system-types.ts'
 
-/** After which events history may go, and how long it stays until then. */
+/** A retention rule: the events that make history removable, and how long that history is still kept. */
 export interface Retention<Type extends string = string> {
   readonly events: readonly Type[]
-  /** `90d`, `12h`: of the time in which the cluster runs, from when it has seen such an event. */
+  /**
+   * A duration such as `90d` or `12h`. It starts when the cluster sees such an event and counts only time in which the
+   * cluster runs.
+   */
   readonly keepFor: string
 }
 
 export const keepForAllowed = 'a whole number with s, m, h or d, such as "90d"'
 
-/** Of the definition of an aggregate. */
+/** Validates the `ends` and `carry` fields of an aggregate definition. */
 export function checkRetentions(
   definition: { readonly events?: unknown; readonly ends?: unknown; readonly carry?: unknown },
   complain: (field: string, found: unknown, allowed: string) => never,
@@ -21,11 +24,11 @@ export function checkRetentions(
   const known = Array.isArray(definition.events) ? (definition.events as readonly unknown[]) : undefined
   const taken = new Set<unknown>()
   for (const field of ['ends', 'carry'] as const) {
-    const given = definition[field]
-    if (given === undefined) continue
-    if (typeof given !== 'object' || given === null || Array.isArray(given))
-      complain(field, given, `{ events: ['Closed'], keepFor: '90d' }`)
-    const { events, keepFor, ...others } = given as Record<string, unknown>
+    const rule = definition[field]
+    if (rule === undefined) continue
+    if (typeof rule !== 'object' || rule === null || Array.isArray(rule))
+      complain(field, rule, `{ events: ['Closed'], keepFor: '90d' }`)
+    const { events, keepFor, ...others } = rule as Record<string, unknown>
     for (const other of Object.keys(others)) complain(`${field}, a key`, other, 'events, keepFor')
     if (!Array.isArray(events) || events.length === 0)
       complain(`${field}.events`, events, 'a list of one type of events at least')
@@ -39,19 +42,19 @@ export function checkRetentions(
   }
 }
 
-/** The first of the events of one command that carries the state on. */
+/** Returns the first of a command's events that carries the state forward. */
 export const carriedIn = (
   { carry }: { readonly carry?: Retention },
   events: readonly RecordedEvent[],
 ): RecordedEvent | undefined => carry && events.find(({ type }) => carry.events.includes(type))
 
-/** The word that the events so far count no more. */
+/** Returns the tombstone that invalidates an aggregate's earlier events. */
 export const removedEvent = (removed: Removed): RecordedEvent => ({
   ...{ type: removedEventType, version: 1 },
   data: JSON.stringify(removed),
 })
 
-/** Where two states differ first, with what each has there; null where they do not. */
+/** Returns the path and both values of the first difference between two states, or null if they are equal. */
 export function differenceOf(
   one: unknown,
   other: unknown,
@@ -73,7 +76,7 @@ function partsOf(value: unknown): ReadonlyMap<unknown, unknown> | null {
   if (isPlain(value)) return new Map(Object.entries(value))
   if (value instanceof Map) return value
   if (value instanceof Set) return new Map([...value].entries())
-  // A date has its value nowhere else.
+  // A Date exposes its value only through `valueOf`.
   const own: unknown = value.valueOf()
   return new Map(own === value ? Object.entries(value) : [['value', own]])
 }

@@ -1,9 +1,9 @@
-// Rights: what the holder of a token may do, as people write it (`execute bank_account/* DepositMoney`), and whether a call is covered.
+// Parses the permissions of access tokens (`execute bank_account/* DepositMoney`) and checks calls against them.
 import { GlynError } from './errors.ts'
 
 /**
- * What can be allowed, and what each is about: the words after the verb. In each of them `*` stands for any characters, and a word
- * that is left out for anything.
+ * The verbs of permissions, each with its arguments. In an argument, `*` matches any characters. An omitted argument
+ * matches everything.
  */
 export const verbs = {
   execute: ['type', 'id', 'command'],
@@ -25,69 +25,69 @@ type Subject = 'type' | 'id' | 'command' | 'name' | 'question'
 
 export type Verb = keyof typeof verbs
 
-/** What a call is about, by name. What is left out may be anything. */
+/** The target of a call. An omitted field stands for any value. */
 export type About = Readonly<Partial<Record<Subject, string>>>
 
-/** A right to everything, tokens included. */
+/** The permission for everything, including the management of access tokens. */
 export const everything = '*'
 
-/** Whoever may do more may do this, too. */
+/** For each verb, the stronger verbs that imply it. */
 const includedIn: Readonly<Partial<Record<Verb, readonly Verb[]>>> = {
   status: ['operate'],
   metrics: ['status', 'operate'],
 }
 
-/** A text that was cut at each `*`: what comes first, in between, and last. */
+/** A wildcard pattern, split at each `*`. */
 type Pattern = readonly string[]
 
-/** One right, ready to be compared. */
-interface Right {
+/** A parsed permission. */
+interface Permission {
   readonly verb: Verb | typeof everything
   readonly patterns: readonly Pattern[]
 }
 
-export type Rights = readonly Right[]
+export type Rights = readonly Permission[]
 
-/** A named token, as the controller's log has it. Its text is known to nobody but its holder. */
+/** A named access token, as stored in the controller's log. Only its holder knows the secret. */
 export interface AccessToken {
   readonly name: string
   /** SHA-256 of the token, in hex. */
   readonly hash: string
   readonly may: readonly string[]
-  /** ISO 8601 in UTC, as `expires`. */
+  /** The creation time. Like `expires`, it is ISO 8601 in UTC. */
   readonly created: string
-  /** Left out: it is valid until it is revoked. */
+  /** If omitted, the token is valid until it is revoked. */
   readonly expires?: string
 }
 
 export const isExpired = ({ expires }: AccessToken, now: string): boolean =>
   expires !== undefined && expires <= now
 
-/** Throws INVALID_ARGUMENT that names the text and what is allowed. */
+/** Throws INVALID_ARGUMENT for a malformed permission. */
 export const parseRights = (texts: readonly string[]): Rights => texts.map(parseRight)
 
-/** Of a token as it is stored. A newer release may have given it rights that are none here. */
+/** Parses a stored token's permissions, ignoring verbs that only a newer release knows. */
 export const knownRights = (texts: readonly string[]): Rights =>
   texts.filter(text => text.trim() === everything || isVerb(wordsOf(text)[0])).map(parseRight)
 
 const isVerb = (word = ''): word is Verb => Object.hasOwn(verbs, word)
 const wordsOf = (text: string): readonly string[] => text.trim().split(/\s+/)
 
-function parseRight(text: string): Right {
+function parseRight(text: string): Permission {
   const [verb, ...words] = wordsOf(text)
   if (verb === everything && words.length === 0) return { verb, patterns: [] }
   if (!isVerb(verb)) return refuse(text)
   const subjects: readonly Subject[] = verbs[verb]
-  // An aggregate is one word. Its type has no slash; its id may have some.
+  // An aggregate is written as one word. Its type has no slash, but its id may have some.
   const [aggregate = everything, ...others] = words
   const slash = aggregate.indexOf('/')
-  const given = !subjects.includes('id')
+  const args = !subjects.includes('id')
     ? words
     : slash === -1
       ? [aggregate, everything, ...others]
       : [aggregate.slice(0, slash), aggregate.slice(slash + 1), ...others]
-  if (given.length > subjects.length || given.includes('')) refuse(text)
-  return { verb, patterns: subjects.map((_, place) => (given[place] ?? everything).split(everything)) }
+  if (args.length > subjects.length || args.includes('')) refuse(text)
+  return { verb, patterns: subjects.map((_, index) => (args[index] ?? everything).split(everything)) }
 }
 
 const isAnything = (pattern: Pattern): boolean => pattern.length > 1 && pattern.every(piece => piece === '')
@@ -98,9 +98,9 @@ function matches([first = '', ...others]: Pattern, text: string): boolean {
   if (!text.startsWith(first) || !text.endsWith(last)) return false
   let from = first.length
   for (const piece of others) {
-    const place = text.indexOf(piece, from)
-    if (place === -1) return false
-    from = place + piece.length
+    const index = text.indexOf(piece, from)
+    if (index === -1) return false
+    from = index + piece.length
   }
   return from + last.length <= text.length
 }
@@ -122,8 +122,8 @@ function refuse(text: string): never {
 }
 
 /**
- * Whether the rights cover a call. `isPart`: whether they cover some of what it may be about, for a call that looks at each part later;
- * else, what `about` leaves out has to be allowed whatever it is.
+ * Returns whether the permissions cover a call. Normally, a field omitted from `about` must be allowed for every value.
+ * With `isPart`, some value is enough, and the caller must check each item later.
  */
 export function covers(
   rights: Rights,
@@ -136,9 +136,9 @@ export function covers(
       right.verb === everything ||
       includedIn[verb]?.includes(right.verb) === true ||
       (right.verb === verb &&
-        subjects.every((subject, place) => {
+        subjects.every((subject, index) => {
           const value = about[subject]
-          const pattern = right.patterns[place] ?? []
+          const pattern = right.patterns[index] ?? []
           return value === undefined ? isPart || isAnything(pattern) : matches(pattern, value)
         })),
   )
@@ -146,10 +146,10 @@ export function covers(
 
 export const coversEverything = (rights: Rights): boolean => rights.some(({ verb }) => verb === everything)
 
-/** The right that a call needs, as it would be given. Null when it would allow other names, too. */
+/** Formats the permission that a call needs. Returns null if that permission would also allow other names. */
 export function formatNeed(verb: Verb, about: About): string | null {
   const subjects: readonly Subject[] = verbs[verb]
-  // A blank would begin the next word, and a slash of a type its id.
+  // A space would start the next argument, and a slash in a type would start the id.
   const isWord = (subject: Subject): boolean =>
     (subject === 'type' ? /^[^\s*/]+$/ : /^[^\s*]+$/).test(about[subject] ?? 'anything')
   if (!subjects.every(isWord)) return null

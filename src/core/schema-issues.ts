@@ -1,4 +1,4 @@
-// What a Standard Schema found wrong, as details for programs and as a text for people.
+// Reports the validation issues of a Standard Schema, both as structured details and as a message.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
@@ -11,7 +11,7 @@ export interface SchemaIssues {
   readonly text: string
 }
 
-/** Throws AGGREGATE_FAILED for a schema that answers later, or fails itself. `what` names it. */
+/** Throws AGGREGATE_FAILED if the schema is asynchronous or throws. `what` names the schema in the message. */
 export function validateAtOnce(
   schema: StandardSchemaV1,
   data: unknown,
@@ -26,13 +26,13 @@ export function validateAtOnce(
   } catch (cause) {
     return fail(`threw: ${messageOf(cause)}${placeOf(cause)}`, cause)
   }
-  if (isPromise(result)) return fail(whyLater(schema, data))
+  if (isPromise(result)) return fail(explainPromise(schema, data))
   if (typeof result !== 'object' || result === null) return fail(`returned ${String(result)}`)
   return result as StandardSchemaV1.Result<unknown>
 }
 
-/** Where code in a schema throws, zod answers later, too. Its own method says what was thrown. */
-function whyLater(schema: StandardSchemaV1, data: unknown): string {
+/** Zod also returns a promise if code in a schema throws. Its `parse` method reveals the exception. */
+function explainPromise(schema: StandardSchemaV1, data: unknown): string {
   try {
     ;(schema as { parse?: (data: unknown) => unknown }).parse?.(data)
   } catch (cause) {
@@ -51,8 +51,9 @@ export function schemaIssues(found: readonly StandardSchemaV1.Issue[]): SchemaIs
 }
 
 /**
- * What the schema of an event says of new data. It says yes or no, and changes nothing: what is stored is what `handle` has made. Null when
- * nothing is wrong, or nobody says what is right: an event of a former version was right in its time. Throws AGGREGATE_FAILED.
+ * Validates a new event's data and returns the issues, or null if there are none or no schema applies. Older versions
+ * of an event are not validated. The schema's output is ignored, so the data is stored as `handle` returned it. Throws
+ * AGGREGATE_FAILED.
  */
 export function eventIssues(
   aggregate: AnyAggregate,

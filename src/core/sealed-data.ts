@@ -1,18 +1,18 @@
-// The form of encrypted data where they rest: JSON text like that of any other event, so that every store takes it.
+// The stored form of encrypted data. It is JSON like any other event data, so every store accepts it.
 
-/** The one field of encrypted data. No event may have data that begin with it. */
+/** The only field of encrypted data. Event data must not start with it. */
 export const sealedField = '$encrypted'
 
-/** AES-256-GCM. All in base64url. */
+/** An AES-256-GCM ciphertext. All binary fields are base64url. */
 export interface SealedText {
-  /** Ids of the keys: one of an event; of a snapshot all those that its state was made with. */
+  /** The key ids: one for an event, or all keys that contributed to a snapshot's state. */
   readonly keys: readonly string[]
   readonly iv: string
   readonly tag: string
   readonly data: string
 }
 
-/** Cheap: a look at the first characters of data or state, which are JSON text. */
+/** A fast check of the first characters of serialized data or state. */
 export const isLikeSealed = (text: string): boolean =>
   text.charCodeAt(2) === dollar && text.startsWith(sealedPrefix)
 
@@ -21,7 +21,7 @@ const dollar = 36
 
 export const formatSealed = (sealed: SealedText): string => JSON.stringify({ [sealedField]: sealed })
 
-/** Undefined for what is not of this form: an older version let any data pass. */
+/** Returns undefined if the JSON has another shape, because an older version allowed any data to use the field. */
 export function parseSealed(text: string): SealedText | undefined {
   if (!isLikeSealed(text)) return undefined
   const outer = JSON.parse(text) as Readonly<Record<string, unknown>>

@@ -1,22 +1,22 @@
-// A process that stood still (it was stopped, its machine was paused, a long piece of work held its event loop) reads, when it
-// goes on, what arrived meanwhile, as if that were new. Its callers may have given up long ago and asked elsewhere.
+// Detects process stalls, caused by a stop signal, a paused machine or a blocked event loop. After a stall, buffered
+// requests look new, although their callers may have given up and retried on another node.
 import type { Cancel, Clock } from './clock.ts'
 import { GlynError } from './errors.ts'
 
-/** How often it is looked whether the process runs. A gap of two of these is a standstill. */
+/** The interval of the check. A gap of more than two intervals is a stall. */
 const beatMs = 100
-/** What waited in the buffers of the system is read within this time after the process goes on. */
+/** Requests in the OS buffers are read within this time after the process resumes. */
 const backlogMs = 100
 
 export interface Standstill {
-  /** Throws TIMEOUT for a request that is read now and may have waited longer than it may take. */
+  /** Throws TIMEOUT if a request that is read now may have waited longer than its timeout. */
   refuseLate(timeoutMs: number): void
   stop(): void
 }
 
 /**
- * Watches from now on. What it tells is the gap as a whole: when in it a request arrived, nobody knows. `onBeat` is told ten times a second
- * how late the event loop is.
+ * Starts the detector. It assumes that a request waited for the whole stall, because the arrival time is unknown.
+ * `onBeat` receives the event loop's lag ten times a second.
  */
 export function watchStandstill(clock: Clock, onBeat?: (lateMs: number) => void): Standstill {
   let runningAtMs = clock.now()
@@ -24,11 +24,11 @@ export function watchStandstill(clock: Clock, onBeat?: (lateMs: number) => void)
   let lastedMs = 0
   let cancel: Cancel = () => {}
 
-  /** Timers and sockets wake up in any order: whoever comes first finds the gap. */
-  function look(now: number): void {
+  /** Timers and sockets wake in any order, so both check for the gap. */
+  function detectStall(now: number): void {
     const gapMs = now - runningAtMs
     if (gapMs <= 2 * beatMs) return
-    // It stood still again before it had read everything.
+    // The process stalled again before it had read the backlog.
     const isSame = runningAtMs - endedAtMs <= backlogMs
     lastedMs = isSame ? lastedMs + gapMs : gapMs
     endedAtMs = now
@@ -40,7 +40,7 @@ export function watchStandstill(clock: Clock, onBeat?: (lateMs: number) => void)
     cancel = clock.after(beatMs, () => {
       const now = clock.now()
       onBeat?.(Math.max(0, now - dueMs))
-      look(now)
+      detectStall(now)
       runningAtMs = now
       beat()
     })
@@ -50,7 +50,7 @@ export function watchStandstill(clock: Clock, onBeat?: (lateMs: number) => void)
   return {
     refuseLate(timeoutMs) {
       const now = clock.now()
-      look(now)
+      detectStall(now)
       if (now - endedAtMs > backlogMs || lastedMs < timeoutMs) return
       throw new GlynError(
         'TIMEOUT',

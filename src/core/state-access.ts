@@ -1,16 +1,16 @@
-// How the code of an aggregate gets a state that it may change: whatever it does, the given state stays as it is.
+// Gives aggregate code a state that it may mutate without affecting the original.
 import { lend } from './lent-state.ts'
 import { copyState } from './own-state.ts'
 
-/** `name`: of the command or the event. Code that goes through all of a large state for one may do so again. */
+/** `name` is the command or event type. Code that enumerates a large state for one type is expected to do so again. */
 export interface StateAccess {
-  /** What `handle` returns shares nothing with the state. */
+  /** Calls `handle`. The result shares nothing with the state. */
   look<Result>(state: unknown, name: string, handle: (state: unknown) => Result): Result
-  /** Returns what `apply` returns: the next state. `isOwn`: nobody else has the given one. */
+  /** Calls `apply` and returns the next state. `isOwn` means that `state` is not shared. */
   change(state: unknown, name: string, apply: (state: unknown) => unknown, isOwn?: boolean): unknown
 }
 
-/** The code gets what `own` makes of the state. */
+/** Passes the code a copy made by `own`. */
 export const accessTo = (own: typeof copyState): StateAccess => ({
   look: (state, _, handle) => handle(own(state, true)),
   change: (state, _, apply, isOwn = false) => apply(own(state, !isOwn)),
@@ -18,14 +18,18 @@ export const accessTo = (own: typeof copyState): StateAccess => ({
 
 export const onCopies: StateAccess = accessTo(copyState)
 
-/** A large state is lent, and not copied for each command. Code that does not get on with that is called twice. `code`: whose habits count. */
+/**
+ * Uses copy-on-write proxies instead of copying a large state per command. Code that is incompatible with proxies is
+ * called twice. Access patterns are remembered per `code` object.
+ */
 export function onLoan(code: object): StateAccess {
   let access = accesses.get(code)
   if (access === undefined) {
-    const [looks, changes] = [new Set<string>(), new Set<string>()]
+    const [handlePaths, applyPaths] = [new Set<string>(), new Set<string>()]
     access = {
-      look: (state, name, handle) => lend(state, handle, { name, habits: looks, isKept: false }) as never,
-      change: (state, name, apply) => lend(state, apply, { name, habits: changes, isKept: true }),
+      look: (state, name, handle) =>
+        lend(state, handle, { name, enumeratedPaths: handlePaths, isKept: false }) as never,
+      change: (state, name, apply) => lend(state, apply, { name, enumeratedPaths: applyPaths, isKept: true }),
     }
     accesses.set(code, access)
   }

@@ -1,4 +1,4 @@
-// Whom the data of events are about, as their aggregate says.
+// Determines the data subject of each event with the aggregate's `subject` function.
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import { GlynError } from './errors.ts'
@@ -8,7 +8,7 @@ import type { RecordedEvent } from './record.ts'
 import { isOwnEvent } from './system-types.ts'
 import { upcastEvent } from './upcast.ts'
 
-/** One for each event, undefined for data that rest as they are. Throws AGGREGATE_FAILED. */
+/** Returns one subject per event, or undefined for data that is stored unencrypted. Throws AGGREGATE_FAILED. */
 export function subjectsOf(
   aggregate: AnyAggregate,
   aggregateId: string,
@@ -17,7 +17,7 @@ export function subjectsOf(
   return events.map(({ type, version, data }) => {
     if (isOwnEvent(type)) return undefined
     try {
-      // As `apply` sees them: what an import brings may be of an old version, which `subject` does not know.
+      // Upcast first, because an imported event may have an old version that `subject` does not know.
       const event = { type, version, data: JSON.parse(data) as unknown }
       const parts = upcastEvent(aggregate, event)
       const found = new Set((parts.length === 0 ? [event] : parts).flatMap(part => subjectOf(part)))

@@ -1,95 +1,117 @@
-// Aggregates of glyn-node's own rest in the log beside those of users. Feeds and queries pass over them, and nobody else
-// may define or command any.
+// System aggregates share the log with user aggregates. Feeds and queries skip them, and users can neither define them
+// nor send them commands.
 import type { Metadata } from './command.ts'
 
-/** Types that begin so are ours. */
+/** Types with this prefix are reserved for glyn-node. */
 export const systemPrefix = 'glyn.'
 
 export const isSystemType = (type: string): boolean => type.startsWith(systemPrefix)
 
-/** Instances of a process are aggregates whose types begin so, and end with its name. */
+/** A process manager's instances are aggregates whose type is this prefix followed by its name. */
 export const processPrefix = `${systemPrefix}process.`
 
-/** What glyn-node stores for itself is passed over, as entries without events are. */
+/** Readers skip system events, as they skip entries without events. */
 export const isForReaders = ({ aggregateType }: { readonly aggregateType: string }): boolean =>
   !isSystemType(aggregateType)
 
 /**
- * Names in metadata that begin so are ours, too, and do not count towards the limit. What callers of the HTTP API send under them is
- * left out: events are read by programs that copy their metadata into the next command.
+ * Metadata names with the system prefix are reserved and do not count towards the limit. The HTTP API drops them
+ * instead of refusing them, because clients copy an event's metadata into their next command.
  */
 export const isOwnMetadata = (name: string): boolean =>
   name.startsWith(systemPrefix) && name !== causationName
 
 /**
- * In the metadata of an event: the id of the event that led to it. Whoever handles events may send it, also over HTTP. The name is one that
- * no program had before: a `causationId` of its own travels on as it is.
+ * The metadata name for the id of the event that caused this one. Any event consumer may set it, also over HTTP. The
+ * prefix avoids a clash with an application's own `causationId`, which passes through unchanged.
  */
 export const causationName = 'glyn.causationId'
 
-/** The same object where there are none. */
+/** Removes reserved metadata. Returns the same object if there is none. */
 export const withoutOwnMetadata = (metadata: Metadata): Metadata =>
   Object.keys(metadata).some(isOwnMetadata)
     ? Object.fromEntries(Object.entries(metadata).filter(([name]) => !isOwnMetadata(name)))
     : metadata
 
 /**
- * In the metadata of an event that a process has caused, and of one that a consumer gets: the number of the last restore before the step, or
- * before the event. Left out where there was none.
+ * The metadata name for the number of the last restore. In an event caused by a process manager, it is the last restore
+ * before the step. In an event delivered to a consumer, it is the last one before the event. It is absent if there was
+ * none.
  */
 export const restoreName = `${systemPrefix}restore`
 
-/** Rejects a command of a process whose id has the outcome of another one, which was sent before a restore and is lost. */
+/**
+ * The rejection code for a process manager's command whose id already has the outcome of another command, which was
+ * sent before a restore and is lost.
+ */
 export const answeredBeforeRestore = 'answered_before_restore'
 
-/** In the metadata of an event: the name of the token that its command came with. */
+/** The metadata name for the access token that sent the event's command. */
 export const callerName = `${systemPrefix}by`
 
-/** Ids of commands that glyn-node sends by itself begin so: nobody else may have sent one before. */
+/**
+ * The id prefix of commands that glyn-node sends itself. It is reserved, so that no user command can take such an id
+ * first.
+ */
 export const ownIdPrefix = 'glyn:'
 
 /**
- * Ids of commands of the past begin so: records of one's own that were imported as events. Queries see these as any others; handlers and
- * processes pass over them, because what they would do was done when it happened.
+ * The id prefix of historical commands, that is, application records imported as events. Queries process these events
+ * normally. Handlers and process managers skip them, because their side effects already happened.
  */
 export const pastIdPrefix = `${ownIdPrefix}past/`
 
-/** In place of an event whose data are forgotten, and once more for each aggregate when that happens. */
+/**
+ * Replaces an event whose data was erased. It is also appended once to each affected aggregate when the key is
+ * destroyed.
+ */
 export const forgottenEventType = `${systemPrefix}Forgotten`
 
 /** The data of an event of {@link forgottenEventType}. */
 export interface Forgotten {
-  /** What the event was; null for the one that tells that a key of this aggregate was destroyed. */
+  /** The type of the erased event, or null in the notice that one of the aggregate's keys was destroyed. */
   readonly type: string | null
-  /** Id of the key. */
+  /** The id of the destroyed key. */
   readonly key: string
 }
 
-/** In an aggregate whose events before this one count no more. They are gone, or go when every reader is through. */
+/**
+ * The type of a tombstone. The aggregate's earlier events no longer count, and are deleted once every reader has
+ * processed them.
+ */
 export const removedEventType = `${systemPrefix}Removed`
 
 /** The data of an event of {@link removedEventType}. */
 export interface Removed {
-  /** Events 1 to this sequence count no more. */
+  /** The events up to this sequence no longer count. */
   readonly through: number
-  /** `ended`: because of `ends`. `carried`: because of `carry`, and the next events set the state anew. Left out: somebody has deleted it. */
+  /**
+   * `ended` results from `ends`. `carried` results from `carry`, and the following events set the whole state. The
+   * field is absent if the aggregate was deleted explicitly.
+   */
   readonly reason?: 'ended' | 'carried'
 }
 
-/** Somebody has deleted the aggregate with this event, as it is stored. */
+/** Returns true if this stored event is the tombstone of an explicit deletion. */
 export const isDeletion = ({ type, data }: { readonly type: string; readonly data: string }): boolean =>
   type === removedEventType && (JSON.parse(data) as Removed).reason === undefined
 
-/** Of glyn-node's own: the events before some of {@link removedEventType} that have a `reason` are gone now. */
+/**
+ * A system event that records that the events before some {@link removedEventType} events with a `reason` are now
+ * deleted.
+ */
 export const releasedEventType = `${systemPrefix}Released`
 
-/** The data of an event of {@link releasedEventType}: aggregates of one type by id, and the last sequence of each that is gone. */
+/**
+ * The data of a {@link releasedEventType} event: the ids of aggregates of one type, each with its last deleted
+ * sequence.
+ */
 export interface Released {
   readonly type: string
   readonly through: readonly (readonly [id: string, sequence: number])[]
 }
 
-/** Ids of the commands that remove events begin so: the sequence of the last of them follows. */
+/** The id prefix of commands that remove events. The sequence of the last removed event follows it. */
 export const removeIdPrefix = `${ownIdPrefix}remove:`
 
 /** Written by a restore from a damaged archive, in place of a lost event or where events may be lost. See `lost-events.ts`. */
@@ -100,16 +122,16 @@ export const lossAcceptedEventType = `${systemPrefix}LossAccepted`
 
 export const isLossEvent = (type: string): boolean => type === lostEventType || type === lossAcceptedEventType
 
-/** Only glyn-node writes these. They fit every aggregate, whatever its code says of its events. */
+/** Only glyn-node writes these events. They are valid in every aggregate, regardless of its declared event types. */
 export const isOwnEvent = (type: string): boolean =>
   type === forgottenEventType || type === removedEventType || isLossEvent(type)
 
-/** Ids of the commands that tell an aggregate that a key was destroyed: it follows. */
+/** The id prefix of commands that notify an aggregate of a destroyed key. The key's id follows it. */
 export const forgetIdPrefix = `${ownIdPrefix}forget:`
 
 /**
- * Whether nodes send a command by themselves, because of what stands in some log: those of processes and timers, reservations of unique
- * values, places of handlers. All others come from people, whatever way they took.
+ * Returns true for commands that nodes derive from a log: those of process managers and timers, reservations of unique
+ * values, and handler checkpoints. All other commands originate from users.
  */
 export const isSentByNodes = (commandId: string): boolean =>
   commandId.startsWith(ownIdPrefix) &&

@@ -1,20 +1,23 @@
-// How long calls of each name take, and how they end: for people who ask what is slow. Each costs the addition of a few numbers, and there is
-// a bound on the names.
+// Latency histograms and outcome counts by call name. Recording a call costs a few additions, and the number of names
+// is bounded.
 
-/** Upper ends of what is counted together, in milliseconds. */
+/** The upper bounds of the histogram buckets, in milliseconds. */
 export const durationsMs = [0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000] as const
 
-/** More names are counted as one, {@link otherNames}. */
+/** Further names are counted together under {@link otherNames}. */
 const namesMax = 100
 export const otherNames = 'others'
 
-/** How long calls of one name took, since the node runs, and how they ended. */
+/** The durations and outcomes of the calls with one name since the node started. */
 export interface Timing {
   readonly count: number
   readonly rejected: number
   readonly failed: number
   readonly sumMs: number
-  /** Up to 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000 and 10 000 ms, and longer. */
+  /**
+   * The counts of the buckets up to 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000 and 10 000 ms, and of
+   * longer calls.
+   */
   readonly counts: readonly number[]
 }
 
@@ -43,21 +46,21 @@ export function createTimings(): Timings {
       timing.count += 1
       timing.sumMs += ms
       if (end !== 'done') timing[end] += 1
-      let place = 0
-      while (place < durationsMs.length && ms > (durationsMs[place] ?? 0)) place += 1
-      timing.counts[place] = (timing.counts[place] ?? 0) + 1
+      let bucket = 0
+      while (bucket < durationsMs.length && ms > (durationsMs[bucket] ?? 0)) bucket += 1
+      timing.counts[bucket] = (timing.counts[bucket] ?? 0) + 1
     },
     read: () => known,
   }
 }
 
-/** An application may have so many types of events. More are not counted. */
+/** Allows for an application with many event types. Further pairs are not counted. */
 const pairsMax = 1000
 
-/** How often two names came together. Each costs one addition: no text is made of both until somebody reads them. */
+/** Counts pairs of names. Recording costs one addition, because the combined key is built only on reading. */
 export interface PairCounts {
   add(first: string, second: string): void
-  /** By `<first> <second>`. */
+  /** Returns the counts, keyed by `<first> <second>`. */
   read(): ReadonlyMap<string, Timing>
 }
 

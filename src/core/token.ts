@@ -1,22 +1,22 @@
-// Tokens: positions as a short text that people and programs pass on. It lists them, `3:17` or `3:17,5:2`; where partitions are
-// many, a stream packs them: `p:`, how many partitions follow, and the index of each as its distance from the one before, in base64 VLQ
-// (https://tc39.es/ecma426/#sec-base64-vlq) with the letters of base64url. A place in the one order of all events says at its end which order
-// that is: `3:17,5:2@1x9k2f`.
+// Position tokens encode log positions as a short string, such as `3:17` or `3:17,5:2`. With many partitions, a stream
+// uses a packed form: `p:`, the number of partitions, and each index as a delta from the previous one, in base64 VLQ
+// (https://tc39.es/ecma426/#sec-base64-vlq) with the base64url alphabet. A position in the global order ends with the
+// id of that order: `3:17,5:2@1x9k2f`.
 import { GlynError } from './errors.ts'
 import type { Position, Positions } from './position.ts'
 
-/** Of the cluster: from here on all members read packed tokens. */
+/** From this cluster level on, all members understand packed tokens. */
 export const packedLevel = 2
 
-/** Up to so many positions a token always lists them: that is short enough, and people can read it. */
+/** A token with at most this many positions is never packed, because it is short and readable as a list. */
 const listedMax = 8
-/** Positions that follow a text that was made before, until it is made anew. */
+/** The number of changed positions that are appended to the cached string before it is rebuilt. */
 const changesMax = 8
 
 /** The token of one position, for `after` and `from`: `3:17`. */
 export const tokenOf = (position: Position): string => `${position.partition}:${position.index}`
 
-/** Partitions ascending, so that equal positions give equal tokens. The empty map gives the empty text. */
+/** Sorts by partition, so that equal positions give equal tokens. An empty map gives an empty string. */
 export function formatToken(positions: Positions): string {
   return [...positions]
     .sort(([a], [b]) => a - b)
@@ -24,7 +24,7 @@ export function formatToken(positions: Positions): string {
     .join(',')
 }
 
-/** In place of 9 KB, 1,024 partitions take about 2. See {@link packedLevel}. */
+/** Packing shrinks the token of 1,024 partitions from 9 KB to about 2 KB. See {@link packedLevel}. */
 export function packToken(positions: Positions): string {
   if (positions.size <= listedMax) return formatToken(positions)
   const last = Math.max(...positions.keys())
@@ -38,13 +38,13 @@ export function packToken(positions: Positions): string {
   return text
 }
 
-/** The tokens of a reader that moves on, event by event: most of the text is that of the event before. */
+/** Builds a reader's token after each event, reusing most of the previous string. */
 export interface MovingToken {
   move(partition: number, index: number): void
   text(): string
 }
 
-/** `isPacked`: where all who may get it can read that. */
+/** Set `isPacked` only if every possible recipient understands packed tokens. */
 export function createMovingToken(
   start: Positions,
   { isPacked }: { readonly isPacked: boolean },
@@ -67,22 +67,22 @@ export function createMovingToken(
       if (text !== undefined) return text
       if (base === undefined || positions.size <= listedMax || changes.size > changesMax) base = writeAll()
       text = base
-      // Whoever reads it takes the later place of a partition that is named twice.
+      // If a partition appears twice, the parser takes the higher index.
       for (const [partition, index] of changes) text += `,${partition}:${index}`
       return text
     },
   }
 }
 
-/** The order that a place is of, with its `@`. Empty for all other tokens. */
+/** Returns the `@` suffix that identifies a token's global order, or an empty string if it has none. */
 export const orderOf = (token: string): string => /@[0-9a-z]{1,13}$/.exec(token)?.[0] ?? ''
 
-/** Throws INVALID_ARGUMENT that names the token and its form. */
+/** Throws INVALID_ARGUMENT for a malformed token. */
 export function parseToken(token: string): Positions {
   const positions = new Map<number, number>()
-  const places = token.slice(0, token.length - orderOf(token).length)
-  if (places === '') return positions
-  const parts = places.split(',')
+  const body = token.slice(0, token.length - orderOf(token).length)
+  if (body === '') return positions
+  const parts = body.split(',')
   if (token.startsWith('p:')) unpack((parts.shift() ?? '').slice(2), positions, token)
   for (const part of parts) {
     const match = /^(\d{1,6}):(\d{1,15})$/.exec(part)
@@ -99,15 +99,15 @@ const noToken = (token: string): GlynError =>
     `token is ${JSON.stringify(token)}; allowed: <partition>:<index>, several with commas, as a command returned it, or the text that a stream of events gave`,
   )
 
-const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
+const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 
-/** The sign is the lowest bit. Five bits a letter, the lowest first; the sixth says that more follow. */
+/** The lowest bit is the sign. Each character holds five bits, least significant first, and a continuation bit. */
 function writeNumber(number: number): string {
-  // Not with bits: they end at 32 in JavaScript.
+  // Bitwise operators cannot be used, because they are limited to 32 bits.
   let rest = number < 0 ? -2 * number + 1 : 2 * number
   let text = ''
-  for (; rest > 31; rest = Math.floor(rest / 32)) text += letters[(rest % 32) + 32]
-  return text + letters[rest]
+  for (; rest > 31; rest = Math.floor(rest / 32)) text += alphabet[(rest % 32) + 32]
+  return text + alphabet[rest]
 }
 
 function readNumbers(text: string): number[] {
@@ -115,7 +115,7 @@ function readNumbers(text: string): number[] {
   let number = 0
   let unit = 1
   for (const letter of text) {
-    const digit = letters.indexOf(letter)
+    const digit = alphabet.indexOf(letter)
     if (digit === -1) return []
     number += (digit % 32) * unit
     unit *= 32
@@ -129,12 +129,12 @@ function readNumbers(text: string): number[] {
 
 function unpack(packed: string, positions: Map<number, number>, token: string): void {
   const [count, ...distances] = readNumbers(packed)
-  // What was cut on its way must not become another place.
+  // A truncated token must not parse as a different position.
   if (count !== distances.length) throw noToken(token)
   let index = 0
-  for (const [place, distance] of distances.entries()) {
+  for (const [offset, distance] of distances.entries()) {
     index += distance
     if (index < 0 || !Number.isSafeInteger(index)) throw noToken(token)
-    if (index > 0) positions.set(place + 1, index)
+    if (index > 0) positions.set(offset + 1, index)
   }
 }

@@ -1,5 +1,5 @@
-// A condition over a group: a command is refused if certain events came after what its caller has read. Others call this the append
-// condition of a dynamic consistency boundary.
+// Validates `unless`, which refuses a command if its group has matching events after the caller's read. This is known
+// as the append condition of a dynamic consistency boundary.
 
 import type { Unless } from './command.ts'
 import { GlynError } from './errors.ts'
@@ -11,7 +11,10 @@ import { parseToken } from './token.ts'
 
 const lists = ['aggregateTypes', 'eventTypes', 'aggregateIds'] as const
 
-/** Returns it as a field, or none where it is left out. `id`: of the aggregate, where it is known. Throws INVALID_ARGUMENT. */
+/**
+ * Returns `{ unless }`, or `{}` if the value is undefined. `id` is the aggregate's id, if known. Throws
+ * INVALID_ARGUMENT.
+ */
 export function checkUnless(value: unknown, id?: string): { readonly unless?: Unless } {
   if (value === undefined) return {}
   const allowed = `an object with after and, if wanted, ${lists.join(', ')}`
@@ -28,18 +31,18 @@ export function checkUnless(value: unknown, id?: string): { readonly unless?: Un
   if (id !== undefined) {
     const group = groupOf(id)
     const { aggregateIds = [] } = others as Partial<Unless>
-    const stranger = aggregateIds.find(other => groupOf(other) !== group)
-    if (stranger !== undefined)
+    const foreignId = aggregateIds.find(other => groupOf(other) !== group)
+    if (foreignId !== undefined)
       refuse(
         '.aggregateIds',
-        stranger,
+        foreignId,
         `ids of the same group: ${group}, and those that begin with ${group}/`,
       )
   }
   return { unless: value as Unless }
 }
 
-/** The index in this partition. Throws INVALID_ARGUMENT for what was read elsewhere. */
+/** Returns the index of `after` in this partition. Throws INVALID_ARGUMENT if it refers only to other partitions. */
 export function indexAfter({ after }: Unless, partition: number): number {
   const index =
     typeof after === 'string'

@@ -1,18 +1,18 @@
-// What `upcast` of an aggregate may say. It is checked when the file is loaded, and not when the event is met that needs the step
-// that is missing.
+// Types and validation for an aggregate's `upcast` field. Chains are validated on loading, so that a missing step is
+// found before an event needs it.
 
 import { checkSynchronous } from './check-definition.ts'
 import type { DomainEvent } from './event.ts'
 
-/** Takes the data of an event from one version to the next. Pure. */
+/** An upcaster, which converts an event's data from one version to the next. It must be pure. */
 export type Upcast = (data: unknown) => unknown
 
-/** `[v1ToV2, v2ToV3]`, or the same by the version that each begins at: `{ 1: v1ToV2, 2: v2ToV3 }`. */
+/** Upcasters as a list, `[v1ToV2, v2ToV3]`, or keyed by source version, `{ 1: v1ToV2, 2: v2ToV3 }`. */
 export type UpcastChain = readonly Upcast[] | { readonly [fromVersion: number]: Upcast }
 
 /**
- * A type of event that has another name now: `{ to: 'MemberRegistered' }`. Its events are read as version 1 of that type, after
- * the `steps` of their own, if their schema had changed before.
+ * Renames an event type: `{ to: 'MemberRegistered' }`. Its events pass through `steps`, if their schema changed before
+ * the rename, and are then read as version 1 of the new type.
  */
 export interface EventRename {
   readonly to: string
@@ -20,32 +20,32 @@ export interface EventRename {
 }
 
 /**
- * A type of event that is several now, or none: `{ into: ['Paid', 'Shipped'], split: data => [{ type: 'Paid', data }, …] }`. Filters have to know
- * the names before any event is read.
+ * Splits an event type into several, or drops it: `{ into: ['Paid', 'Shipped'], split: data => [{ type: 'Paid', data },
+ * …] }`. `into` is required because filters need the names before any event is read.
  */
 export interface EventSplit {
-  /** All that its events can become. With `[]`, they are left out. */
+  /** All types that the events can become. `[]` drops the events. */
   readonly into: readonly string[]
   /**
-   * What becomes of one of them, after the `steps` of its own. The parts are read as version 1 of their types, unless they name another one.
-   * Pure. Left out with `into: []`.
+   * Splits one event, after `steps` have run. The parts are read as version 1 of their types unless they specify a
+   * version. The function must be pure. Omit it with `into: []`.
    */
   split?(data: unknown): readonly DomainEvent[]
   readonly steps?: UpcastChain
 }
 
-/** By type of event. */
+/** The upcaster chains, renames and splits of an aggregate, by event type. */
 export interface Upcasts {
   readonly [eventType: string]: UpcastChain | EventRename | EventSplit | undefined
 }
 
-/** All other keys of an entry are versions. */
+/** The keys of a plain chain are version numbers, so `to` and `into` are unambiguous. */
 export const isRename = (entry: object): entry is EventRename => 'to' in entry
 export const isSplit = (entry: object): entry is EventSplit => 'into' in entry
 
 /**
- * Throws through `complain` unless every chain is whole: functions only, without gaps, from version 1 on. Names the type
- * of the event and the step.
+ * Calls `complain` with the event type and the step unless every chain consists of functions, starts at version 1 and
+ * has no gaps.
  */
 export function checkChains(
   definition: { readonly events?: unknown; readonly upcast?: unknown },
@@ -54,8 +54,8 @@ export function checkChains(
   const { events, upcast } = definition
   if (events !== undefined) {
     if (!Array.isArray(events)) complain('events', events, 'a list of event types')
-    for (const [place, type] of [...(events as unknown[])].entries())
-      if (typeof type !== 'string' || type === '') complain(`events[${place}]`, type, 'the type of an event')
+    for (const [index, type] of [...(events as unknown[])].entries())
+      if (typeof type !== 'string' || type === '') complain(`events[${index}]`, type, 'the type of an event')
   }
   if (upcast === undefined) return
   if (typeof upcast !== 'object' || upcast === null)
@@ -63,7 +63,7 @@ export function checkChains(
   const entries = new Map(Object.entries(upcast as object) as [string, unknown][])
   for (const [type, entry] of entries) {
     const field = `upcast.${type}`
-    if (isGone(entry)) {
+    if (isReplaced(entry)) {
       if (isSplit(entry)) checkSplit(field, entry, complain)
       checkNames(type, entries, complain)
       checkSteps(`${field}.steps`, entry.steps, complain)
@@ -79,7 +79,7 @@ export function checkChains(
   }
   if (!Array.isArray(events)) return
   for (const [type, entry] of entries) {
-    if (!isGone(entry)) continue
+    if (!isReplaced(entry)) continue
     const names = namesOf(entry)
     if (events.includes(type))
       complain(
@@ -99,32 +99,32 @@ export function checkChains(
 
 type Complain = (field: string, found: unknown, allowed: string) => never
 
-/** Its type has another name now, several, or none. */
-const isGone = (entry: unknown): entry is EventRename | EventSplit =>
+/** Returns true if the type was renamed, split or dropped. */
+const isReplaced = (entry: unknown): entry is EventRename | EventSplit =>
   typeof entry === 'object' && entry !== null && (isRename(entry) || isSplit(entry))
 
 const namesOf = (entry: EventRename | EventSplit): readonly string[] =>
   isSplit(entry) ? entry.into : [entry.to]
 
-/** `Paid and Shipped`, or `nothing`. */
+/** Formats names as `Paid and Shipped`, or as `nothing`. */
 export const inEnglish = (names: readonly string[]): string => names.join(' and ') || 'nothing'
 
-/** Names the field if the way of names comes back to where it began, or leads to no name. */
+/** Reports a cycle of renames and splits, or a rename without a target. */
 function checkNames(
   type: string,
   entries: ReadonlyMap<string, unknown>,
   complain: Complain,
-  way: readonly string[] = [type],
+  path: readonly string[] = [type],
 ): void {
-  const entry = entries.get(way.at(-1) ?? '')
-  if (!isGone(entry)) return
+  const entry = entries.get(path.at(-1) ?? '')
+  if (!isReplaced(entry)) return
   if (!isSplit(entry) && (typeof entry.to !== 'string' || (entry.to as string) === ''))
     complain(`upcast.${type}.to`, entry.to, 'the name that the type of the event has now')
   if (!Array.isArray(namesOf(entry))) return
   for (const name of namesOf(entry)) {
-    if (way.includes(name))
-      complain(`upcast.${type}`, [...way, name].join(' to '), 'names that end at the one of now')
-    checkNames(type, entries, complain, [...way, name])
+    if (path.includes(name))
+      complain(`upcast.${type}`, [...path, name].join(' to '), 'names that end at the one of now')
+    checkNames(type, entries, complain, [...path, name])
   }
 }
 
@@ -150,12 +150,12 @@ function checkSteps(field: string, chain: unknown, complain: Complain): void {
       "a list of functions, an object of functions by the version they lift, or { to: '<new name>' }",
     )
   const steps = Array.isArray(chain) ? [...(chain as unknown[])] : stepsByVersion(chain, field, complain)
-  for (const [place, step] of steps.entries()) {
-    const where = Array.isArray(chain) ? `${field}[${place}]` : `${field}[${place + 1}]`
+  for (const [index, step] of steps.entries()) {
+    const where = Array.isArray(chain) ? `${field}[${index}]` : `${field}[${index + 1}]`
     checkSynchronous({ [where]: step }, complain)
     if (typeof step === 'function') continue
     const gap = step === undefined ? ', or the chain has a gap' : ''
-    complain(`${where} (version ${place + 1} to ${place + 2})`, step, `a function (data) => data${gap}`)
+    complain(`${where} (version ${index + 1} to ${index + 2})`, step, `a function (data) => data${gap}`)
   }
 }
 
@@ -168,7 +168,7 @@ function stepsByVersion(chain: object, field: string, complain: Complain): unkno
       complain(`${field}, a key`, key, 'the version that the function lifts, from 1')
     newest = Math.max(newest, Number(key))
   }
-  // A number far beyond the count of steps must not make a list of that length.
+  // A huge version number must not allocate an array of that length.
   const length = Math.min(newest, steps.length + 1)
-  return Array.from({ length }, (_, place) => (chain as Record<string, unknown>)[String(place + 1)])
+  return Array.from({ length }, (_, index) => (chain as Record<string, unknown>)[String(index + 1)])
 }

@@ -1,5 +1,4 @@
-// Versions of events: the chain of an event type lifts what was written long ago, step by step, to the version of now; of a type that was
-// renamed, to the type of now; and of one that has become several, to each of them.
+// Upcasts stored events step by step to their current version, following renames and splits.
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import { GlynError } from './errors.ts'
@@ -20,39 +19,39 @@ import {
   type UpcastChain,
 } from './upcast-chains.ts'
 
-/** Why an event of the history does not fit the aggregate that is loaded. */
+/** The reason why a stored event is incompatible with the loaded aggregate definition. */
 export type Misfit = 'unknown-type' | 'unknown-version' | 'upcast-failed' | 'apply-failed'
 
 /** The version that new events of this type are written with: one more than the chain has steps. */
 export const currentVersion = (aggregate: AnyAggregate, eventType: string): number =>
   stepsOf(aggregate, eventType).length + 1
 
-/** The names that events of this type have now: another one if it was renamed, several or none if it was split. */
+/** Returns the current names of an event type: the new one after a rename, and any number after a split. */
 export function currentTypes(aggregate: AnyAggregate, eventType: string): readonly string[] {
-  const now = nowOf(aggregate, eventType)
-  if (now === undefined) return [eventType]
-  const names = isSplit(now) ? now.into : [now.to]
+  const replacement = replacementOf(aggregate, eventType)
+  if (replacement === undefined) return [eventType]
+  const names = isSplit(replacement) ? replacement.into : [replacement.to]
   return [...new Set(names.flatMap(name => currentTypes(aggregate, name)))]
 }
 
-/** By aggregate type, for those that have any. */
+/** Collects the renamed and split event types of each aggregate that has any. */
 export const renamedTypes = (aggregates: Iterable<AnyAggregate>): RenamedTypes =>
   new Map(
     [...aggregates].flatMap(aggregate => {
       const names = Object.keys((aggregate.upcast ?? {}) as object)
-      const former = names.filter(name => nowOf(aggregate, name) !== undefined)
+      const former = names.filter(name => replacementOf(aggregate, name) !== undefined)
       const changed = former.map(name => [name, currentTypes(aggregate, name)] as const)
       return changed.length === 0 ? [] : [[aggregate.type, new Map(changed)] as const]
     }),
   )
 
-/** False: the event is of a former version, or its type has another name now, or several. */
+/** Returns false if the event has an old version, or if its type was renamed or split. */
 export const isCurrent = (
   aggregate: AnyAggregate,
   { type, version }: { readonly type: string; readonly version: number },
-): boolean => version >= currentVersion(aggregate, type) && nowOf(aggregate, type) === undefined
+): boolean => version >= currentVersion(aggregate, type) && replacementOf(aggregate, type) === undefined
 
-/** Null when the aggregate can read events of this type and version; else which of the two it does not know. */
+/** Returns whether the type or the version is unknown to the aggregate, or null if it can read the event. */
 export function misfitOf(
   aggregate: AnyAggregate,
   { type, version }: { readonly type: string; readonly version: number },
@@ -65,8 +64,8 @@ export function misfitOf(
 }
 
 /**
- * The event in its newest version, under the name that its type has now; of a type that was split, all its parts, in order. Throws
- * AGGREGATE_FAILED with `details: { misfit }`.
+ * Returns the event in its newest version and under its current type name. For a split type, returns all parts in
+ * order. Throws AGGREGATE_FAILED with `details: { misfit }`.
  */
 export function upcastEvent(
   aggregate: AnyAggregate,
@@ -75,8 +74,8 @@ export function upcastEvent(
   const steps = stepsOf(aggregate, event.type)
   const misfit = misfitOf(aggregate, event)
   if (misfit !== null) throw misfitError(aggregate, event, misfit)
-  const now = nowOf(aggregate, event.type)
-  if (event.version > steps.length && now === undefined) return [event]
+  const replacement = replacementOf(aggregate, event.type)
+  if (event.version > steps.length && replacement === undefined) return [event]
   let { data, version } = event
   for (const step of steps.slice(version - 1)) {
     const call = `${aggregate.type}: upcast of ${event.type} v${version} to v${version + 1}`
@@ -91,14 +90,17 @@ export function upcastEvent(
     atOnce(data, call, 'upcast-failed')
     version += 1
   }
-  if (now === undefined) return [{ type: event.type, version, data }]
-  if (!isSplit(now)) return upcastEvent(aggregate, { type: now.to, version: 1, data })
-  return partsOf(aggregate, { type: event.type, version, data }, now).flatMap(part =>
+  if (replacement === undefined) return [{ type: event.type, version, data }]
+  if (!isSplit(replacement)) return upcastEvent(aggregate, { type: replacement.to, version: 1, data })
+  return partsOf(aggregate, { type: event.type, version, data }, replacement).flatMap(part =>
     upcastEvent(aggregate, part),
   )
 }
 
-/** Checked, and with data of their own: what is done to one part must not show in the next. */
+/**
+ * Splits an event and validates the parts. Each part gets its own copy of the data, so that mutating one cannot affect
+ * another.
+ */
 function partsOf(
   aggregate: AnyAggregate,
   { type, version, data }: Required<DomainEvent>,
@@ -122,11 +124,11 @@ function partsOf(
     return fail(`returned ${showValue(parts, 80)}; allowed: a list of { type, data }, [] for nothing`)
   if (parts.length > limits.eventsPerCommandMax)
     fail(`returned ${parts.length} events; allowed: ${limits.eventsPerCommandMax}`)
-  return parts.map((part: unknown, place): Required<DomainEvent> => {
-    const where = `returned at [${place}]`
+  return parts.map((part: unknown, index): Required<DomainEvent> => {
+    const where = `returned at [${index}]`
     if (typeof part !== 'object' || part === null)
       return fail(`${where} ${showValue(part, 80)}; allowed: { type, data }`)
-    const { type: name, version: own = 1, data: given = {} } = part as Partial<DomainEvent>
+    const { type: name, version: own = 1, data: partData = {} } = part as Partial<DomainEvent>
     if (name === undefined || !into.includes(name))
       return fail(`${where} the type ${showValue(name, 80)}; allowed: ${inEnglish(into)}, as \`into\` says`)
     const newest = currentVersion(aggregate, name)
@@ -135,26 +137,26 @@ function partsOf(
         `${where} ${name} with version ${showValue(own, 80)}; allowed: ${newest === 1 ? '1' : `1 to ${newest}`}`,
       )
     try {
-      return { type: name, version: own, data: toJson(given, 'data') }
+      return { type: name, version: own, data: toJson(partData, 'data') }
     } catch (cause) {
       return fail(`${where} ${name} with data that is not JSON: ${messageOf(cause)}`, cause)
     }
   })
 }
 
-/** A stored event as the aggregate has it now: the same row where nothing has changed. Throws as {@link upcastEvent} does. */
+/** Upcasts a stored event, returning the same row if nothing changes. Throws the errors of {@link upcastEvent}. */
 export function upcastRow(aggregate: AnyAggregate, row: StoredEvent): readonly StoredEvent[] {
   if (isCurrent(aggregate, row) || misfitOf(aggregate, row) !== null) return [row]
   const { type, version } = row
   const events = upcastEvent(aggregate, { type, version, data: JSON.parse(row.data) as unknown })
-  return events.map((event, place) => ({
+  return events.map((event, index) => ({
     ...row,
     ...{ type: event.type, version: event.version, data: JSON.stringify(event.data ?? null) },
-    ...(events.length === 1 ? {} : { part: place + 1 }),
+    ...(events.length === 1 ? {} : { part: index + 1 }),
   }))
 }
 
-/** `CustomerDepositedCash v3, and the aggregate knows versions 1 to 2`. */
+/** Describes a mismatch, for example `CustomerDepositedCash v3, and the aggregate knows versions 1 to 2`. */
 export function misfitInWords(
   aggregate: AnyAggregate,
   event: { readonly type: string; readonly version: number },
@@ -166,7 +168,10 @@ export function misfitInWords(
   return `${name}, and the aggregate knows ${newest === 1 ? 'version 1 only' : `versions 1 to ${newest}`}`
 }
 
-/** A promise would be taken for the state or the data: it has no fields, and all rules would be off. Throws AGGREGATE_FAILED. */
+/**
+ * Throws AGGREGATE_FAILED for a promise. It would be mistaken for a state or data without fields, which would defeat
+ * the business rules.
+ */
 export function atOnce(result: unknown, call: string, misfit: Misfit): unknown {
   if (!isPromise(result)) return result
   throw new GlynError('AGGREGATE_FAILED', `${call} returned a promise; allowed: the result, at once`, {
@@ -175,7 +180,7 @@ export function atOnce(result: unknown, call: string, misfit: Misfit): unknown {
 }
 
 const none: readonly Upcast[] = []
-/** Chains that were given by version, as lists. */
+/** Caches the list form of chains that are keyed by version. */
 const listed = new WeakMap<object, readonly Upcast[]>()
 
 function entryOf(
@@ -186,8 +191,8 @@ function entryOf(
   return upcast !== undefined && Object.hasOwn(upcast, eventType) ? upcast[eventType] : undefined
 }
 
-/** What has become of the type. Undefined: it is called as ever. */
-function nowOf(aggregate: AnyAggregate, eventType: string): EventRename | EventSplit | undefined {
+/** Returns the type's rename or split, or undefined if it has neither. */
+function replacementOf(aggregate: AnyAggregate, eventType: string): EventRename | EventSplit | undefined {
   const entry = entryOf(aggregate, eventType)
   return entry !== undefined && (isSplit(entry) || isRename(entry)) ? entry : undefined
 }
@@ -216,12 +221,15 @@ function misfitError(aggregate: AnyAggregate, event: Required<DomainEvent>, misf
 
 export const messageOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause))
 
-/** ` (counter.ts:12)`: where users' code threw it, as far as the stack says. Of packages that it calls, the place of the call. */
+/**
+ * Returns the source location of an error in user code, such as ` (counter.ts:12)`, if the stack has one. For an error
+ * inside a package, this is the call site.
+ */
 export function placeOf(cause: unknown): string {
   const stack = cause instanceof Error ? (cause.stack ?? '') : ''
   const frame = stack
     .split('\n')
     .find(line => /^\s+at .*:\d+:\d+\)?$/.test(line) && !/node_modules|[( ]node:/.test(line))
-  const place = /([^/\\( ]+?)(?:\?[^/\\?:]*)?:(\d+):\d+\)?$/.exec(frame ?? '')
-  return place === null ? '' : ` (${place[1]}:${place[2]})`
+  const location = /([^/\\( ]+?)(?:\?[^/\\?:]*)?:(\d+):\d+\)?$/.exec(frame ?? '')
+  return location === null ? '' : ` (${location[1]}:${location[2]})`
 }

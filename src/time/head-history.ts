@@ -1,17 +1,18 @@
-// When this node heard of which heads: so many seconds behind, not only so many entries.
+// Records when this node learned of each partition's head, so that lag can be reported in seconds as well as in
+// entries.
 import type { Clock } from '../core/clock.ts'
 
-/** Looked at most once per so long, when heads move. */
+/** The minimum interval between samples. */
 const sampleMs = 1000
-/** The longer ago, the further apart: a node that runs for a month knows the age of an old entry to a tenth. */
+/** Older samples are thinned out. After a month of uptime, the age of an old entry is still accurate to a tenth. */
 const samplesMax = 120
 
 export interface HeadHistory {
-  /** Heads moved. */
+  /** Reports that the heads have advanced. */
   advance(): void
-  /** When the first head of this partition beyond the index was heard of, on the clock; null when that was before this history. */
+  /** Returns the clock time at which a head beyond `index` was first seen, or null if that predates this history. */
   heardSince(partition: number, index: number): number | null
-  /** When it began. */
+  /** The clock time at which this history started. */
   readonly since: number
 }
 
@@ -25,7 +26,7 @@ export function createHeadHistory(init: {
   const samples: { readonly atMs: number; readonly heads: ReadonlyMap<number, number> }[] = []
   const take = (): void => {
     samples.push({ atMs: clock.now(), heads: new Map(init.heads()) })
-    if (samples.length > samplesMax) samples.splice(leastMissed(samples, clock.now()), 1)
+    if (samples.length > samplesMax) samples.splice(leastUsefulSample(samples, clock.now()), 1)
   }
   take()
 
@@ -36,24 +37,26 @@ export function createHeadHistory(init: {
       if (clock.now() - last >= sampleMs) take()
     },
     heardSince(partition, index) {
-      const place = samples.findIndex(({ heads }) => (heads.get(partition) ?? 0) > index)
-      if (place === 0) return null
-      // What came after the last look is younger than that.
-      return (place === -1 ? samples.at(-1) : samples[place])?.atMs ?? null
+      const at = samples.findIndex(({ heads }) => (heads.get(partition) ?? 0) > index)
+      if (at === 0) return null
+      // A head that arrived after the last sample is younger than that sample.
+      return (at === -1 ? samples.at(-1) : samples[at])?.atMs ?? null
     },
   }
 }
 
-/** The sample between neighbours that are closest to each other, for their age. The first and the last stay. */
-function leastMissed(samples: readonly { readonly atMs: number }[], nowMs: number): number {
+/**
+ * Returns the sample whose neighbours are closest together relative to their age. It is never the first or the last.
+ */
+function leastUsefulSample(samples: readonly { readonly atMs: number }[], nowMs: number): number {
   let found = 1
   let closest = Number.POSITIVE_INFINITY
-  for (let place = 1; place < samples.length - 1; place += 1) {
-    const [before = 0, after = 0] = [samples[place - 1]?.atMs, samples[place + 1]?.atMs]
+  for (let at = 1; at < samples.length - 1; at += 1) {
+    const [before = 0, after = 0] = [samples[at - 1]?.atMs, samples[at + 1]?.atMs]
     const distance = (after - before) / (nowMs - before)
     if (distance >= closest) continue
     closest = distance
-    found = place
+    found = at
   }
   return found
 }

@@ -1,11 +1,11 @@
-// Moments as people and programs write them: `2026-03-01`, `2026-03-01T12:00Z`, `2026-03-01 13:00:00 +01:00`. What Date.parse makes of a text is
-// not enough: it takes the 30th of February for the 1st of March, and both would be stored.
+// Parses timestamps such as `2026-03-01`, `2026-03-01T12:00Z` and `2026-03-01 13:00:00 +01:00`. `Date.parse` is too
+// lenient: it turns 30 February into a day in March.
 
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 
 const minuteMs = 60_000
-/** The last millisecond with a year of four digits: texts of later ones do not sort as the times do. */
+/** The last millisecond with a four-digit year. Later timestamps do not sort chronologically as strings. */
 export const latestMomentMs = 253_402_300_799_999
 
 const datePart = String.raw`(?<year>\d{4})(?:-(?<month>\d\d?)(?:-(?<day>\d\d?))?)?Z?`
@@ -16,7 +16,7 @@ const momentPattern = new RegExp(
   String.raw`^${datePart}(?:(?:T|\s+)${timePart}\s*${zonePart})?(?<remark>\s*\([^)]*\))?$`,
   'i',
 )
-/** Of all zones on earth, in minutes: what is further away is no offset, but the end of a time span. */
+/** The range of real UTC offsets, in minutes. A value outside it is probably the end of a time span. */
 const aheadMinutesMax = 14 * 60
 const behindMinutesMax = 12 * 60
 
@@ -36,18 +36,21 @@ const withNumbers = (text: string): string =>
     .replace(dayFirst, (_, day: string, month: string, year: string) => `${year}-${monthOf(month)}-${day}`)
     .replace(monthFirst, (_, month: string, day: string, year: string) => `${year}-${monthOf(month)}-${day}`)
 
-/** Those that mails name, in hours. */
+/** The UTC offsets, in hours, of the zone names used in e-mail headers. */
 const zones: Readonly<Record<string, number>> = {
   ...{ EST: -5, EDT: -4, CST: -6, CDT: -5, MST: -7, MDT: -6, PST: -8, PDT: -7 },
 }
 
-/** Milliseconds since 1970 UTC, or what is wrong with it. Without an offset it is UTC, whatever the zone of this machine is. */
-function readMoment(given: string): number | string {
-  const text = given.trim()
+/**
+ * Returns milliseconds since 1970 UTC, or the reason why the input is invalid. The offset defaults to UTC, not to the
+ * machine's zone.
+ */
+function readMoment(input: string): number | string {
+  const text = input.trim()
   // The pattern has adjacent optional spaces, so it would backtrack in cubic time on a long run of them.
   const parts = momentPattern.exec(withNumbers(text).replace(/\s+/g, ' '))?.groups
   if (parts === undefined) return /^\+?\d{5,}-/.test(text) ? tooLate : ''
-  // `GMT+0100 (CET)` says it twice; `(CET)` alone would be passed over.
+  // In `GMT+0100 (CET)` the name is redundant, but `(CET)` alone would be silently ignored.
   if (parts['stated'] === '' && parts['remark'] !== undefined) return ', whose zone stands in brackets'
   const number = (name: string, otherwise = 0): number => Number(parts[name] ?? otherwise)
   const midnightMs = startOfDay(number('year'), number('month', 1), number('day', 1))
@@ -66,21 +69,21 @@ function readMoment(given: string): number | string {
 
 const tooLate = ', after the year 9999'
 
-/** Null for a day that is in no calendar. */
+/** Returns null for a date that does not exist. */
 function startOfDay(year: number, month: number, day: number): number | null {
   const date = new Date(0)
   date.setUTCFullYear(year, month - 1, day)
   return date.getUTCMonth() === month - 1 && date.getUTCDate() === day ? date.getTime() : null
 }
 
-/** Of 24; `half` is the letter before the M. */
+/** Converts to the 24-hour clock. `half` is the A of AM or the P of PM. */
 function hourOf(hour: number, half: string | undefined): number {
   if (half === undefined) return hour
   if (hour < 1 || hour > 12) return Number.POSITIVE_INFINITY
   return (hour % 12) + (half.toUpperCase() === 'P' ? 12 : 0)
 }
 
-/** NaN for what is no moment. */
+/** Returns NaN for an invalid timestamp. */
 export function parseMoment(text: string): number {
   const found = readMoment(text)
   return typeof found === 'number' ? found : Number.NaN
@@ -92,7 +95,7 @@ export function checkMoment(field: string, value: unknown, allowed: string): num
   return typeof found === 'number' ? found : refuse(field, value, { reason: found, allowed })
 }
 
-/** The same for when an event happened: the store has none from before 1970. */
+/** Like `checkMoment`, for the time of an event. The store does not support times before 1970. */
 export function checkEventTime(field: string, value: unknown, allowed: string): number {
   const timeMs = checkMoment(field, value, allowed)
   return timeMs >= 0 ? timeMs : refuse(field, value, { reason: ', before 1970', allowed })

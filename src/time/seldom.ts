@@ -1,42 +1,42 @@
-// What fails again and again is logged at growing intervals: one query that fails on all partitions, each tried again every ten seconds,
-// would otherwise write two hundred megabytes a day.
+// Throttles repeated log messages with growing intervals. A query that fails on all partitions and retries every ten
+// seconds would otherwise log 200 MB a day.
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 
-/** After the first line; doubled after each further one. */
+/** The pause after the first line. It doubles after each further line. */
 const pauseMsMin = 60_000
 const pauseMsMax = 3600_000
-/** Different things that are remembered for each log. */
+/** The number of distinct keys tracked per logger. */
 const keysMax = 1000
 
-interface Told {
+interface LastLogged {
   readonly atMs: number
   readonly pauseMs: number
-  /** Lines that were left out since. */
+  /** The number of lines suppressed since then. */
   repeated: number
 }
 
-const toldBy = new WeakMap<Log, Map<string, Told>>()
+const historyByLog = new WeakMap<Log, Map<string, LastLogged>>()
 
 /**
- * The log, when it is time to say this again; until then lines go to its `debug`. `key`: what is the same each time, without attempts and
- * partitions. The next line has the number of those that were left out, as `repeated`. What stayed away for twice as long as it would
- * have been silent is new.
+ * Returns the logger if the message is due, and otherwise one that logs at debug level. `key` identifies the message
+ * and must not include attempt counts or partitions. The next logged line reports the number of suppressed ones as
+ * `repeated`. The interval resets if a message stays absent for twice its pause after becoming due.
  */
 export function seldom(log: Log, clock: Pick<Clock, 'now'>, key: string): Pick<Log, 'warn' | 'error'> {
-  const told = toldBy.get(log) ?? new Map<string, Told>()
-  toldBy.set(log, told)
+  const history = historyByLog.get(log) ?? new Map<string, LastLogged>()
+  historyByLog.set(log, history)
   const nowMs = clock.now()
-  const last = told.get(key)
+  const last = history.get(key)
   if (last !== undefined && nowMs < last.atMs + last.pauseMs) {
     last.repeated += 1
     return { warn: log.debug.bind(log), error: log.debug.bind(log) }
   }
   const isNew = last === undefined || nowMs >= last.atMs + 3 * last.pauseMs
-  told.delete(key)
-  const [oldest] = told.keys()
-  if (told.size >= keysMax && oldest !== undefined) told.delete(oldest)
-  told.set(key, {
+  history.delete(key)
+  const [oldest] = history.keys()
+  if (history.size >= keysMax && oldest !== undefined) history.delete(oldest)
+  history.set(key, {
     atMs: nowMs,
     pauseMs: isNew ? pauseMsMin : Math.min(pauseMsMax, last.pauseMs * 2),
     repeated: 0,

@@ -1,15 +1,14 @@
-// Waiting: for a time, for something that may take too long, and between attempts at something that may fail. All of it is on the
-// clock of the caller, so that the simulator and tests decide how time passes.
+// Delays, deadlines and retries. They all use the caller's clock, so that the simulator and tests control time.
 import type { Cancel, Clock, Random } from '../core/clock.ts'
 import { type GlynError, isGlynError, mayHaveArrived } from '../core/errors.ts'
 
-/** What a wait needs of a clock. */
+/** The part of a clock that waiting needs. */
 export type Timers = Pick<Clock, 'after'>
 
-/** Node's timers hold no more (24.8 days), and fire at once what is further away. */
+/** The longest delay of a Node timer (24.8 days). Node fires longer ones immediately. */
 const timerMsMax = 2 ** 31 - 1
 
-/** `setTimeout` for delays of any length, also for moments that have passed: `after` of the clock of the machine. */
+/** Like `setTimeout`, but accepts any delay, even a negative one. It implements `after` for the system clock. */
 export function startTimer(
   delayMs: number,
   action: () => void,
@@ -22,19 +21,21 @@ export function startTimer(
         ? setTimeout(() => wait(leftMs - timerMsMax), timerMsMax)
         : setTimeout(action, leftMs)
   }
-  // Node warns on stderr of a delay below zero.
+  // Node prints a warning for a negative delay.
   wait(Math.max(0, delayMs))
   return () => clearTimeout(timer)
 }
 
-/** For waits of threads and tools that no simulator runs. */
+/** Real timers, for threads and tools that never run in the simulator. */
 export const realTimers: Timers = { after: startTimer }
 
-/** After what waits already: messages, and what they lead to. */
+/** Resolves after pending messages and their continuations have run. */
 export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> =>
   new Promise(resolve => void clock.soon(resolve))
 
-/** Does it in the next turn, once, however often it is asked for until then. */
+/**
+ * Returns a function that schedules the action for the next turn of the event loop. Calls before then are coalesced.
+ */
 export function oncePerTurn(clock: Pick<Clock, 'soon'>, action: () => void): () => void {
   let isDue = false
   return () => {
@@ -48,22 +49,22 @@ export function oncePerTurn(clock: Pick<Clock, 'soon'>, action: () => void): () 
 }
 
 /**
- * For a question whose answer speaks of when it is asked. One that is under way may have been asked too early for those who come now: they
- * share the next one.
+ * Coalesces requests whose result must be fresh. A request in flight may have started too early for a new caller, so
+ * new callers share the next request.
  */
 export function sharingNext<Args extends readonly unknown[], Result>(
-  ask: (...args: Args) => Promise<Result>,
+  request: (...args: Args) => Promise<Result>,
 ): (...args: Args) => Promise<Result> {
   let running: Promise<unknown> | undefined
   let next: Promise<Result> | undefined
   const begin = (args: Args): Promise<Result> => {
-    const asked = ask(...args)
-    running = asked
+    const pending = request(...args)
+    running = pending
     const done = (): void => {
-      if (running === asked) running = undefined
+      if (running === pending) running = undefined
     }
-    asked.then(done, done)
-    return asked
+    pending.then(done, done)
+    return pending
   }
   return (...args) => {
     if (running === undefined) return begin(args)
@@ -77,10 +78,10 @@ export function sharingNext<Args extends readonly unknown[], Result>(
   }
 }
 
-/** Actions that take time, one after the other: none begins before the one before it has ended. */
+/** A mutex: each asynchronous action starts only after the previous one has finished. */
 export interface OneAtATime {
   readonly isBusy: boolean
-  /** Returns what the action does, or rejects with what it throws. */
+  /** Settles with the action's result or error. */
   run<Result>(action: () => Promise<Result>): Promise<Result>
 }
 
@@ -104,7 +105,7 @@ export function createOneAtATime(): OneAtATime {
   }
 }
 
-/** Resolves after the delay, or as soon as the signal aborts. Never rejects: ask the signal. */
+/** Resolves after the delay, or as soon as the signal aborts. It never rejects, so the caller must check the signal. */
 export function pause(timers: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise(resolve => {
     if (signal?.aborted === true) {
@@ -121,12 +122,15 @@ export function pause(timers: Timers, delayMs: number, signal?: AbortSignal): Pr
   })
 }
 
-/** Runs the action after `everyMs`, and again so long after each end of it. It deals with its own errors. Returns how to stop that. */
+/**
+ * Runs the action repeatedly, waiting `everyMs` before each run. The action must handle its own errors. Returns a
+ * function that stops it.
+ */
 export function repeat(timers: Timers, everyMs: number, action: () => Promise<void> | void): Cancel {
-  let isOver = false
+  let isStopped = false
   let cancel: Cancel = () => {}
   const next = (): void => {
-    if (isOver) return
+    if (isStopped) return
     cancel = timers.after(everyMs, () => {
       const running = action()
       if (running instanceof Promise) void running.finally(next)
@@ -135,14 +139,14 @@ export function repeat(timers: Timers, everyMs: number, action: () => Promise<vo
   }
   next()
   return () => {
-    isOver = true
+    isStopped = true
     cancel()
   }
 }
 
 /**
- * Runs the action with a signal that aborts after `timeoutMs`, or with the outer one and its reason. Ends when the action does:
- * one that ignores its signal is waited for.
+ * Runs the action with a signal that aborts after `timeoutMs`, or when `outer` aborts, with its reason. Always waits
+ * for the action, even if it ignores the signal.
  */
 export async function withDeadline<Result>(
   timers: Timers,
@@ -150,13 +154,13 @@ export async function withDeadline<Result>(
   action: (signal: AbortSignal) => Promise<Result>,
   outer?: AbortSignal,
 ): Promise<Result> {
-  const ending = new AbortController()
-  const abort = (): void => ending.abort(outer?.reason)
-  const cancel = timers.after(timeoutMs, () => ending.abort(new Error('the deadline passed')))
+  const controller = new AbortController()
+  const abort = (): void => controller.abort(outer?.reason)
+  const cancel = timers.after(timeoutMs, () => controller.abort(new Error('the deadline passed')))
   outer?.addEventListener('abort', abort, { once: true })
   if (outer?.aborted === true) abort()
   try {
-    return await action(ending.signal)
+    return await action(controller.signal)
   } finally {
     cancel()
     outer?.removeEventListener('abort', abort)
@@ -164,8 +168,8 @@ export async function withDeadline<Result>(
 }
 
 /**
- * As {@link withDeadline}, for actions that may ignore their signal: rejects at once, with what `late` makes or with the reason of
- * the outer signal, and nobody waits for the action any more.
+ * Like {@link withDeadline}, for actions that may ignore their signal. It abandons the action and rejects immediately,
+ * with the error from `late` or the reason of `outer`.
  */
 export function withHardDeadline<Result>(
   timers: Timers,
@@ -175,22 +179,22 @@ export function withHardDeadline<Result>(
 ): Promise<Result> {
   return new Promise<Result>((resolve, reject) => {
     outer?.throwIfAborted()
-    // Not AbortSignal.any: Node keeps such a signal, with all that listens to it, until it is aborted.
-    const ending = new AbortController()
+    // `AbortSignal.any` would leak, because Node retains such a signal and its listeners until it aborts.
+    const controller = new AbortController()
     const end = (): void => {
       cancel()
       outer?.removeEventListener('abort', onAbort)
     }
     const giveUp = (reason: unknown): void => {
       end()
-      ending.abort(reason)
+      controller.abort(reason)
       reject(reason)
     }
     const onAbort = (): void => giveUp(outer?.reason)
     const cancel = timers.after(Math.max(0, timeoutMs), () => giveUp(late()))
     outer?.addEventListener('abort', onAbort)
-    // What it throws at once and what it rejects with are the same.
-    new Promise<Result>(begin => begin(action(ending.signal))).finally(end).then(resolve, reject)
+    // The wrapper turns a synchronous exception into a rejection.
+    new Promise<Result>(begin => begin(action(controller.signal))).finally(end).then(resolve, reject)
   })
 }
 
@@ -215,8 +219,8 @@ export interface Backoff {
 }
 
 /**
- * How long to wait before the `attempt`-th retry, from 1: 1, 2, 4, … times the minimum, up to the maximum. With `random` it is
- * that or down to half of it, so that many who failed together do not come back together.
+ * Returns the exponential backoff before a retry, counted from 1: the minimum times 1, 2, 4 and so on, up to the
+ * maximum. `random` adds jitter of up to minus 50%, so that callers that failed together do not retry together.
  */
 export function backoffMs(attempt: number, backoff: Backoff, random?: Random): number {
   const longest = Math.min(backoff.backoffMsMax, backoff.backoffMsMin * 2 ** Math.min(attempt - 1, 20))
@@ -225,7 +229,7 @@ export function backoffMs(attempt: number, backoff: Backoff, random?: Random): n
 
 export interface Attempt {
   readonly timeoutMs: number
-  /** What became of an attempt before this one is not known: it may still arrive. */
+  /** True if an earlier attempt has an unknown outcome and may still arrive. */
   readonly isRetry: boolean
 }
 
@@ -233,23 +237,23 @@ export interface RetryOptions {
   readonly clock: Clock
   readonly random: Random
   readonly backoff: Backoff
-  /** For all attempts together. */
+  /** The timeout for all attempts together. */
   readonly timeoutMs: number
-  /** For one of them. */
+  /** The timeout for a single attempt. */
   readonly attemptMsMax?: number
   readonly signal?: AbortSignal | undefined
-  /** Those that are `retryable` when left out. */
+  /** Defaults to retrying errors that are `retryable`. */
   readonly mayRetry?: (error: GlynError) => boolean
-  /** Told before each wait. */
+  /** Called before each wait. */
   readonly onRetry?: (error: GlynError) => void
 }
 
-/** That an attempt with less time than this was not answered says nothing. */
-const tellingMsMin = 100
+/** The timeout of an attempt that had less time than this is not meaningful. */
+const meaningfulAttemptMsMin = 100
 
 /**
- * Tries until it succeeds, fails in a way that another attempt does not cure, or another one would begin after the deadline; then
- * throws the last error. Throws the reason of the signal when that is aborted.
+ * Retries until the action succeeds, fails permanently, or the next attempt would start after the deadline. On failure,
+ * throws the last error, or the signal's reason if it aborted.
  */
 export async function retrying<Result>(
   act: (attempt: Attempt) => Promise<Result>,
@@ -269,8 +273,9 @@ export async function retrying<Result>(
       const delayMs = backoffMs(attempt, options.backoff, random)
       if (!isGlynError(error) || !mayRetry(error)) throw error
       if (clock.now() + delayMs >= deadline) {
-        // Both leave the outcome open, and the one before says why.
-        const isCutOff = error.code === 'TIMEOUT' && leftMs < tellingMsMin && before?.code === 'UNAVAILABLE'
+        // Both errors leave the outcome unknown, but the earlier one explains why.
+        const isCutOff =
+          error.code === 'TIMEOUT' && leftMs < meaningfulAttemptMsMin && before?.code === 'UNAVAILABLE'
         throw isCutOff ? before : error
       }
       before = error

@@ -1,9 +1,9 @@
-// Lets one reader wait for news. A wake that comes while it does not wait is remembered, so that none is missed.
+// Lets one reader wait for a notification. A notification that arrives while the reader is not waiting is remembered.
 import type { Cancel, Clock } from '../core/clock.ts'
 
 export interface Waker {
   wake(): void
-  /** Resolves with the next wake, the end of the signal, or after so long. */
+  /** Resolves on the next wake, when the signal aborts, or after the timeout. */
   next(timeoutMs?: number): Promise<void>
   close(): void
 }
