@@ -1,10 +1,10 @@
-// The first entry of a new partition: the configuration it starts with.
+// The first entry of a new partition, which holds its initial configuration.
 import { type Configuration, encodeConfiguration } from './configuration.ts'
 import { type Entry, genesisHash, type HashEntry } from './entry.ts'
 
 /**
- * Entry 1, term 1. The driver makes it durable, together with the hard state `{ term: 1, vote: null, commit: 1 }`,
- * on every replica of the configuration before it creates their state machines.
+ * Returns entry 1 of term 1. The driver must persist it with the hard state `{ term: 1, vote: null, commit: 1 }` on
+ * every replica of the configuration before it creates their state machines.
  */
 export function bootstrapEntry(init: {
   readonly configuration: Configuration

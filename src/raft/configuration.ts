@@ -1,4 +1,4 @@
-// Who votes and who only listens. Rests in the log as the payload of a `config` entry.
+// The voters and learners of a partition, stored as the payload of a `config` entry.
 import { invariant } from '../core/assert.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
@@ -16,13 +16,13 @@ export interface ConfigurationEntry {
 
 export const emptyConfiguration: Configuration = { voters: [], learners: [] }
 
-/** The payload of a `config` entry: JSON text in UTF-8, members sorted, so that equal means equal bytes. */
+/** Encodes a configuration as UTF-8 JSON. Members are sorted, so that equal configurations have equal bytes. */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const sorted = { voters: [...configuration.voters].sort(), learners: [...configuration.learners].sort() }
   return encodeJson(sorted)
 }
 
-/** The configuration in the payload of a `config` entry. Unknown fields are tolerated. */
+/** Decodes the payload of a `config` entry, ignoring unknown fields. */
 export function decodeConfiguration(payload: Uint8Array): Configuration {
   const parsed = decodeJson<Partial<Configuration>>(payload)
   const { voters, learners } = parsed

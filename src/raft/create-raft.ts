@@ -1,4 +1,4 @@
-// One replica of one partition: the doors of the state machine, and the order in which its effects are handed out.
+// One replica of one partition: the entry points of the state machine, and the order in which it emits effects.
 import { invariant } from '../core/assert.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import { type Configuration, encodeConfiguration } from './configuration.ts'
@@ -44,8 +44,8 @@ import { stepMessage } from './step-message.ts'
 export { bootstrapEntry } from './bootstrap-entry.ts'
 
 /**
- * The state machine of one replica. Indices up to `hardState.commit` count as acted upon: `ready().committed` starts
- * behind them. `rules` is for tests that plant a bug.
+ * Creates the state machine of one replica. Entries up to `hardState.commit` count as applied, so `ready().committed`
+ * starts after them. Tests replace `rules` to plant bugs.
  */
 export function createRaft(init: RaftInit, rules: RaftRules = raftRules): Raft {
   return new Replica(init, rules)
@@ -53,9 +53,9 @@ export function createRaft(init: RaftInit, rules: RaftRules = raftRules): Raft {
 
 class Replica implements Raft {
   readonly #state: ReplicaState
-  /** What was handed out to be written last, written or not. */
+  /** The hard state last handed to the driver. It may not be durable yet. */
   #handedHardState: HardState
-  /** Whether a write is under way, and the term and vote it makes durable. */
+  /** The term and vote of the write in flight, or null if there is none. */
   #writing: { readonly term: number; readonly vote: ReplicaId | null } | null = null
   #deliveredIndex: number
   #reportedRole: Omit<RoleChange, 'reason'>
@@ -378,11 +378,14 @@ class Replica implements Raft {
 const noPayloads: readonly Uint8Array[] = []
 const appended = ({ index, term }: Entry) => ({ type: 'appended', index, term }) as const
 
-// Single-server changes of the configuration: which ones are possible now, and what they lead to.
+// Validates and applies single-server membership changes.
 
 type Refusal = Extract<ChangeResult, { readonly type: 'refused' }>['reason']
 
-/** The configuration after `change`, or why there is none. `isCaughtUp` speaks of the learner to promote. */
+/**
+ * Returns the configuration after `change`, or the reason to refuse it. `isCaughtUp` is called for a learner to
+ * promote.
+ */
 function applyChange(
   configuration: Configuration,
   change: ConfigurationChange,

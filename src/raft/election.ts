@@ -1,4 +1,4 @@
-// Elections: pre-vote, vote, leader stickiness, and what a new leader does first (Raft 5.2, 5.4.1, thesis 9.6).
+// Elections: pre-vote, vote, leader stickiness and a new leader's first steps (Raft 5.2, 5.4.1, thesis 9.6).
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { PreVote, PreVoteResponse, Vote, VoteResponse } from './message.ts'
 import { voteResult } from './quorum.ts'
@@ -12,27 +12,34 @@ import {
 } from './replica-state.ts'
 import { appendOwn, followMembership } from './replication.ts'
 
-const nothing = new Uint8Array(0)
+const emptyPayload = new Uint8Array(0)
 
 /**
- * Only a voter may stand: an empty configuration has none. One whose removal or demotion is not known to be committed
- * still stands, without counting its own vote: only it may have the log to finish the change (thesis 4.2.2). One that gave up its
- * log, and gets it again, reads old configurations in it: it may be a voter in them, even the only one.
+ * Only a voter may campaign, and an empty configuration has none. A voter whose removal or demotion is not known to be
+ * committed still campaigns, without counting its own vote, because it may have the only log that can finish the change
+ * (thesis 4.2.2). A replica that is refetching a discarded log must not campaign: old configurations in that log may
+ * name it as a voter, even the only one.
  */
 export const mayStand = (state: ReplicaState): boolean =>
   !isLeading(state) && state.log.isWhole && state.membership.isVoterStill(state.id)
 
-/** A leader was heard within the shortest election timeout: nobody else is voted for (rule R11). */
+/**
+ * Leader stickiness (rule R11): a replica grants no votes if it has had contact with a leader within the minimum
+ * election timeout.
+ */
 export const isLoyal = (state: ReplicaState): boolean =>
   state.leader !== null && (isLeading(state) || state.ticksElapsed < state.options.electionTicks)
 
-/** A candidate whose own vote is still being written has asked nobody yet: it waits for its disk. */
+/**
+ * Starts a pre-vote. A candidate whose own vote is not durable yet has sent no requests, so it keeps waiting for its
+ * disk.
+ */
 export function stand(state: ReplicaState, reason: string): void {
   const isWaitingForDisk = state.role === 'candidate' && !state.votes.has(state.id)
   if (mayStand(state) && !isWaitingForDisk) becomePreCandidate(state, reason)
 }
 
-/** Asks whether an election could be won, without disturbing anyone's term. */
+/** Checks whether an election could be won, without raising any term. */
 function becomePreCandidate(state: ReplicaState, reason: string): void {
   const { id, term, log } = state
   state.role = 'pre-candidate'
@@ -47,7 +54,7 @@ function becomePreCandidate(state: ReplicaState, reason: string): void {
   countVote(state, id, true)
 }
 
-/** Votes for itself in a new term. That vote too counts only when it is durable: {@link countOwnVote}. */
+/** Votes for itself in a new term. That vote also counts only once it is durable; see {@link countOwnVote}. */
 export function becomeCandidate(
   state: ReplicaState,
   init: { readonly transfer: boolean; readonly reason: string },
@@ -68,7 +75,7 @@ export function becomeCandidate(
   }
 }
 
-/** The hard state with this candidate's vote for itself became durable. */
+/** Counts the candidate's own vote after the hard state has become durable. */
 export function countOwnVote(state: ReplicaState): void {
   if (state.role === 'candidate' && state.vote === state.id) countVote(state, state.id, true)
 }
@@ -82,7 +89,7 @@ export function handlePreVote(state: ReplicaState, message: PreVote): void {
   state.outbox.sendAfterWrite({ type: 'pre-vote-response', from: id, to: message.from, term, granted })
 }
 
-/** A request of this replica's term: whoever asks first and has the log gets the vote. */
+/** Handles a request in the current term. The first candidate with an up-to-date log gets the vote. */
 export function handleVote(state: ReplicaState, message: Vote): void {
   const { id, term, log } = state
   const { from } = message
@@ -136,5 +143,5 @@ function becomeLeader(state: ReplicaState): void {
     hasNewCommitIndex: false,
   }
   followMembership(state)
-  appendOwn(state, 'noop', nothing)
+  appendOwn(state, 'noop', emptyPayload)
 }

@@ -1,4 +1,4 @@
-// Which configuration holds: the last one in the log, committed or not; undone when its entry is truncated.
+// Tracks the effective configuration: the last one in the log, committed or not. Truncating its entry reverts it.
 import { invariant } from '../core/assert.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import {
@@ -12,14 +12,14 @@ import type { Entry } from './entry.ts'
 const none: ConfigurationEntry = { index: 0, configuration: emptyConfiguration }
 
 export class Membership {
-  /** Oldest first: the last one that is known to be committed, and those above it. */
+  /** The last configuration known to be committed and all later ones, oldest first. */
   #entries: ConfigurationEntry[]
   #current: ConfigurationEntry = none
 
   constructor(entries: readonly ConfigurationEntry[], commit: number) {
     this.#entries = [...entries]
-    for (const [place, entry] of entries.entries()) {
-      const before = entries[place - 1]?.index ?? 0
+    for (const [at, entry] of entries.entries()) {
+      const before = entries[at - 1]?.index ?? 0
       invariant(
         entry.index > before,
         `configurations must be oldest first: ${before} stands before ${entry.index}`,
@@ -49,7 +49,7 @@ export class Membership {
     return this.voters.includes(id)
   }
 
-  /** A voter of the latest configuration, or of the committed one that the latest would replace. */
+  /** Returns true for a voter of the latest configuration, or of the committed one that it would replace. */
   isVoterStill(id: ReplicaId): boolean {
     return this.#entries.some(({ configuration }) => configuration.voters.includes(id))
   }
@@ -62,7 +62,7 @@ export class Membership {
     return this.voters.length === 1 && this.voters[0] === id
   }
 
-  /** Takes the configurations among entries that were appended to the log. True if there were any. */
+  /** Adopts the configurations among newly appended entries, and returns true if there were any. */
   append(entries: readonly Entry[]): boolean {
     let isChanged = false
     for (const { kind, index, payload } of entries) {
@@ -74,7 +74,7 @@ export class Membership {
     return isChanged
   }
 
-  /** The log took other entries from an index on, with these configurations. */
+  /** Replaces the configurations from an index on, after the log was replaced from there. */
   replace(from: number, entries: readonly ConfigurationEntry[], commit: number): void {
     this.truncate(from)
     this.#entries.push(...entries)

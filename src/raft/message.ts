@@ -1,4 +1,4 @@
-// What replicas of one partition say to each other. The driver adds the partition and the cluster id.
+// The messages between the replicas of one partition. The driver adds the partition and the cluster id.
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Entry } from './entry.ts'
 
@@ -23,7 +23,7 @@ export interface Vote extends Addressed {
   readonly type: 'vote'
   readonly lastIndex: number
   readonly lastTerm: number
-  /** The leader asked for this election (transfer): stickiness does not apply. */
+  /** True if the leader requested this election for a transfer. Leader stickiness then does not apply. */
   readonly transfer: boolean
 }
 
@@ -43,9 +43,9 @@ export interface Append extends Addressed {
 export interface AppendResponse extends Addressed {
   readonly type: 'append-response'
   readonly accepted: boolean
-  /** Accepted: the last index that is durable and matches. Refused: the `previousIndex` that did not match. */
+  /** If accepted, the last durable matching index. If refused, the `previousIndex` that did not match. */
   readonly index: number
-  /** Refused: where the logs may agree, so that the leader skips a whole term at a time. */
+  /** If refused, an index at which the logs may agree. It lets the leader skip a whole term at a time. */
   readonly hintIndex: number
   readonly hintTerm: number
 }
@@ -54,13 +54,13 @@ export interface Heartbeat extends Addressed {
   readonly type: 'heartbeat'
   /** Never above what the receiver is known to match. */
   readonly commit: number
-  /** The round of reads that an answer confirms; 0 for none. */
+  /** The read round that a response confirms, or 0. */
   readonly readRound: number
-  /** The last index, if all replicas have it and it is committed: then they may quiesce. Otherwise 0. */
+  /** The last index if it is committed and on all replicas, which allows them to quiesce. Otherwise 0. */
   readonly quiescentAt?: number
 }
 
-/** How far the log is committed, where no append is on its way that says so. Nobody answers. */
+/** Announces the commit index when no append carries it. There is no response. */
 export interface CommitNotifier extends Addressed {
   readonly type: 'commit-news'
   /** Never above what the receiver is known to match. */
@@ -70,11 +70,11 @@ export interface CommitNotifier extends Addressed {
 export interface HeartbeatResponse extends Addressed {
   readonly type: 'heartbeat-response'
   readonly readRound: number
-  /** The last index here, if this replica is quiescent now. Otherwise 0. */
+  /** The sender's last index if it is now quiescent. Otherwise 0. */
   readonly quiescentAt?: number
 }
 
-/** The leader asks the receiver to start an election at once. */
+/** The leader asks the receiver to start an election immediately. */
 export interface TimeoutNow extends Addressed {
   readonly type: 'timeout-now'
 }

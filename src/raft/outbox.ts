@@ -1,13 +1,15 @@
-// Messages on their way out: those that may leave at once, and those that promise something still to be written.
+// Queues outgoing messages. Some can be sent immediately, and others must wait until the state that they report is
+// durable.
 import type { RaftMessage } from './message.ts'
 
-const nothing: readonly RaftMessage[] = []
+const noMessages: readonly RaftMessage[] = []
 
 /**
- * At once: appends, heartbeats and their answers, pre-vote requests, timeout-now. They promise nothing of this
- * replica's disk: a leader's term was durable before it asked for votes, and an answer to a heartbeat only says which
- * leader is followed now.
- * After the write: votes and requests for them, acknowledgements and refusals of appends, answers to pre-votes.
+ * Appends, heartbeats, heartbeat responses, pre-vote requests and timeout-now are sent immediately, because they
+ * promise nothing about this replica's disk. A leader's term was durable before it requested votes, and a heartbeat
+ * response only names the current leader.
+ *
+ * Vote requests, vote responses, append responses and pre-vote responses are sent after the write.
  */
 export class Outbox {
   #atOnce: RaftMessage[] = []
@@ -25,36 +27,44 @@ export class Outbox {
     this.#atOnce.push(message)
   }
 
-  /** Leaves when everything that is in memory now is durable. The same answer, given again meanwhile, leaves once. */
+  /**
+   * Queues a message until the current in-memory state is durable. A repeat of the last queued append response is
+   * dropped.
+   */
   sendAfterWrite(message: RaftMessage): void {
     const last = this.#afterWrite.at(-1)
-    if (last !== undefined && isSameAnswer(last, message)) return
+    if (last !== undefined && isSameResponse(last, message)) return
     this.#afterWrite.push(message)
   }
 
-  /** Promises of earlier terms are void: what they speak of may be truncated before it was ever written. */
+  /**
+   * Drops messages of earlier terms, because the entries that they acknowledge may be truncated before they are
+   * written.
+   */
   forgetBelow(term: number): void {
     if (this.hasAfterWrite) this.#afterWrite = this.#afterWrite.filter(message => message.term >= term)
   }
 
   takeAtOnce(): readonly RaftMessage[] {
-    if (!this.hasAtOnce) return nothing
+    if (!this.hasAtOnce) return noMessages
     const messages = this.#atOnce
     this.#atOnce = []
     return messages
   }
 
   takeAfterWrite(): readonly RaftMessage[] {
-    if (!this.hasAfterWrite) return nothing
+    if (!this.hasAfterWrite) return noMessages
     const messages = this.#afterWrite
     this.#afterWrite = []
     return messages
   }
 }
 
-/** A leader asks with every heartbeat: of a disk that stands still for hours that would be a million answers. */
-function isSameAnswer(a: RaftMessage, b: RaftMessage): boolean {
+/**
+ * The leader probes with every heartbeat, so a disk that stalls for hours would otherwise queue a million responses.
+ */
+function isSameResponse(a: RaftMessage, b: RaftMessage): boolean {
   if (a.type !== 'append-response' || b.type !== 'append-response') return false
-  const isSamePlace = a.index === b.index && a.hintIndex === b.hintIndex && a.hintTerm === b.hintTerm
-  return a.to === b.to && a.term === b.term && a.accepted === b.accepted && isSamePlace
+  const isSamePosition = a.index === b.index && a.hintIndex === b.hintIndex && a.hintTerm === b.hintTerm
+  return a.to === b.to && a.term === b.term && a.accepted === b.accepted && isSamePosition
 }

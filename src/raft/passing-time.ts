@@ -1,4 +1,4 @@
-// What time does: elections, heartbeats, the check for a majority, and what to think after the clock stood still.
+// Handles ticks: election timeouts, heartbeats, the quorum check, and recovery from a process stall.
 import type { ReplicaId } from '../core/replica-id.ts'
 import { mayStand, stand } from './election.ts'
 import { maybeQuiesce, wake } from './quiescence.ts'
@@ -21,7 +21,10 @@ export function tick(state: ReplicaState): void {
   }
 }
 
-/** Who may not stand sends no pre-vote, which would wake a quiescent leader: that would never be heard again. */
+/**
+ * A replica that may not campaign sends no pre-vote, so it must wake a quiescent leader explicitly. Otherwise it would
+ * never be contacted again.
+ */
 function giveUpOn(state: ReplicaState, leader: ReplicaId): void {
   const { id: from, term, options, outbox } = state
   if (options.quiesces)
@@ -61,23 +64,26 @@ export function stalled(state: ReplicaState): void {
   leadership.transfer = null
   leadership.reads.restart()
   leadership.ticksSinceHeartbeat = 0
-  // Reads that wait bring a round of heartbeats of their own.
+  // Pending reads trigger their own round of heartbeats.
   if (!leadership.reads.hasWaiting || !leadership.hasCommittedInTerm) broadcastHeartbeat(state)
   leadership.isFlushDue = true
 }
 
-/** Ticks between two replicas that stand because their leader's process died: an election is over by then, also on a busy machine. */
-const heirTicks = 2
+/**
+ * The ticks between the campaigns of two replicas after their leader died. An election finishes in this time, even on a
+ * busy machine.
+ */
+const staggerTicks = 2
 
 /**
- * See {@link Raft.leaderDisconnected}. One after the other, because two who stand together may share the votes. Where only this replica has
- * lost the leader, the others refuse its pre-vote, and it follows again with the next heartbeat.
+ * See {@link Raft.leaderDisconnected}. Campaigns are staggered to avoid a split vote. If only this replica lost the
+ * leader, the others refuse its pre-vote, and it follows again on the next heartbeat.
  */
 export function leaderDisconnected(state: ReplicaState): void {
   const { leader, leadership, membership, options } = state
   if (leader === null || leadership !== null) return
   wake(state)
   state.ticksElapsed = Math.max(state.ticksElapsed, options.electionTicks)
-  const place = membership.voters.filter(id => id !== leader).indexOf(state.id)
-  if (place >= 0) state.electionTimeout = state.ticksElapsed + 1 + place * heirTicks
+  const rank = membership.voters.filter(id => id !== leader).indexOf(state.id)
+  if (rank >= 0) state.electionTimeout = state.ticksElapsed + 1 + rank * staggerTicks
 }

@@ -1,4 +1,5 @@
-// How far one follower is, and how much may be under way to it (etcd's `tracker.Progress` and `Inflights`).
+// Tracks one follower's progress and limits the appends in flight to it, like etcd's `tracker.Progress` and
+// `Inflights`.
 import type { ReplicaId } from '../core/replica-id.ts'
 
 interface FlowBounds {
@@ -12,39 +13,40 @@ interface InflightAppend {
 }
 
 /**
- * `probe`: where the logs agree is not known; one append at a time, the next after an answer or a heartbeat's answer.
- * `replicate`: appends follow one another without waiting, until the window is full.
+ * In `probe`, the point at which the logs agree is unknown. One append is sent at a time, and the next follows an
+ * append or heartbeat response. In `replicate`, appends are pipelined until the window is full.
  */
 export class Progress {
   readonly id: ReplicaId
   readonly #bounds: FlowBounds
   #state: 'probe' | 'replicate' = 'probe'
-  /** The last index known to be durable there and equal to ours. */
+  /** The last index known to be durable on the follower and to match the leader's log. */
   #match = 0
   /** Invariant: `next` > `match`. */
   #next: number
   #inflight: InflightAppend[] = []
   #inflightBytes = 0
-  /** Probe: one append is under way. */
+  /** True while a probe is in flight. */
   isProbeSent = false
-  /** An answer to a heartbeat came while nothing moved: an append may be lost, so one is sent to find out. */
+  /** True if a heartbeat response arrived without progress. An append may be lost, so another is sent to find out. */
   isResendDue = false
-  /** `match` moved since the last heartbeat. */
+  /** True if `match` advanced since the last heartbeat. */
   hasMoved = false
-  /** The commit index that it has been told. */
+  /** The highest commit index sent to the follower. */
   sentCommit = 0
-  /** The last round of reads it acknowledged. */
+  /** The last read round that the follower acknowledged. */
   readRound = 0
-  /** It said so, and nothing was sent since. */
+  /** True if the follower reported quiescence and nothing was sent since. */
   isQuiescent = false
   /**
-   * Where the log of the leader ended, and when: how long the follower takes to get there says how far behind it is (Ongaro's dissertation,
-   * 4.2.1). It begins with the first answer.
+   * The current catch-up round: the leader's last index and tick count at its start. The time that the follower needs
+   * to reach that index measures its lag (Ongaro's dissertation, 4.2.1). The first round starts with the first
+   * response.
    */
   #round = { target: 0, since: Number.NEGATIVE_INFINITY }
-  /** Ticks that the last round took. */
+  /** The duration of the last round, in ticks. */
   #roundTicks = Number.POSITIVE_INFINITY
-  /** The leader's count of ticks when it was last heard. */
+  /** The leader's tick count at the follower's last response. */
   heardAt = Number.NEGATIVE_INFINITY
 
   constructor(init: { readonly id: ReplicaId; readonly next: number; readonly bounds: FlowBounds }) {
@@ -65,7 +67,7 @@ export class Progress {
     return this.#next
   }
 
-  /** Nothing is on its way that it has not answered to. */
+  /** True if the follower is replicating and has acknowledged every append. */
   get isIdle(): boolean {
     return this.#state === 'replicate' && this.#inflight.length === 0
   }
@@ -75,7 +77,7 @@ export class Progress {
     return this.#inflight.length >= inflightAppendsMax || this.#inflightBytes >= inflightBytesMax
   }
 
-  /** An append was sent. While replicating, the next one starts behind it. */
+  /** Records a sent append. While replicating, the next append starts after it. */
   sent(append: InflightAppend): void {
     if (this.#state === 'probe') {
       this.isProbeSent = true
@@ -87,7 +89,7 @@ export class Progress {
     this.#inflightBytes += append.bytes
   }
 
-  /** It holds everything up to `index`. */
+  /** Records that the follower has all entries up to `index`. */
   accepted(index: number): void {
     if (index > this.#match) {
       this.#match = index
@@ -100,20 +102,23 @@ export class Progress {
     }
   }
 
-  /** To be called when `match` may have moved. `ticks` are those of the leader. */
+  /** Call this whenever `match` may have advanced. `ticks` is the leader's tick count. */
   measureRound(now: { readonly lastIndex: number; readonly ticks: number }): void {
     if (this.#match < this.#round.target) return
     this.#roundTicks = this.#match === now.lastIndex ? 0 : now.ticks - this.#round.since
     this.#round = { target: now.lastIndex, since: now.ticks }
   }
 
-  /** It has everything, or at least what the leader had so many ticks ago. */
+  /** Returns true if the follower has every entry, or at least those that the leader had `ticksMax` ticks ago. */
   isWithin(ticksMax: number, now: { readonly lastIndex: number; readonly ticks: number }): boolean {
     if (this.#match === now.lastIndex) return true
     return Math.max(this.#roundTicks, now.ticks - this.#round.since) <= ticksMax
   }
 
-  /** It refused an append after `index`; the logs may agree at `agreement`. False: an old answer, nothing follows. */
+  /**
+   * Records that an append after `index` was refused, and that the logs may agree at `agreement`. Returns false for a
+   * stale response.
+   */
   refused(index: number, agreement: number): boolean {
     if (this.#state === 'replicate') {
       if (index <= this.#match) return false

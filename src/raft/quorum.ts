@@ -1,11 +1,11 @@
-// The arithmetic of majorities: what a majority reached, and whether a vote is decided.
+// Quorum arithmetic for commit indexes, read rounds and votes.
 import type { ReplicaId } from '../core/replica-id.ts'
 
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
 
 /**
- * The highest value that a majority reached, given the value of every voter: the commit index by match, or the read
- * round by acknowledgement. Without voters nothing is reached: 0 (rule R5).
+ * Returns the highest value that a majority of voters has reached, such as a match index or a read round. Returns 0 if
+ * there are no voters (rule R5).
  */
 export function reachedByMajority(values: readonly number[]): number {
   const descending = values.toSorted((a, b) => b - a)
@@ -14,7 +14,7 @@ export function reachedByMajority(values: readonly number[]): number {
 
 export type VoteResult = 'won' | 'lost' | 'pending'
 
-/** `votes` may hold votes of others than the voters: they do not count. Without voters nobody wins. */
+/** Votes from non-voters are ignored. An election without voters cannot be won. */
 export function voteResult(voters: readonly ReplicaId[], votes: ReadonlyMap<ReplicaId, boolean>): VoteResult {
   const majority = majorityOf(voters.length)
   let granted = 0

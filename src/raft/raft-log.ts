@@ -1,26 +1,27 @@
-// The log: what is durable (read through the LogReader), what is being written, what is only in memory, and the hash
-// chain through all of it.
+// The Raft log and its hash chain. It spans durable entries (read through the LogReader), entries being written, and
+// entries that are only in memory.
 //
 //   1 ……………… durableIndex ……… handedIndex ……… lastIndex
-//   on disk     | in the write under way | not handed out yet
+//   on disk     | in the current write | not handed out yet
 //
-// Memory holds everything above `durableIndex` or above the commit index (bounded by `uncommittedBytesMax` of the
-// leader), and below that as many recent entries as fit `recentBytesMax`, so that followers and readers that are
-// nearly caught up cost no disk read.
+// Memory holds all entries above `durableIndex` or the commit index, which the leader's `uncommittedBytesMax` bounds.
+// It also caches recent entries up to `recentBytesMax`, so that followers and readers that are nearly caught up need no
+// disk reads.
 import { invariant } from '../core/assert.ts'
 import { type Entry, genesisHash, type HashEntry, isKnownHash } from './entry.ts'
 import { entryBytes } from './entry-bytes.ts'
 import type { LogEnd, LogReader } from './raft.ts'
 
 /**
- * Per partition, when there is somebody to send it to: some hundred entries, a second or so of a busy partition. Who is
- * further behind is served from the disk. More would cost every collection of garbage, which copies what stays (measured).
+ * The cache size per partition that has other members. It holds a few hundred entries, about a second of a busy
+ * partition. Followers with more lag are served from disk. A larger cache measurably slows garbage collection, which
+ * copies surviving objects.
  */
 const recentBytesMax = 64 * 1024
-/** Dropped places at the front of the array are given back when they are this many and half of it. */
-const droppedPlacesMin = 256
-/** Takes a dropped place, so that the entry that stood there goes at once. */
-const nothing: Entry = { index: 0, term: 0, kind: 'noop', payload: new Uint8Array(0), hash: genesisHash }
+/** The array is compacted when at least this many slots at its front, and half of all slots, are unused. */
+const droppedSlotsMin = 256
+/** Fills an unused slot, so that its former entry can be garbage collected immediately. */
+const placeholder: Entry = { index: 0, term: 0, kind: 'noop', payload: new Uint8Array(0), hash: genesisHash }
 
 export interface LogWrite {
   readonly truncateFrom: number | null
@@ -35,7 +36,7 @@ export interface TakenEntries {
 export class RaftLog {
   readonly #reader: LogReader
   readonly #hashEntry: HashEntry
-  /** Entries `#firstInMemory..#lastIndex`, after `#dropped` places that are no longer used. */
+  /** The entries `#firstInMemory..#lastIndex`, preceded by `#dropped` unused slots. */
   #memory: Entry[] = []
   #dropped = 0
   #firstInMemory: number
@@ -88,12 +89,12 @@ export class RaftLog {
     return this.#commitIndex
   }
 
-  /** Entries up to here are on disk and will stay: no truncation of them is pending. */
+  /** Entries up to this index are on disk and have no pending truncation. */
   get durableIndex(): number {
     return this.#durableIndex
   }
 
-  /** Up to where entries were handed out to be written, and are still part of the log. */
+  /** The last index that was handed to the driver for writing and is still part of the log. */
   get handedIndex(): number {
     return this.#handedIndex
   }
@@ -107,22 +108,22 @@ export class RaftLog {
     return this.#handedIndex < this.#lastIndex || this.#truncateFrom !== null
   }
 
-  /** Undefined beyond the last entry; 0 for index 0. */
+  /** Returns undefined beyond the last entry, and 0 for index 0. */
   term(index: number): number | undefined {
     if (index === this.#lastIndex) return this.#lastTerm
     if (index > this.#lastIndex) return undefined
     return index >= this.#firstInMemory ? this.#inMemory(index).term : this.#storedTerm(index)
   }
 
-  /** Whether this log has reached again what this replica once had. */
+  /** False until a replica that discarded its log has caught up with that log's end. */
   get isWhole(): boolean {
     const end = this.#formerEnd
     return end === null || compareEnds({ index: this.#lastIndex, term: this.#lastTerm }, end) >= 0
   }
 
   /**
-   * How a log that ends at (lastTerm, lastIndex) compares with this one: 0 or more when it holds at least what this one holds, or
-   * held (Raft 5.4.1).
+   * Returns 0 or more if a log that ends at (lastTerm, lastIndex) is at least as up to date as this one is, or was
+   * before it was discarded (Raft 5.4.1).
    */
   compare(other: { readonly lastTerm: number; readonly lastIndex: number }): number {
     const own = { index: this.#lastIndex, term: this.#lastTerm }
@@ -131,8 +132,8 @@ export class RaftLog {
   }
 
   /**
-   * The last index at or below `index` whose term is at most `term`: where two logs may agree, given that one of them
-   * has `term` at `index`. Terms never fall along a log, so this is a binary search.
+   * Returns the last index at or below `index` whose term is at most `term`. This log may agree there with one that has
+   * `term` at `index`. Terms never decrease along a log, so a binary search works.
    */
   lastAgreement(index: number, term: number): number {
     let low = 0
@@ -145,7 +146,7 @@ export class RaftLog {
     return low
   }
 
-  /** Leader: makes the next entry. */
+  /** Creates and appends the leader's next entry. */
   append(draft: {
     readonly term: number
     readonly kind: Entry['kind']
@@ -159,8 +160,8 @@ export class RaftLog {
   }
 
   /**
-   * Follower: takes entries whose predecessor matches. What is there already stays (rule R4: what matches is never
-   * truncated); from the first real conflict on, this log gives way.
+   * Appends entries on a follower, whose log must match their predecessor. Matching entries are never truncated (rule
+   * R4). The log is replaced from the first real conflict on.
    */
   take(entries: readonly Entry[]): TakenEntries {
     let known = 0
@@ -191,7 +192,10 @@ export class RaftLog {
     this.#dropOld()
   }
 
-  /** The store holds another log now, which has all that is committed here. What memory held beside it is dropped. */
+  /**
+   * Reloads after the store's log was replaced by one that includes all locally committed entries. The in-memory
+   * entries are dropped.
+   */
   restart({ lastIndex, commitIndex }: { readonly lastIndex: number; readonly commitIndex: number }): void {
     invariant(!this.#isWriting && !this.hasUnwritten, 'a log took other entries while its own were written')
     this.#memory = []
@@ -207,7 +211,7 @@ export class RaftLog {
     this.#lastHash = this.#storedHash(lastIndex)
   }
 
-  /** Hands out what is to be written. The next call comes after {@link written}. */
+  /** Returns the changes to persist. It must not be called again before {@link written}. */
   takeWrite(): LogWrite {
     invariant(!this.#isWriting, 'a write of this log is under way already')
     const write = {
@@ -220,7 +224,7 @@ export class RaftLog {
     return write
   }
 
-  /** The write under way is durable. What was truncated meanwhile does not count. */
+  /** Marks the current write as durable, except for entries that were truncated meanwhile. */
   written(): void {
     invariant(this.#isWriting, 'no write of this log is under way')
     this.#isWriting = false
@@ -229,8 +233,8 @@ export class RaftLog {
   }
 
   /**
-   * Entries from..to inclusive, at least one, stopping before `bytesMax` is exceeded, but not within a run of removed ones: only its last entry
-   * says what the next one is chained to.
+   * Returns the entries from..to inclusive, at least one, up to `bytesMax`. The result never ends within a run of
+   * removed entries, because only the last of a run holds the hash that the next entry is chained to.
    */
   entries(from: number, to: number, bytesMax: number): readonly Entry[] {
     invariant(
@@ -239,7 +243,7 @@ export class RaftLog {
     )
     if (from >= this.#firstInMemory) return this.#bounded(from, to, bytesMax)
     const stored = [...this.#reader.entries(from, Math.min(to, this.#firstInMemory - 1), bytesMax)]
-    // Also where memory has the next one as it was.
+    // Finish the run from the store, even if memory still has the next entry in its original form.
     for (let last = stored.at(-1); last !== undefined && last.index < to; last = stored.at(-1)) {
       if (isKnownHash(last.hash)) break
       stored.push(...this.#reader.entries(last.index + 1, last.index + 1, bytesMax))
@@ -281,7 +285,7 @@ export class RaftLog {
   #checkSame(entry: Entry): void {
     const { index } = entry
     const own = index >= this.#firstInMemory ? this.#inMemory(index).hash : this.#reader.hash(index)
-    // Of removed entries, some replicas do not know it any more.
+    // Some replicas no longer know the hash of a removed entry.
     if (own === undefined || !isKnownHash(own) || !isKnownHash(entry.hash)) return
     invariant(
       isSame(own, entry.hash),
@@ -325,7 +329,7 @@ export class RaftLog {
     this.#lastHash = tail?.hash ?? this.#storedHash(last)
   }
 
-  /** Whether there is anybody who may soon ask for recent entries: another member of the partition. */
+  /** Whether the partition has other members, which may soon need recent entries. */
   set hasReaders(hasReaders: boolean) {
     this.#hasReaders = hasReaders
   }
@@ -335,11 +339,11 @@ export class RaftLog {
     const bytesMax = this.#hasReaders ? recentBytesMax : 0
     while (this.#memoryBytes > bytesMax && this.#firstInMemory <= droppable) {
       this.#memoryBytes -= entryBytes(this.#inMemory(this.#firstInMemory))
-      this.#memory[this.#dropped] = nothing
+      this.#memory[this.#dropped] = placeholder
       this.#dropped += 1
       this.#firstInMemory += 1
     }
-    if (this.#dropped < droppedPlacesMin || this.#dropped * 2 < this.#memory.length) return
+    if (this.#dropped < droppedSlotsMin || this.#dropped * 2 < this.#memory.length) return
     this.#memory = this.#memory.slice(this.#dropped)
     this.#dropped = 0
   }
@@ -376,8 +380,8 @@ const commandBytes = (entry: Entry): number => (entry.kind === 'command' ? entry
 
 function isSame(left: Uint8Array, right: Uint8Array): boolean {
   if (left.length !== right.length) return false
-  for (let place = 0; place < left.length; place += 1) {
-    if (left[place] !== right[place]) return false
+  for (let at = 0; at < left.length; at += 1) {
+    if (left[at] !== right[at]) return false
   }
   return true
 }

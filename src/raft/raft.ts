@@ -1,37 +1,37 @@
-// The port of consensus: a state machine without I/O, clock or promise, in the manner of etcd's RawNode.
-// Contract: call `tick`, `step`, `propose`, … ; then, while `hasReady()`, take `ready()` and carry out its effects:
-//   1. send `messages` at once,
-//   2. make `persist` durable (one outstanding at a time), then call `persisted()`, then send `persist.messages`,
-//   3. act on `committed`, `reads` and `role`.
-// Same state and same inputs give the same outputs.
+// The consensus interface: a deterministic state machine without I/O, clock or promises, modelled on etcd's RawNode.
+//
+// After calling `tick`, `step`, `propose` or another input, the driver processes `ready()` while `hasReady()` is true:
+// 1. Send `messages` immediately.
+// 2. Make `persist` durable (one write at a time), call `persisted()`, and then send `persist.messages`.
+// 3. Act on `committed`, `reads` and `role`.
 import type { Random } from '../core/clock.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Configuration, ConfigurationEntry } from './configuration.ts'
 import type { Entry, HashEntry } from './entry.ts'
 import type { RaftMessage } from './message.ts'
 
-/** What a replica is at the moment. */
+/** The current role of a replica. */
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
 
 export interface HardState {
   readonly term: number
-  /** Whom this replica voted for in `term`. */
+  /** The candidate that this replica voted for in `term`. */
   readonly vote: ReplicaId | null
-  /** A lower bound of what is committed. Written along with other work, never alone for its own sake. */
+  /** A lower bound of the commit index. It is persisted with other writes and never triggers one. */
   readonly commit: number
 }
 
-/** The durable part of the log, read synchronously. Never asked for entries whose write is not durable. */
+/** Reads the durable part of the log synchronously. It is never asked for entries that are not durable yet. */
 export interface LogReader {
   /** Entries from..to inclusive, stopping before `bytesMax` is exceeded, but at least one. */
   entries(from: number, to: number, bytesMax: number): readonly Entry[]
   /** Undefined when there is no such entry. */
   term(index: number): number | undefined
-  /** Undefined also within a run of removed entries. */
+  /** Also returns undefined within a run of removed entries. */
   hash(index: number): Uint8Array | undefined
 }
 
-/** The place and term of the last entry. */
+/** The index and term of a log's last entry. */
 export interface LogEnd {
   readonly index: number
   readonly term: number
@@ -41,45 +41,52 @@ export interface RaftOptions {
   /** Election timeouts are drawn from [electionTicks, 2 × electionTicks). */
   readonly electionTicks: number
   readonly heartbeatTicks: number
-  /** Replicas quiesce while nothing happens. Then the driver has to tell them which nodes are not heard. Left out: they never do. */
+  /** Lets idle replicas quiesce. The driver must then report unreachable nodes. Defaults to false. */
   readonly quiesces?: boolean
-  /** Bounds of one append message. */
+  /** The size limit of one append message. */
   readonly appendBytesMax: number
-  /** Bounds of what is under way to one follower. */
+  /** The limits on appends in flight to one follower. */
   readonly inflightAppendsMax: number
   readonly inflightBytesMax: number
   /** Past this many bytes of uncommitted entries a proposal is refused with `overloaded`. */
   readonly uncommittedBytesMax: number
-  /** A follower that streams and lacks no more entries than this has caught up: it may be promoted or take over. 1,000 when left out. */
+  /**
+   * A replicating follower that lags by at most this many entries is caught up, and may be promoted or take over.
+   * Defaults to 1,000.
+   */
   readonly caughtUpEntriesMax?: number
-  /** Who has not caught up, and is not needed for a majority, gets entries only through {@link Raft.sendCopy}. Left out: like the others. */
+  /**
+   * If true, a lagging follower that is not needed for a quorum gets entries only through {@link Raft.sendCopy}.
+   * Defaults to false.
+   */
   readonly pacesCopies?: boolean
 }
 
 export interface RaftInit {
   readonly id: ReplicaId
   readonly hardState: HardState
-  /** Index, of the last durable entry; 0 for an empty log. */
+  /** The index of the last durable entry, or 0 for an empty log. */
   readonly lastIndex: number
   /** Every configuration in the durable log, oldest first. */
   readonly configurations: readonly ConfigurationEntry[]
   readonly log: LogReader
   /**
-   * The end of the log that this replica had before it moved away and gave that up; null for one that never did. Until its new
-   * log reaches it, it votes as if it had the old one, and does not stand: others counted on that.
+   * The end of the log that this replica discarded when the partition moved away, or null. Until the new log reaches
+   * it, the replica does not campaign, and votes as if it still had the old log, because other replicas relied on those
+   * entries.
    */
   readonly formerEnd: LogEnd | null
   readonly hashEntry: HashEntry
-  /** Whether this entry was proposed together with the one after it. None is when left out. */
+  /** Returns whether an entry was proposed together with the next one. Defaults to false for all entries. */
   readonly isWithNext?: (entry: Entry) => boolean
   readonly random: Random
   readonly options: RaftOptions
 }
 
 export interface Persist {
-  /** Null: unchanged. */
+  /** Null if unchanged. */
   readonly hardState: HardState | null
-  /** Remove every entry with index >= this, in the same transaction, before the append. Null: nothing to remove. */
+  /** If not null, delete all entries from this index on before appending, in the same transaction. */
   readonly truncateFrom: number | null
   readonly entries: readonly Entry[]
   /** To be sent only after the write is durable. */
@@ -88,7 +95,10 @@ export interface Persist {
 
 export interface ConfirmedRead {
   readonly context: number
-  /** Serve the read from a state that includes this index. Null: leadership was lost, the read must be retried. */
+  /**
+   * Serve the read from a state that includes this index. Null means that leadership was lost and the read must be
+   * retried.
+   */
   readonly index: number | null
 }
 
@@ -96,9 +106,9 @@ export interface RoleChange {
   readonly role: Role
   readonly term: number
   readonly leader: ReplicaId | null
-  /** Leader only: has committed an entry of its own term, so that its state is complete and may serve. */
+  /** True once a leader has committed an entry of its own term, so that its state is complete. */
   readonly canServe: boolean
-  /** Why, in words, for the log: `election timeout`, `higher term 7 from …`, `lost its majority`, … */
+  /** The reason to log, such as `election timeout` or `lost its majority`. */
   readonly reason: string
 }
 
@@ -107,13 +117,13 @@ export interface Ready {
   /** Null when there is nothing to write or a write is outstanding. */
   readonly persist: Persist | null
   /**
-   * Entries `from..to` are newly committed *and* durable here. Each index is handed out once; those up to the commit
-   * index of `RaftInit.hardState` count as handed out before.
+   * The entries that are newly committed and also durable locally. Each index is reported once. Entries up to the
+   * commit index in `RaftInit.hardState` count as already reported.
    */
   readonly committed: { readonly from: number; readonly to: number } | null
   readonly reads: readonly ConfirmedRead[]
   readonly role: RoleChange | null
-  /** Leader: some followers do not know how far the log is committed. They are told by {@link Raft.sendCommitIndex}. */
+  /** True on a leader if some followers do not know the commit index. {@link Raft.sendCommitIndex} notifies them. */
   readonly hasNewCommitIndex: boolean
 }
 
@@ -121,7 +131,7 @@ export type ProposeResult =
   | { readonly type: 'appended'; readonly index: number; readonly term: number }
   | { readonly type: 'refused'; readonly reason: 'not-leader' | 'transferring' | 'overloaded' }
 
-/** One step: exactly one replica changes its place. */
+/** A membership change, which affects exactly one replica. */
 export type ConfigurationChange =
   | { readonly type: 'add-learner'; readonly id: ReplicaId }
   | { readonly type: 'promote'; readonly id: ReplicaId }
@@ -135,21 +145,21 @@ export type ChangeResult =
       readonly reason:
         | 'not-leader'
         | 'transferring'
-        | 'change-pending' // the last one is not committed yet
-        | 'no-commit-in-term' // the leader has not committed an entry of its own term yet
-        | 'not-caught-up' // promote: the learner lags
+        | 'change-pending' // The previous change is not committed yet.
+        | 'no-commit-in-term' // The leader has not committed an entry of its own term yet.
+        | 'not-caught-up' // The learner to promote is lagging.
         | 'no-such-member'
         | 'already-so'
         | 'last-voter'
     }
 
-/** A log that ends with what is committed. */
+/** Describes a log that ends with committed entries. */
 export interface CommittedEnd {
-  /** Entries from here on were not in the log before. */
+  /** The first index that was not in the log before. */
   readonly newFrom: number
   readonly lastIndex: number
   readonly hardState: HardState
-  /** Those in the new entries, oldest first. */
+  /** The configurations in the new entries, oldest first. */
   readonly configurations: readonly ConfigurationEntry[]
 }
 
@@ -158,17 +168,19 @@ export interface FollowerProgress {
   readonly voter: boolean
   readonly match: number
   readonly state: 'probe' | 'replicate'
-  /** Heard from within the last election timeout. */
+  /** True if the follower responded within the last election timeout. */
   readonly active: boolean
-  /** May be promoted, or take over: it lacks little, and a learner gets what is new without delay. */
+  /**
+   * True if the follower lags little enough to be promoted or take over. A learner must also keep up with new entries.
+   */
   readonly caughtUp: boolean
 }
 
-/** A follower that is given what it lacks at the pace of the driver. */
+/** A lagging follower whose catch-up the driver paces. */
 export interface Copy {
   readonly to: ReplicaId
   readonly entriesLeft: number
-  /** It has not answered to the last append yet. */
+  /** True while the last append is unacknowledged. */
   readonly isUnderWay: boolean
 }
 
@@ -185,76 +197,91 @@ export interface RaftStatus {
   readonly configuration: Configuration
   readonly configurationIndex: number
   readonly transferTarget: ReplicaId | null
-  /** Leader only, otherwise empty. */
+  /** Empty unless this replica is the leader. */
   readonly progress: readonly FollowerProgress[]
 }
 
 export interface Raft {
-  /** Time passed. Called at a fixed rate by the driver, after the inbound messages have been stepped. */
+  /** Advances time by one tick. The driver calls it at a fixed rate, after stepping the inbound messages. */
   tick(): void
   /**
-   * After the driver's event loop stood still: the driver says how many ticks it lost instead of replaying them.
-   * A leader treats itself as possibly deposed; a follower grants the leader one fresh timeout (rule R14).
+   * Reports that the driver's event loop stalled. The lost ticks are not replayed. A leader assumes that it may be
+   * deposed, and a follower grants the leader one fresh timeout (rule R14).
    */
   stalled(): void
   /**
-   * Follower: the connection to the leader ended, as it does when that process dies. Who is loyal to it waits no longer, and the voters
-   * stand one after the other, until the leader is heard again.
+   * Reports to a follower that its connection to the leader closed, as when that process dies. Leader stickiness ends,
+   * and the voters campaign one after another unless the leader makes contact again.
    */
   leaderDisconnected(): void
   step(message: RaftMessage): void
-  /** Nothing happens, and all replicas know it: ticks mean nothing to this one. */
+  /** True if the partition is idle and all replicas know it. Ticks then have no effect. */
   readonly isQuiescent: boolean
-  /** Whom this replica trusts to be there while it is quiescent: a leader its followers, a follower its leader. Null: it is not. */
+  /**
+   * Returns the replicas that this one assumes alive while quiescent: a leader's followers, or a follower's leader.
+   * Returns null if it is not quiescent.
+   */
   quiescentWith(): readonly ReplicaId[] | null
-  /** One of {@link quiescentWith} may be gone: its node was not heard for so many ticks. */
+  /** Reports that the node of a replica in {@link quiescentWith} has been silent for `ticks`. */
   unheard(id: ReplicaId, ticks: number): void
   /**
-   * Leader: appends a `command` entry. Its durability and commit come later, through `ready()`. `before`: entries that belong to it and come
-   * right before it. All are appended or none, and no log ever ends between two of them, as long as `isWithNext` is true for those.
+   * On the leader, appends a `command` entry. `ready()` later reports its write and commit. `before` holds entries that
+   * precede it atomically: all are appended or none, and no log ever ends between them, provided that `isWithNext` is
+   * true for them.
    */
   propose(payload: Uint8Array, before?: readonly Uint8Array[]): ProposeResult
-  /** Leader: appends a `config` entry, if the rules of single-server change allow it now. */
+  /** On the leader, appends a `config` entry if the rules for single-server changes allow it now. */
   changeConfiguration(change: ConfigurationChange): ChangeResult
-  /** Leader: asks for a linearizable read. The answer comes as a {@link ConfirmedRead} with this context. False: not leader, or 10,000 reads wait already. */
+  /**
+   * Requests a linearizable read, which is answered by a {@link ConfirmedRead} with this context. Returns false if this
+   * replica is not the leader or 10,000 reads are pending.
+   */
   readIndex(context: number): boolean
-  /** Leader: hands leadership to a caught-up voter; given up after an election timeout. False: not possible now. */
+  /**
+   * Starts a transfer to a caught-up voter, which is abandoned after an election timeout. Returns false if that is not
+   * possible now.
+   */
   transferLeadership(to: ReplicaId): boolean
   /**
-   * Leader: tells the followers how far the log is committed, unless an append has told them since. They have no use for
-   * what is committed but to show it, so the driver may gather news of many commits and groups. Heartbeats tell it, too.
+   * On the leader, sends the commit index to followers that have not received it with an append. Followers need it only
+   * to expose committed events, so the driver may batch these updates across commits and partitions. Heartbeats also
+   * carry it.
    */
   sendCommitIndex(): void
-  /** Leader: how many replicas are known to hold the entry on their disks, this one included. */
+  /** On the leader, returns how many replicas, including this one, are known to have the entry on disk. */
   replicasAt(index: number): number
-  /** The same for one follower, to travel with what is sent to it anyway. Null: there is nothing that it does not know. */
+  /**
+   * Returns the commit index update for one follower, to piggyback on other traffic, or null if the follower is up to
+   * date.
+   */
   commitNewsFor(to: ReplicaId): RaftMessage | null
-  /** Leader: there are {@link copies}, as of the last `ready()`. */
+  /** True on a leader that had {@link copies} at the last `ready()`. */
   readonly isCopying: boolean
-  /** Leader: followers that wait for {@link sendCopy}. */
+  /** On the leader, returns the followers that wait for {@link sendCopy}. */
   copies(): readonly Copy[]
-  /** Leader: sends what comes next to one of {@link copies}: one entry at least, and more up to `bytesMax`. */
+  /** Sends the next entries to one of {@link copies}: at least one, and more up to `bytesMax`. */
   sendCopy(to: ReplicaId, bytesMax: number): void
-  /** As in {@link Ready}, now. */
+  /** The current value of the field of the same name in {@link Ready}. */
   readonly hasNewCommitIndex: boolean
-  /** Starts an election now, if this replica is a voter and knows of no leader of its term that it heard lately. */
+  /** Starts an election if this replica is a voter and has had no recent contact with a leader. */
   campaign(): void
   hasReady(): boolean
   ready(): Ready
-  /** The last `ready().persist` is durable. */
+  /** Reports that the last `ready().persist` is durable. */
   persisted(): void
-  /** Of the log, at no cost. */
+  /** The last index of the log. It is cheaper than `status()`. */
   readonly lastIndex: number
   /**
-   * Follower: the driver is about to write committed entries that did not come from the leader. Until {@link tookCommitted} nothing is handed
-   * out to be written, and no append may be stepped. False: something waits to be written, or this replica leads.
+   * Announces that the driver will write committed entries from a source other than the leader. Until
+   * {@link tookCommitted}, no writes are handed out and no append may be stepped. Returns false if a write is pending
+   * or this replica is the leader.
    */
   takeCommitted(): boolean
-  /** They are durable, and this is what the store holds now. Null: nothing was written. */
+  /** Reports that those entries are durable. `end` describes the stored log, or is null if nothing was written. */
   tookCommitted(end: CommittedEnd | null): void
   /** Entries from..to inclusive (durable or not), at least one, stopping before `bytesMax` is exceeded. */
   entries(from: number, to: number, bytesMax: number): readonly Entry[]
-  /** As in the status, at no cost. */
+  /** The current configuration. It is cheaper than `status()`. */
   readonly configuration: Configuration
   status(): RaftStatus
 }

@@ -1,7 +1,7 @@
-// Linearizable reads on the leader (ReadIndex, Raft thesis 6.4): all reads of a turn share one round of heartbeats.
+// Linearizable reads on the leader (ReadIndex, Raft thesis 6.4). All reads of one turn share a round of heartbeats.
 import type { ConfirmedRead } from './raft.ts'
 
-/** Reads that may wait in one partition; the next one is refused. */
+/** The limit on pending reads per partition. Further reads are refused. */
 const readsMax = 10_000
 
 interface RoundRead {
@@ -11,13 +11,13 @@ interface RoundRead {
 }
 
 export class ReadQueue {
-  /** Not in a round yet. */
+  /** The reads that are not in a round yet. */
   #waiting: number[] = []
-  /** In rounds that are not confirmed yet, oldest first. */
+  /** The reads in unconfirmed rounds, oldest first. */
   #asked: RoundRead[] = []
   #round = 0
 
-  /** False: the queue is full. */
+  /** Returns false if the queue is full. */
   add(context: number): boolean {
     if (this.#waiting.length + this.#asked.length >= readsMax) return false
     this.#waiting.push(context)
@@ -36,7 +36,7 @@ export class ReadQueue {
     return this.#round
   }
 
-  /** The round that is asked for again with every heartbeat until it is confirmed; 0 for none. */
+  /** The round that every heartbeat repeats until it is confirmed, or 0. */
   get openRound(): number {
     return this.#asked.length > 0 ? this.#round : 0
   }
@@ -50,19 +50,19 @@ export class ReadQueue {
     this.#waiting = []
   }
 
-  /** A majority acknowledged `round`, and with it all before it. */
+  /** Returns the reads confirmed by a majority's acknowledgement of `round`, which covers earlier rounds too. */
   confirm(round: number): readonly ConfirmedRead[] {
     const first = this.#asked.findIndex(read => read.round > round)
     return this.#asked.splice(0, first < 0 ? this.#asked.length : first)
   }
 
-  /** Rounds asked before this moment no longer count: their reads go into the next one. */
+  /** Invalidates the open rounds and moves their reads to the next one. */
   restart(): void {
     this.#waiting = [...this.#asked.map(read => read.context), ...this.#waiting]
     this.#asked = []
   }
 
-  /** Leadership is lost: every read has to be asked again elsewhere. */
+  /** Fails all reads after a loss of leadership. They must be retried on the new leader. */
   lose(): readonly ConfirmedRead[] {
     this.restart()
     const lost = this.#waiting.map(context => ({ context, index: null }))

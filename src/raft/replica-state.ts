@@ -1,4 +1,4 @@
-// What one replica remembers, and the one transition that every part may cause: falling back to follower.
+// The state of one replica, and the transition to follower, which any module may trigger.
 import { invariant } from '../core/assert.ts'
 import type { Random } from '../core/clock.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
@@ -11,9 +11,9 @@ import type { RaftLog } from './raft-log.ts'
 import type { ReadQueue } from './read-queue.ts'
 import type { RaftRules } from './rules.ts'
 
-/** What only a leader has. It is forgotten with the leadership. */
+/** The state that only a leader has. It is discarded when leadership ends. */
 export interface Leadership {
-  /** Every other member: voters and learners. */
+  /** The progress of every other member, both voters and learners. */
   readonly progress: Map<ReplicaId, Progress>
   /** The index of the no-op that this leader appended first. */
   readonly firstOwnIndex: number
@@ -23,11 +23,11 @@ export interface Leadership {
   ticksSinceHeartbeat: number
   hasCommittedInTerm: boolean
   transfer: { readonly to: ReplicaId; readonly startedAt: number } | null
-  /** There may be something to send that is not in the outbox yet. */
+  /** True if there may be messages to send that are not in the outbox yet. */
   isFlushDue: boolean
-  /** Some followers wait for `sendCopy`. */
+  /** True if some followers wait for `sendCopy`. */
   isCopying: boolean
-  /** Some followers have not been told how far the log is committed. */
+  /** True if some followers do not know the commit index. */
   hasNewCommitIndex: boolean
 }
 
@@ -43,20 +43,20 @@ export interface ReplicaState {
   term: number
   vote: ReplicaId | null
   role: Role
-  /** Whom this replica follows in `term`. */
+  /** The leader of `term`, if known. */
   leader: ReplicaId | null
-  /** Ticks since the leader was heard, a vote was given or an election began. */
+  /** Ticks since the last message from the leader, granted vote, or start of an election. */
   ticksElapsed: number
-  /** Drawn anew for every attempt (rule R11). */
+  /** Randomized for every attempt (rule R11). */
   electionTimeout: number
-  /** Answers to this candidate's or pre-candidate's request. */
+  /** The responses to this candidate's or pre-candidate's request. */
   readonly votes: Map<ReplicaId, boolean>
   leadership: Leadership | null
   /** See `quiescence.ts`. */
   isQuiescent: boolean
-  /** Answers to reads that wait to be handed out. */
+  /** Read results that wait for the next `ready()`. */
   reads: ConfirmedRead[]
-  /** Why the role, term or leader is what it is, in words. */
+  /** A readable reason for the current role, term and leader. */
   reason: string
 }
 
@@ -76,7 +76,7 @@ export function enterTerm(state: ReplicaState, term: number): void {
   state.outbox.forgetBelow(term)
 }
 
-/** A vote that was given in this term stays (rule R3: stepping down in the same term must not forget it). */
+/** Stepping down within a term keeps the vote of that term (rule R3). */
 export function becomeFollower(
   state: ReplicaState,
   to: { readonly term: number; readonly leader: ReplicaId | null; readonly reason: string },

@@ -1,4 +1,4 @@
-// The leader's side: sending appends within each follower's window, heartbeats, rounds of reads, and committing.
+// The leader's side of Raft: appends with flow control, heartbeats, read rounds and commits.
 
 import { invariant } from '../core/assert.ts'
 import { hasCode } from '../core/errors.ts'
@@ -13,7 +13,7 @@ import { majorityOf, reachedByMajority } from './quorum.ts'
 import type { Copy } from './raft.ts'
 import { becomeFollower, type Leadership, type ReplicaState } from './replica-state.ts'
 
-/** Seconds, not minutes, of work. */
+/** A follower can process this many entries in seconds. */
 export const caughtUpEntriesMaxDefault = 1000
 
 const noEntries: readonly Entry[] = []
@@ -30,13 +30,13 @@ export function appendOwn(state: ReplicaState, kind: Entry['kind'], payload: Uin
   leadershipOf(state).isFlushDue = true
   if (state.membership.append([entry])) {
     followMembership(state)
-    // A round that only the old voters had to answer may hear from nobody any more: its reads are asked again.
+    // A round that was sent to the old voters may never complete, so its reads start again.
     leadershipOf(state).reads.restart()
   }
   return entry
 }
 
-/** Gives every other member a progress, and forgets those that are members no more. */
+/** Starts tracking the progress of new members and drops that of former ones. */
 export function followMembership(state: ReplicaState): void {
   const { progress, transfer } = leadershipOf(state)
   const { voters, learners } = state.membership
@@ -54,7 +54,10 @@ export function isActive(state: ReplicaState, follower: Progress): boolean {
   return leadershipOf(state).ticks - follower.heardAt < state.options.electionTicks
 }
 
-/** May it be promoted, or take over? As soon as a learner has a vote, commits may wait for it: so it has to follow without delay. */
+/**
+ * Returns whether the follower may be promoted or take over. Commits may wait for a promoted learner, so it must
+ * already keep up.
+ */
 export function isCaughtUp(state: ReplicaState, follower: Progress): boolean {
   if (follower.state !== 'replicate' || follower.match === 0 || !isNear(state, follower)) return false
   if (state.membership.isVoter(follower.id)) return true
@@ -66,26 +69,26 @@ const isNear = ({ log, options }: ReplicaState, { match }: Progress): boolean =>
   log.lastIndex - match <= (options.caughtUpEntriesMax ?? caughtUpEntriesMaxDefault)
 
 /**
- * It lacks much, and a majority is there without it. What it is sent would only take time and disks from commands, so the driver says how
- * much. Whoever a commit may wait for gets everything at once.
+ * Returns true if the follower lags far and a quorum exists without it. Its catch-up competes with commands for time
+ * and disk, so the driver paces it. A follower that commits may depend on is never paced.
  */
-function isCopiedTo(state: ReplicaState, follower: Progress): boolean {
+function isPaced(state: ReplicaState, follower: Progress): boolean {
   if (state.options.pacesCopies !== true || isNear(state, follower)) return false
   const { voters } = state.membership
   if (!voters.includes(follower.id)) return true
   const { progress } = leadershipOf(state)
-  const isThere = (id: ReplicaId): boolean => {
+  const isAvailable = (id: ReplicaId): boolean => {
     const other = progress.get(id)
     return other === undefined ? id === state.id : isActive(state, other) && isNear(state, other)
   }
-  return voters.filter(id => id !== follower.id && isThere(id)).length >= majorityOf(voters.length)
+  return voters.filter(id => id !== follower.id && isAvailable(id)).length >= majorityOf(voters.length)
 }
 
 /** See {@link Raft.copies}. */
 export function copies(state: ReplicaState): readonly Copy[] {
   if (state.leadership === null) return []
   return [...state.leadership.progress.values()]
-    .filter(follower => isActive(state, follower) && isCopiedTo(state, follower))
+    .filter(follower => isActive(state, follower) && isPaced(state, follower))
     .map(follower => {
       const entriesLeft = state.log.lastIndex - follower.match
       return { to: follower.id, entriesLeft, isUnderWay: !follower.isIdle }
@@ -98,7 +101,7 @@ export function sendCopy(state: ReplicaState, to: ReplicaId, bytesMax: number): 
   if (follower?.isIdle === true && follower.next <= state.log.lastIndex) sendAppend(state, follower, bytesMax)
 }
 
-/** Whether a majority of the voters was heard within the last election timeout. */
+/** Returns whether a majority of voters responded within the last election timeout. */
 export function hasActiveQuorum(state: ReplicaState): boolean {
   const { progress } = leadershipOf(state)
   let active = 0
@@ -109,7 +112,7 @@ export function hasActiveQuorum(state: ReplicaState): boolean {
   return active >= majorityOf(state.membership.voters.length)
 }
 
-/** Sends what became due since the last time: a round of reads, appends. */
+/** Sends the read round and the appends that became due since the last flush. */
 export function flush(state: ReplicaState): void {
   const leadership = leadershipOf(state)
   leadership.isFlushDue = false
@@ -121,7 +124,7 @@ export function flush(state: ReplicaState): void {
   }
   leadership.isCopying = false
   for (const follower of leadership.progress.values()) sendDue(state, follower)
-  findNews(state)
+  updateHasNewCommitIndex(state)
 }
 
 /** See {@link Raft.sendCommitIndex}. */
@@ -135,22 +138,22 @@ export function sendCommitIndex(state: ReplicaState): void {
 /** See {@link Raft.commitNewsFor}. */
 export function commitNewsFor(state: ReplicaState, to: ReplicaId): CommitNotifier | null {
   const follower = leadershipOf(state).progress.get(to)
-  const commit = follower === undefined ? null : newsFor(state, follower)
+  const commit = follower === undefined ? null : unsentCommitIndex(state, follower)
   if (follower === undefined || commit === null) return null
   follower.sentCommit = commit
-  findNews(state)
+  updateHasNewCommitIndex(state)
   return { type: 'commit-news', from: state.id, to, term: state.term, commit }
 }
 
-function findNews(state: ReplicaState): void {
+function updateHasNewCommitIndex(state: ReplicaState): void {
   const leadership = leadershipOf(state)
   leadership.hasNewCommitIndex = false
   for (const follower of leadership.progress.values())
-    if (newsFor(state, follower) !== null) leadership.hasNewCommitIndex = true
+    if (unsentCommitIndex(state, follower) !== null) leadership.hasNewCommitIndex = true
 }
 
-/** What it can be told beyond what it was told; null for nothing. */
-function newsFor({ log }: ReplicaState, { match, sentCommit }: Progress): number | null {
+/** Returns the commit index to send to the follower, or null if it is up to date. */
+function unsentCommitIndex({ log }: ReplicaState, { match, sentCommit }: Progress): number | null {
   const commit = Math.min(match, log.commitIndex)
   return commit > sentCommit ? commit : null
 }
@@ -168,7 +171,10 @@ export function broadcastHeartbeat(state: ReplicaState): void {
   }
 }
 
-/** Sends, unless what comes next is damaged here, which the store tells, or has to be fetched: this follower waits, and nobody else. */
+/**
+ * Sends an append. Returns false if the next entries are offloaded, or damaged, which the store reports itself. Only
+ * this follower then waits.
+ */
 function canSend(state: ReplicaState, follower: Progress, bytesMax: number): boolean {
   try {
     sendAppend(state, follower, bytesMax)
@@ -182,7 +188,7 @@ function canSend(state: ReplicaState, follower: Progress, bytesMax: number): boo
 function sendDue(state: ReplicaState, follower: Progress): void {
   const { log } = state
   const { appendBytesMax } = state.options
-  const isCopied = isCopiedTo(state, follower)
+  const isCopied = isPaced(state, follower)
   if (isCopied) leadershipOf(state).isCopying = true
   if (follower.state === 'probe') {
     if (!follower.isProbeSent && (isCopied || !canSend(state, follower, appendBytesMax)))
@@ -202,8 +208,8 @@ function sendDue(state: ReplicaState, follower: Progress): void {
 }
 
 /**
- * What fits an append, and what belongs to its end: with a part of what was proposed together, a follower could be elected, and commit
- * that part alone.
+ * Returns the entries for one append, extended to the end of an atomic proposal. A follower with only part of a
+ * proposal could be elected and commit that part alone.
  */
 function entriesFrom({ log, isWithNext }: ReplicaState, from: number, bytesMax: number): readonly Entry[] {
   let entries = log.entries(from, log.lastIndex, bytesMax)
@@ -217,7 +223,7 @@ function entriesFrom({ log, isWithNext }: ReplicaState, from: number, bytesMax: 
   return entries
 }
 
-/** `bytesMax`: 0 for no entries; otherwise one at least. */
+/** Sends no entries if `bytesMax` is 0, and otherwise at least one if there is any. */
 function sendAppend(state: ReplicaState, follower: Progress, bytesMax: number): void {
   const { log, term, id } = state
   const previousIndex = follower.next - 1
@@ -247,7 +253,7 @@ function sendAppend(state: ReplicaState, follower: Progress, bytesMax: number): 
   follower.sent({ lastIndex, bytes })
 }
 
-/** An answer of the leader's own term to an append. */
+/** Handles an append response of the leader's own term. */
 export function handleAppendResponse(state: ReplicaState, message: AppendResponse): void {
   const leadership = leadershipOf(state)
   const { log } = state
@@ -271,7 +277,7 @@ export function handleAppendResponse(state: ReplicaState, message: AppendRespons
   handOver(state)
 }
 
-/** An answer of the leader's own term to a heartbeat. */
+/** Handles a heartbeat response of the leader's own term. */
 export function handleHeartbeatResponse(state: ReplicaState, message: HeartbeatResponse): void {
   const leadership = leadershipOf(state)
   const follower = leadership.progress.get(message.from)
@@ -317,7 +323,7 @@ export function maybeCommit(state: ReplicaState): void {
   if (membership.index <= index && !membership.isVoter(state.id)) retire(state)
 }
 
-/** The configuration without this leader is committed: tell it, name a successor, and step down (rule R8). */
+/** After the leader's removal commits, it announces the commit, picks a successor and steps down (rule R8). */
 function retire(state: ReplicaState): void {
   const { progress } = leadershipOf(state)
   for (const follower of progress.values()) sendDue(state, follower)
@@ -332,7 +338,7 @@ function retire(state: ReplicaState): void {
   becomeFollower(state, { term: state.term, leader: null, reason: 'no longer a voter' })
 }
 
-/** Tells the wanted successor to start its election, once it holds everything. */
+/** Sends timeout-now to the transfer target once it has the whole log. */
 export function handOver(state: ReplicaState): void {
   const transfer = state.leadership?.transfer ?? null
   if (transfer === null) return

@@ -1,4 +1,4 @@
-// The two rules of consensus that tests replace by a planted bug, to prove that they would be found.
+// Two Raft rules that tests replace with planted bugs, to prove that such bugs would be detected.
 
 export interface RaftRules {
   /** Whether a leader may commit `index` because a majority holds it (Raft 5.4.2, rule R5). */

@@ -1,19 +1,19 @@
-// Which messages count, what their terms do, and who handles them.
+// Filters incoming messages, handles their terms and dispatches them.
 //
-// Whose messages count (rules R11, R17). The driver has checked the cluster and that the sender's node is a member of
-// it; this is about the partition's configuration, of which this replica may hold an old version, or none.
-//  - Appends, heartbeats and news of commits count whoever sends them. They come from a replica that a majority elected;
-//    one that does not know it yet (a fresh learner, a voter that was away) learns the newer configuration from them and
-//    only from them.
-//  - A request for a vote of a replica outside our configuration counts only if its log is *newer* than ours. Such a
-//    sender may be a voter of a later configuration, and refusing it could leave a live majority without a leader for
-//    ever. A removed replica cannot pass: if its removal is committed, then every log newer than one that holds it
-//    holds it too (leader completeness), and who knows that its removal is committed does not stand. So a removed or
-//    lost replica gets no answer and raises no term.
-//  - The leader of our term may ask us to stand: one that has just committed its own removal names its successor so.
-//  - Everything else from outside our configuration is dropped.
-//  - Learners answer requests for votes like voters: they may be voters of the candidate's newer configuration, and a
-//    candidate counts only the voters of its own (so does etcd).
+// The driver has already checked the cluster id and that the sender's node is a member. These rules (R11, R17) concern
+// the partition's configuration, which may be stale or missing on this replica:
+// - Appends, heartbeats and commit updates are accepted from any sender, because only an elected leader sends them.
+//   They are the only way for a new learner or a returning voter to learn a newer configuration.
+// - A vote request from outside the configuration is accepted only if the sender's log is *newer* than ours. The sender
+//   may be a voter in a later configuration, and ignoring it could leave a live majority permanently without a leader.
+//   A removed replica cannot pass this test. If its removal is committed, every log newer than one with the removal
+//   also has it (leader completeness), and a replica that knows its removal is committed does not campaign. A removed
+//   or lost replica therefore gets no response and raises no term.
+// - Timeout-now is accepted from the leader of our term, which uses it to pick a successor after committing its own
+//   removal.
+// - All other messages from outside the configuration are dropped.
+// - Learners answer vote requests like voters, as in etcd. They may be voters in the candidate's newer configuration,
+//   and a candidate counts only the voters of its own.
 import { invariant } from '../core/assert.ts'
 import { GlynError } from '../core/errors.ts'
 import {
@@ -32,41 +32,41 @@ import { handleAppendResponse, handleHeartbeatResponse } from './replication.ts'
 
 export function stepMessage(state: ReplicaState, message: RaftMessage): void {
   invariant(message.to === state.id, () => `a ${message.type} for ${message.to} was given to ${state.id}`)
-  if (message.from === state.id || !counts(state, message)) return
+  if (message.from === state.id || !isAccepted(state, message)) return
   wakeFor(state, message)
-  if (message.term < state.term) answerOld(state, message)
+  if (message.term < state.term) respondToStale(state, message)
   else if (message.term === state.term || enterTermOf(state, message)) handle(state, message)
 }
 
-/** See the head of this file. */
-function counts(state: ReplicaState, message: RaftMessage): boolean {
+/** Applies the rules described at the top of this file. */
+function isAccepted(state: ReplicaState, message: RaftMessage): boolean {
   const { membership, log, leader, term } = state
   if (membership.isMember(message.from)) return true
-  if (isOfLeader(message)) return true
+  if (isFromLeader(message)) return true
   if (message.type === 'timeout-now') return message.from === leader && message.term === term
   if (message.type !== 'vote' && message.type !== 'pre-vote') return false
   return log.compare(message) > 0
 }
 
-/** A message of a later term. False: it is ignored. */
+/** Handles the term of a message from a later term. Returns false if the message must be ignored. */
 function enterTermOf(state: ReplicaState, message: RaftMessage): boolean {
   const { type, term, from } = message
   if (type === 'pre-vote') return true
-  // A granted pre-vote carries the term asked for, in which nobody is yet.
+  // A granted pre-vote carries the proposed term, which no replica has entered yet.
   if (type === 'pre-vote-response' && message.granted) return true
   if (type === 'vote' && !message.transfer && isLoyal(state)) return false
-  const leader = isOfLeader(message) ? from : null
+  const leader = isFromLeader(message) ? from : null
   const isHandedOver = state.leadership?.transfer?.to === from
   const reason = isHandedOver ? `handed over to ${from}` : `higher term ${term} from ${from}`
   becomeFollower(state, { term, leader, reason })
   return true
 }
 
-/** Tells a replica of an earlier term that time went on; otherwise it could wait for ever. */
-function answerOld(state: ReplicaState, message: RaftMessage): void {
+/** Notifies a replica in an earlier term of the current one. Otherwise it could wait indefinitely. */
+function respondToStale(state: ReplicaState, message: RaftMessage): void {
   const { id: from, term, outbox } = state
   const { type, from: to } = message
-  if (isOfLeader(message)) {
+  if (isFromLeader(message)) {
     const refusal = { accepted: false, index: 0, hintIndex: 0, hintTerm: 0 }
     outbox.sendAfterWrite({ type: 'append-response', from, to, term, ...refusal })
   } else if (type === 'pre-vote') {
@@ -74,8 +74,8 @@ function answerOld(state: ReplicaState, message: RaftMessage): void {
   }
 }
 
-/** Only who was elected in the message's term says this. */
-const isOfLeader = ({ type }: RaftMessage): boolean =>
+/** Only the elected leader of the message's term sends these types. */
+const isFromLeader = ({ type }: RaftMessage): boolean =>
   type === 'append' || type === 'heartbeat' || type === 'commit-news'
 
 function handle(state: ReplicaState, message: RaftMessage): void {
@@ -103,7 +103,7 @@ function handle(state: ReplicaState, message: RaftMessage): void {
       handleHeartbeat(state, message)
       break
     case 'commit-news':
-      handleCommitNews(state, message)
+      handleCommitUpdate(state, message)
       break
     case 'heartbeat-response':
       if (isLeader) handleHeartbeatResponse(state, message)
@@ -116,7 +116,7 @@ function handle(state: ReplicaState, message: RaftMessage): void {
   }
 }
 
-// The follower's side: taking appends and heartbeats of the leader of its term.
+// The follower's side: handling appends and heartbeats from the leader of its term.
 
 /** Recognises the sender as the leader of this term. */
 function follow(state: ReplicaState, message: Append | Heartbeat | CommitNotifier): void {
@@ -154,7 +154,8 @@ function handleAppend(state: ReplicaState, message: Append): void {
   membership.append(appended)
   const index = previousIndex + entries.length
   commitTo(state, Math.min(message.commit, index))
-  // What is committed on both sides is the same, and may have come from others (`Raft.takeCommitted`): the leader need not send it.
+  // Entries committed on both sides are identical, and may have come from other members (`Raft.takeCommitted`), so the
+  // leader need not send them.
   const known = Math.max(index, Math.min(message.commit, log.commitIndex))
   respond(state, message, { accepted: true, index: known, hintIndex: 0, hintTerm: 0 })
 }
@@ -175,7 +176,7 @@ function refuse(state: ReplicaState, message: Append): void {
 function respond(
   state: ReplicaState,
   message: Append,
-  answer: {
+  response: {
     readonly accepted: boolean
     readonly index: number
     readonly hintIndex: number
@@ -183,7 +184,7 @@ function respond(
   },
 ): void {
   const { id, term } = state
-  state.outbox.sendAfterWrite({ type: 'append-response', from: id, to: message.from, term, ...answer })
+  state.outbox.sendAfterWrite({ type: 'append-response', from: id, to: message.from, term, ...response })
 }
 
 function handleHeartbeat(state: ReplicaState, message: Heartbeat): void {
@@ -195,12 +196,15 @@ function handleHeartbeat(state: ReplicaState, message: Heartbeat): void {
   state.outbox.send({ type: 'heartbeat-response', from, to, term, readRound, quiescentAt })
 }
 
-function handleCommitNews(state: ReplicaState, message: CommitNotifier): void {
+function handleCommitUpdate(state: ReplicaState, message: CommitNotifier): void {
   follow(state, message)
   commitTo(state, message.commit)
 }
 
-/** Throws STORE_OUTDATED when `index` is missing: a leader names only what this replica once said that it holds durably. */
+/**
+ * Throws STORE_OUTDATED if `index` is missing, because a leader only sends indexes that this replica has acknowledged
+ * as durable.
+ */
 function commitTo(state: ReplicaState, index: number): void {
   const { log } = state
   if (index > log.lastIndex && log.isWhole) {
@@ -209,7 +213,7 @@ function commitTo(state: ReplicaState, index: number): void {
       `entry ${index} was durable here and is committed, but this log ends at ${log.lastIndex}`,
     )
   }
-  // A leader of old may count on what this replica has given up since.
+  // A long-standing leader may still count entries that this replica has since discarded.
   log.commitTo(Math.min(index, log.lastIndex))
   state.membership.forgetBelow(state.log.commitIndex)
 }
