@@ -1,21 +1,22 @@
-// What a store offers whose old blocks can rest in an archive only. It knows no archive: others read that, and say what may go.
+// The interface of a store that can offload old blocks. The store does not know the archive: its caller reads that and
+// decides what to offload.
 import type { ElsewhereBlock } from '../core/history-elsewhere.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { Block } from './block.ts'
 
-/** Where the archive has a block: the increment with its first entry. */
+/** A block's location in the archive: the increment that holds its first entry. */
 export type ArchivePlace = Pick<ElsewhereBlock, 'series' | 'increment'>
 
-/** What is read of one block. */
+/** The compressed content of one block. */
 export type BlockText = Pick<Block, 'textBytes' | 'linesBytes' | 'text'>
 
-/** A block as the hash chain names it. */
+/** A block's range and final hash. */
 export interface BlockEnd extends Pick<ElsewhereBlock, 'number' | 'firstIndex' | 'lastIndex' | 'hash'> {
-  /** Its events rest in the archive only. */
+  /** True if the block's events are offloaded. */
   readonly isArchived: boolean
 }
 
-/** A block that may go: this node has read in the archive what leads to this hash. */
+/** A block that may be offloaded, because this node has verified the archived entries against this hash. */
 export interface LeavingBlock extends ArchivePlace, Pick<ElsewhereBlock, 'number' | 'hash'> {}
 
 export interface FetchedBlock extends BlockText {
@@ -23,21 +24,21 @@ export interface FetchedBlock extends BlockText {
 }
 
 export interface ArchivableBlocks {
-  /** Blocks of a partition that end in this range, in order, `limit` at most. */
+  /** Returns up to `limit` blocks of a partition that end in this range, in order. */
   ends(
     partition: number,
     range: { readonly afterIndex: number; readonly throughIndex: number; readonly limit: number },
   ): readonly BlockEnd[]
-  /** Their events rest in the archive only from now on. Others wait meanwhile, so a few at a time. */
+  /** Offloads the blocks. This delays other writes, so pass only a few at a time. */
   leave(blocks: readonly LeavingBlock[]): Promise<void>
-  /** The entries, with what stands in the place of those whose events this store has removed. */
+  /** Returns the entries, with `removed` entries in place of those whose events this store has removed. */
   entriesLeft(entries: readonly Entry[]): readonly Entry[]
-  /** Whether the block had the command that a removed entry remembers. */
+  /** Returns whether the block contained the command that a removed entry identifies. */
   hadCommand(block: number, removed: Entry): boolean
-  /** Events that came back are here until others need the room. */
+  /** Caches fetched blocks until they are evicted. */
   keep(blocks: readonly FetchedBlock[]): Promise<void>
-  /** From now on `LocalStore.fetch` asks here. */
+  /** Sets the function that `LocalStore.fetch` delegates to. */
   fetchWith(fetch: (blocks: readonly ElsewhereBlock[]) => Promise<void>): void
-  /** The last block of the partition that rests there only. */
+  /** Returns the partition's last offloaded block. */
   lastArchived(partition: number): (ArchivePlace & { readonly lastIndex: number }) | undefined
 }

@@ -1,9 +1,10 @@
-// Old entries of one partition as one compressed text. Pure: which entries go into a block, what it says, and whether it holds what was
-// put into it. Stores keep blocks instead of the entries.
+// Encodes, decodes and verifies blocks. A block holds old entries of one partition as a single compressed text, which
+// stores keep instead of the entries. This module is pure.
 //
-// The text begins with a JSON array that has a line for each entry, so that `sqlite3` can read it, too, and an entry is found without parsing
-// the others. The data of all events follow as they are: to read them out of JSON strings takes longer than to decompress them.
-// Hashes are left out: they follow from the entries and the hash before the first one, and nothing compresses them.
+// The text starts with a JSON array with one line per entry, so that `sqlite3` can read it and one entry can be found
+// without parsing the others. The raw data of all events follows, because unescaping JSON strings would take longer
+// than decompression. Hashes are omitted: they do not compress, and can be computed from the entries and the previous
+// hash.
 import { isAscii } from 'node:buffer'
 import { deflateSync, inflateSync } from 'node:zlib'
 import type { AggregateKey } from '../core/command.ts'
@@ -12,37 +13,37 @@ import type { Entry, EntryKind, HashEntry } from '../raft/entry.ts'
 import { decodeRecord, encodeRecord, isWithNext } from './record-codec.ts'
 import { isWithinRun, memoryIn, memoryOf, withinRun } from './removed-entry.ts'
 
-/** A block is full when its text has so many characters: larger ones take little less room, and longer to read one event from. */
+/** The size at which a block is full. Larger blocks save little space and make reading a single event slower. */
 export const blockCharactersDefault = 32 * 1024
 
-/** What is needed to find the entries, beside the compressed text. */
+/** The compressed text and the fields needed to locate its entries. */
 export interface Block {
   readonly firstIndex: number
   readonly lastIndex: number
-  /** Where a term begins: ascending, the first at `firstIndex`. */
+  /** The first index of each term, in ascending order and starting at `firstIndex`. */
   readonly terms: readonly (readonly [fromIndex: number, term: number])[]
-  /** Of the text, uncompressed. */
+  /** The uncompressed size of the text. */
   readonly textBytes: number
-  /** Of its beginning, the lines. */
+  /** The size of the lines at the start of the text. */
   readonly linesBytes: number
-  /** Deflated, with the header of zlib. */
+  /** The text in zlib format. */
   readonly text: Uint8Array
 }
 
 /**
- * `[type, id, first sequence, command id, time, metadata, payload, [event type, version, place of its data, their length], …]`, in bytes
- * after the lines. The payload is 0 where the record
- * gives its bytes, 1 where it does as part of a command that the next entry belongs to, and otherwise base64.
+ * `[type, id, first sequence, command id, time, metadata, payload, [event type, version, data offset, data length],
+ * …]`. Offsets count bytes from the end of the lines. The payload is 0 if encoding the record reproduces it, 1 if
+ * encoding with `isWithNext` does, and base64 otherwise.
  */
 export type CommandLine = [string, string, number, string, number, string, number | string, ...EventItem[]]
 type EventItem = [type: string, version: number, dataAt: number, dataBytes: number]
-/** All other entries, and what is left of commands whose events are removed. */
+/** The line of any other entry, including a command whose events were removed. */
 type OtherLine = { readonly kind: EntryKind; readonly payload: string }
 
-/** Where the events of a line begin. */
+/** The index of the first event in a command line. */
 export const eventsAt = 7
 
-/** Appends what the events of the entry hold to `data`. */
+/** Returns the entry's line and appends its events' data to `data`. */
 function lineOf(entry: Entry, data: { text: string; bytes: number }): string {
   if (entry.kind !== 'command') {
     const line: OtherLine = { kind: entry.kind, payload: Buffer.from(entry.payload).toString('base64') }
@@ -77,8 +78,9 @@ function payloadItem(record: CommandRecord, payload: Uint8Array): number | strin
 }
 
 /**
- * The first of these entries as a block, and no more of them are asked for; null when they do not fill one. They are committed and follow each other. Entries that were
- * proposed together stay together. `charactersMin` may be infinity: then all of them are the block.
+ * Encodes the first of these consecutive, committed entries as a block, and consumes no more than needed. Returns null
+ * if they do not fill a block. Entries that were proposed together stay together. If `charactersMin` is infinite, all
+ * entries go into the block.
  */
 export function encodeBlock(entries: Iterable<Entry>, charactersMin: number): Block | null {
   const lines: string[] = []
@@ -116,7 +118,7 @@ export function encodeBlock(entries: Iterable<Entry>, charactersMin: number): Bl
   }
 }
 
-/** A block whose text was read. Lines are parsed when they are asked for. */
+/** A decompressed block. Its lines are parsed on demand. */
 export interface OpenBlock {
   readonly firstIndex: number
   readonly lastIndex: number
@@ -126,26 +128,26 @@ export interface OpenBlock {
     readonly afterIndex: number
     readonly throughIndex: number
   }): readonly StoredEvent[]
-  /** Those of one aggregate. */
+  /** Returns the events of one aggregate. */
   eventsOf(aggregate: AggregateKey, partition: number): readonly StoredEvent[]
-  /** Whether the events of this command were here, and are removed. */
+  /** Returns whether the block held this command before its events were removed. */
   remembers(aggregate: AggregateKey, commandId: string): boolean
-  /** What removed entries remember of their commands. */
+  /** Returns the payloads of removed entries, which hold the digests of their commands. */
   memories(): readonly Uint8Array[]
-  /** With their hashes. `previousHash`: of the entry before the first. */
+  /** Returns the entries with their hashes. `previousHash` is the hash of the entry before the block. */
   entries(previousHash: Uint8Array, hashEntry: HashEntry): readonly Entry[]
 }
 
 /** The format cannot compress better: a match of 258 bytes takes at least two bits. */
 const deflateRatioMax = 1032
 
-/** Throws an Error for a text that is not whole. */
+/** Throws an Error if the text is incomplete. */
 export function openBlock(block: Block): OpenBlock {
   const { firstIndex, lastIndex, textBytes, linesBytes } = block
   // No checksum covers the size, and the buffer below is allocated before anything is inflated.
   if (textBytes > block.text.length * deflateRatioMax)
     throw new Error(`its ${block.text.length} compressed bytes cannot hold a text of ${textBytes} bytes`)
-  // In one piece: to put several together takes as long as to inflate them.
+  // Inflate into a single chunk, because concatenating chunks takes as long as inflating them.
   const chunkSize = Math.max(textBytes + 1, 64)
   const bytes = inflateSync(block.text, { maxOutputLength: Math.max(textBytes, 1), chunkSize })
   if (bytes.length !== textBytes) throw new Error(`its text has ${bytes.length} bytes, not ${textBytes}`)
@@ -165,7 +167,7 @@ export function openBlock(block: Block): OpenBlock {
     return lines
   }
 
-  /** Faster where all are wanted. But these are views: one that is kept holds the data of all. */
+  /** Faster for reading all events, but returns string slices: retaining one retains the data of all. */
   function viewsOfData(): DataOf {
     if (encoding === 'utf8') return dataOf
     const whole = data.toString('latin1')
@@ -181,26 +183,26 @@ export function openBlock(block: Block): OpenBlock {
       const end = Math.min(count, throughIndex + 1 - firstIndex)
       const lines = all()
       const views = viewsOfData()
-      for (let place = from; place < end; place += 1) {
-        const line = lines[place]
+      for (let position = from; position < end; position += 1) {
+        const line = lines[position]
         if (Array.isArray(line))
-          addEvents(events, line, { partition, index: firstIndex + place, dataOf: views })
+          addEvents(events, line, { partition, index: firstIndex + position, dataOf: views })
       }
       return events
     },
     eventsOf({ type, id }, partition) {
       const events: StoredEvent[] = []
       const beginning = `\n[${JSON.stringify(type)},${JSON.stringify(id)},`
-      let place = -1
+      let position = -1
       let counted = -1
       for (let at = text.indexOf(beginning); at !== -1; at = text.indexOf(beginning, at + 1)) {
         while (counted < at) {
           counted = text.indexOf('\n', counted + 1)
-          place += 1
+          position += 1
         }
         const end = text.indexOf('\n', at + 1)
         const line = JSON.parse(text.slice(at + 1, end === -1 ? -1 : end - 1)) as CommandLine
-        addEvents(events, line, { partition, index: firstIndex + place, dataOf })
+        addEvents(events, line, { partition, index: firstIndex + position, dataOf })
       }
       return events
     },
@@ -217,7 +219,7 @@ export function openBlock(block: Block): OpenBlock {
 
 type DataOf = (item: EventItem) => string
 
-/** Made for millions of events: nothing is made that is thrown away. */
+/** This runs for millions of events, so it avoids temporary objects. */
 function addEvents(
   events: StoredEvent[],
   line: CommandLine,
@@ -228,9 +230,9 @@ function addEvents(
   }: { readonly partition: number; readonly index: number; readonly dataOf: DataOf },
 ): void {
   const [aggregateType, aggregateId, firstSequence, commandId, timeMs, metadata] = line
-  for (let place = eventsAt; place < line.length; place += 1) {
-    const item = line[place] as EventItem
-    const offset = place - eventsAt
+  for (let position = eventsAt; position < line.length; position += 1) {
+    const item = line[position] as EventItem
+    const offset = position - eventsAt
     events.push({
       partition,
       index,
@@ -270,8 +272,8 @@ function toEntries(
 ): readonly Entry[] {
   let hash = chain.previousHash
   let termAt = 0
-  return lines.map((line, place): Entry => {
-    const index = firstIndex + place
+  return lines.map((line, position): Entry => {
+    const index = firstIndex + position
     if ((terms[termAt + 1]?.[0] ?? Number.POSITIVE_INFINITY) <= index) termAt += 1
     const draft = {
       index,
@@ -294,17 +296,17 @@ function payloadOf(line: CommandLine | OtherLine, dataOf: DataOf): Uint8Array {
 
 const bytesOf = (base64: string): Uint8Array => Uint8Array.from(Buffer.from(base64, 'base64'))
 
-/** The term of an entry of the block. */
+/** Returns the term of an entry in the block. */
 export const termIn = ({ terms }: Pick<Block, 'terms'>, index: number): number | undefined =>
   terms.findLast(([fromIndex]) => fromIndex <= index)?.[1]
 
 /**
- * Reads the block back and compares it with the entries that it is to replace: every one of them, and the chain that their hashes make.
- * Otherwise `fault` is the index of the first entry that is another one.
+ * Decodes the block and compares every entry and the hash chain with the entries that it will replace. On a mismatch,
+ * `fault` is the index of the first entry that differs.
  */
 export function checkBlock(
   block: Block,
-  was: {
+  expected: {
     readonly entries: readonly Entry[]
     readonly previousHash: Uint8Array
     readonly hashEntry: HashEntry
@@ -313,10 +315,10 @@ export function checkBlock(
   const { firstIndex, lastIndex } = block
   try {
     const opened = openBlock(block)
-    const found = opened.entries(was.previousHash, was.hashEntry)
+    const found = opened.entries(expected.previousHash, expected.hashEntry)
     for (let index = firstIndex; index <= lastIndex; index += 1) {
       const entry = found[index - firstIndex]
-      const original = was.entries[index - firstIndex]
+      const original = expected.entries[index - firstIndex]
       if (entry === undefined || original === undefined || !isSame(entry, original)) return { fault: index }
     }
     return { fault: null, opened }

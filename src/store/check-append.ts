@@ -1,4 +1,4 @@
-// What a shared store refuses to write, whichever adapter: names and texts that would not come back as they were.
+// Validates appends for every shared store adapter. It refuses names and strings that would not survive a round trip.
 
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
@@ -6,42 +6,45 @@ import { limits } from '../core/limits.ts'
 import { checkName } from '../core/names.ts'
 import type { Append, AppendResult } from './shared-store.ts'
 
-/** Throws INVALID_ARGUMENT that names the append, the field, its value and what is allowed. `partitions` as the store is bound. */
+/**
+ * Validates appends for a store that is bound to `partitions` partitions. Throws INVALID_ARGUMENT, naming the append,
+ * the field and the allowed values.
+ */
 export function checkAppends(appends: readonly Append[], partitions: number): void {
   for (const [number, append] of appends.entries()) checkAppend(append, { number, partitions })
 }
 
-interface Place {
+interface AppendContext {
   readonly number: number
   readonly partitions: number
 }
 
-function checkAppend(append: Append, { number, partitions }: Place): void {
+function checkAppend(append: Append, { number, partitions }: AppendContext): void {
   const at = `append ${number}`
   checkName(`${at}: aggregate.type`, append.aggregate.type)
   checkName(`${at}: aggregate.id`, append.aggregate.id)
   checkName(`${at}: commandId`, append.commandId)
-  checkWhole(`${at}: partition`, append.partition, { min: 1, max: partitions })
-  checkWhole(`${at}: expectedSequence`, append.expectedSequence, { min: 0 })
-  checkWhole(`${at}: timeMs`, append.timeMs, { min: Number.MIN_SAFE_INTEGER })
+  checkInteger(`${at}: partition`, append.partition, { min: 1, max: partitions })
+  checkInteger(`${at}: expectedSequence`, append.expectedSequence, { min: 0 })
+  checkInteger(`${at}: timeMs`, append.timeMs, { min: Number.MIN_SAFE_INTEGER })
   checkText(`${at}: metadata`, append.metadata)
   if (append.events.length === 0 || append.events.length > limits.eventsPerCommandMax) {
     refuse(`${at}: events`, append.events.length, `1 to ${limits.eventsPerCommandMax} of them`)
   }
   for (const [offset, event] of append.events.entries()) {
     checkName(`${at}: events[${offset}].type`, event.type)
-    checkWhole(`${at}: events[${offset}].version`, event.version, { min: 0, max: 0x7fff_ffff })
+    checkInteger(`${at}: events[${offset}].version`, event.version, { min: 0, max: 0x7fff_ffff })
     checkText(`${at}: events[${offset}].data`, event.data)
   }
 }
 
-function checkWhole(field: string, value: number, range: { readonly min: number; readonly max?: number }) {
+function checkInteger(field: string, value: number, range: { readonly min: number; readonly max?: number }) {
   const max = range.max ?? Number.MAX_SAFE_INTEGER
   if (Number.isSafeInteger(value) && value >= range.min && value <= max) return
   refuse(field, value, `a whole number from ${range.min} to ${max}`)
 }
 
-/** JSON itself has neither: it escapes control characters, and a half character may be written as an escape. */
+/** JSON never needs a raw NUL or a lone surrogate, because it can escape both. */
 function checkText(field: string, value: string): void {
   if (typeof value === 'string' && !value.includes('\u0000') && value.isWellFormed()) return
   refuse(
@@ -56,7 +59,10 @@ function refuse(field: string, value: unknown, allowed: string): never {
   throw new GlynError('INVALID_ARGUMENT', `${field} is ${shown}; allowed: ${allowed}`)
 }
 
-/** What an atomic call throws when one of its appends is refused. `number` is its place in the call, from 0. */
+/**
+ * Returns the error for an atomic call in which an append was refused. `number` is the append's zero-based index in the
+ * call.
+ */
 export function rolledBack(
   location: string,
   refused: { readonly number: number; readonly append: Append; readonly result: AppendResult },

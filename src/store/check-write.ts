@@ -1,4 +1,5 @@
-// What a store refuses to write, whichever adapter: gaps, truncation of what is committed, a hard state that goes back.
+// Validates writes for every local store adapter. It refuses gaps, truncation of committed entries, and a hard state
+// that regresses.
 import { invariant } from '../core/assert.ts'
 import type { HardState } from '../raft/raft.ts'
 import type { PartitionWrite } from './store.ts'
@@ -10,18 +11,18 @@ export interface StoredPartition {
 
 export const emptyHardState: HardState = { term: 0, vote: null, commit: 0 }
 
-/** The setting that holds the storage id: never written by callers, never shown in `settings()`. */
+/** The setting that holds the storage id. Callers cannot write it, and `settings()` omits it. */
 export const storageIdSetting = 'storage_id'
 
 export const storageIdIsReserved = `setting: ${storageIdSetting} is the store's own`
 
-/** The setting that holds the level of the cluster, see `core/level.ts`, as far as this node has heard. */
+/** The setting that holds the last cluster level known to this node. See `core/level.ts`. */
 export const levelSetting = 'level'
 
-/** Where this node has seen the archive of its cluster. */
+/** The setting that holds the last known location of the cluster's archive. */
 export const archiveSetting = 'archive'
 
-/** Throws an InvariantError that names the partition and the rule. `stored` is what was written before. */
+/** Throws an InvariantError that names the partition and the violated rule. `stored` is the state before the write. */
 export function checkWrite(write: PartitionWrite, stored: Readonly<StoredPartition>): void {
   const { partition, truncateFrom, entries, hardState, isGivenUp = false } = write
   const { commit } = stored.hardState

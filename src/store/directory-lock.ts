@@ -1,5 +1,5 @@
-// One process per data directory: a lock of the operating system, held through SQLite. It dies with the process, however
-// that ends, and is kept while the process is stopped (SIGSTOP).
+// Allows one process per data directory, through an OS lock taken by SQLite. The lock is released however the process
+// exits, and is kept while the process is suspended (SIGSTOP).
 import { randomInt } from 'node:crypto'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
@@ -8,31 +8,31 @@ import { makeDirectory } from './make-directory.ts'
 
 export interface DirectoryLock {
   readonly directory: string
-  /** The file that is locked. Once it is, another process may hold it, too, with a lock for reading: either keeps others out. */
+  /** The locked file. A second process may then also take a read lock on it. Either lock excludes other nodes. */
   readonly path: string
   /**
-   * Takes the lock again: something else in this process may have closed the file, and so ended it. Throws ALREADY_RUNNING if
-   * anybody else has had the directory since.
+   * Takes the lock again, because closing the file anywhere in this process releases it. Throws ALREADY_RUNNING if
+   * another process has used the directory since.
    */
   renew(): void
-  /** Idempotent. */
+  /** Releases the lock. It is idempotent. */
   release(): void
 }
 
-/** How often the lock is tried when others come and go at the same moment. */
+/** The number of attempts when other processes compete for the lock. */
 const attemptsMax = 5
-/** The second process that held the lock of a node which was killed ends as soon as it notices. */
+/** How long to wait for the lock keeper of a killed node, which exits as soon as it notices. */
 const secondHolderMsMax = 3000
 
-/** A connection that nobody refers to is closed by the garbage collector, and its lock with it. */
+/** Keeps the connections reachable. The garbage collector would otherwise close them and release their locks. */
 const heldHere = new Set<Database.Database>()
 
 /**
- * Takes `<directory>/lock`, and makes the directory if it is missing. Throws ALREADY_RUNNING, which names the process
- * that holds it, STORE_READ_ONLY, STORE_FULL, EVENT_STORE_ERROR.
+ * Locks `<directory>/lock`, creating the directory if necessary. Throws ALREADY_RUNNING, which names the holder,
+ * STORE_READ_ONLY, STORE_FULL or EVENT_STORE_ERROR.
  *
- * The holder keeps a write transaction open (SQLite's RESERVED lock), in which nothing is written: so others can still
- * read who it is, and nothing is rolled back after a crash.
+ * The holder keeps an empty write transaction open (SQLite's RESERVED lock). Other processes can still read who holds
+ * the lock, and a crash leaves nothing to roll back.
  */
 export function lockDirectory(directory: string): DirectoryLock {
   const path = join(directory, 'lock')
@@ -65,12 +65,15 @@ export function lockDirectory(directory: string): DirectoryLock {
   }
 }
 
-/** Writes who holds the lock, then holds it. Another may slip in between the two: then it starts over. Returns what the file says. */
+/**
+ * Records this process as the holder, then takes the lock. Retries if another process got in between. Returns the
+ * file's rows.
+ */
 function hold(database: Database.Database): string {
   for (let attempt = 1; ; attempt += 1) {
     database.exec('begin immediate')
     database.exec('create table if not exists holder (pid integer not null) strict; delete from holder')
-    // Process ids repeat, between containers above all. Other releases read the first row alone.
+    // Process ids repeat, especially across containers, so add a random token. Other releases read only the first row.
     const token = -randomInt(1, 2 ** 47)
     const insert = database.prepare('insert into holder (pid) values (?)')
     for (const value of [process.pid, token]) insert.run(value)
@@ -102,7 +105,7 @@ function renew(
   const holder = readHolder(database)
   throw new GlynError(
     'ALREADY_RUNNING',
-    `data directory ${directory} was taken by ${whoIs(holder)}, because something in this process had closed its lock file (a copy ` +
+    `data directory ${directory} was taken by ${describeHolder(holder)}, because something in this process had closed its lock file (a copy ` +
       'of the folder, for example): this node ends. Start one node for each directory, and copy it with: glyn-node backup',
     { details: { directory, pid: holder } },
   )
@@ -111,14 +114,14 @@ function renew(
 const isBusy = (error: unknown): boolean =>
   String((error as { code?: unknown } | null)?.code).startsWith('SQLITE_BUSY')
 
-const whoIs = (holder: number | null): string =>
+const describeHolder = (holder: number | null): string =>
   holder === null ? 'another process' : `the process ${holder}`
 
 function readHolder(database: Database.Database): number | null {
   try {
     return database.prepare<[], number>('select pid from holder').pluck().get() as number | null
   } catch (error) {
-    // Not written yet, or just being written: the lock is held all the same, only by whom is not known.
+    // The holder's row is not written yet. The lock is still held, but by an unknown process.
     if (error instanceof Database.SqliteError) return null
     throw error
   }
@@ -132,7 +135,7 @@ function explain(
   const code = String((error as { code?: unknown } | null)?.code)
   const text = error instanceof Error ? error.message : String(error)
   if (isBusy(error)) {
-    const message = `data directory ${directory} is in use by ${whoIs(holder)}; stop it, or use another --data-dir`
+    const message = `data directory ${directory} is in use by ${describeHolder(holder)}; stop it, or use another --data-dir`
     return new GlynError('ALREADY_RUNNING', message, { cause: error, details: { directory, pid: holder } })
   }
   if (['SQLITE_NOTADB', 'SQLITE_CORRUPT'].some(prefix => code.startsWith(prefix))) {
@@ -146,7 +149,7 @@ function explain(
     const message = `data directory ${directory} cannot be written (${code}: ${text})`
     return new GlynError('STORE_READ_ONLY', message, { cause: error })
   }
-  // What the linker of an old system says when it is to load SQLite.
+  // The dynamic linker of an old system reports this when it loads SQLite.
   const [, library] = /version [`'](GLIBC_[\d.]+)' not found/.exec(text) ?? []
   if (library !== undefined) {
     const message = `this Linux is too old for glyn-node: SQLite needs ${library.replace('_', ' ')}; allowed: Debian 12, Ubuntu 22.04, RHEL 9 and newer, or a container with one of them`

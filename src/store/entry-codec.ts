@@ -1,11 +1,11 @@
-// An entry where entries travel: `Entry` of proto/store/record.proto, for use inside the messages of others.
+// Encodes and decodes `Entry` of proto/store/record.proto, for embedding in other messages.
 import type { PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
 import type { Entry, EntryKind } from '../raft/entry.ts'
 
 export const entryKinds: readonly EntryKind[] = ['noop', 'config', 'command', 'removed']
 
-/** 1, 2, 3 …: the numbers of `Kind` in record.proto, hashed and sent. They must never change. */
+/** Returns the number of a `Kind` in record.proto. These numbers are hashed and sent, so they must never change. */
 export const kindNumber = (kind: EntryKind): number => entryKinds.indexOf(kind) + 1
 
 export function kindOfNumber(number: number): EntryKind {
@@ -29,8 +29,8 @@ export function writeEntry(entry: Entry, pbf: PbfWriter): void {
 }
 
 /**
- * Use inside a field callback, where the message's length is next: `case 3: entries.push(readEntry(pbf))`. Payload and
- * hash are views of the reader's buffer. Throws INVALID_ARGUMENT for what is not an entry.
+ * Use inside a field callback, with the reader at the message's length: `case 3: entries.push(readEntry(pbf))`. The
+ * payload and hash are views of the reader's buffer. Throws INVALID_ARGUMENT for a malformed entry.
  */
 export function readEntry(pbf: PbfReader): Entry {
   const draft = { index: 0, term: 0, kind: 0, payload: noBytes, hash: noBytes }

@@ -1,5 +1,5 @@
-// Seals what is about a subject, and opens it: AES-256-GCM over JSON text, bound to its place. The bytes of a key are only ever
-// in a local variable here, so that none outlives its destruction.
+// Encrypts (seals) and decrypts (opens) a subject's data with AES-256-GCM, bound to the event's identity. Key bytes are
+// held only in local variables, so that no copy outlives the key's destruction.
 import {
   createCipheriv,
   createDecipheriv,
@@ -16,7 +16,7 @@ import { type Forgotten, forgottenEventType } from '../core/system-types.ts'
 import type { KeyReader, SubjectKey } from './key-store.ts'
 import { keyBytes } from './sealing-key.ts'
 
-/** Stands for a subject wherever its name is not to be: in files of keys, and on the way between nodes. */
+/** Returns the pseudonym that replaces a subject's name in key files and between nodes. */
 export const referenceOf = (scope: string, subject: string): string =>
   createHmac('sha256', `glyn subject ${scope}`).update(subject).digest('base64url')
 
@@ -29,7 +29,10 @@ export const createSubjectKey: CreateSubjectKey = (subject, aggregate) => ({
   key: new Uint8Array(randomBytes(keyBytes)),
 })
 
-/** One key for each event; undefined leaves its data as they are. The keys are not destroyed. */
+/**
+ * Encrypts a record with one key per event. An undefined key leaves the data unencrypted. The keys must not be
+ * destroyed.
+ */
 export function sealRecord(record: CommandRecord, keys: readonly (SubjectKey | undefined)[]): CommandRecord {
   const events = record.events.map((event, offset): RecordedEvent => {
     const key = keys[offset]
@@ -47,9 +50,8 @@ export function sealRecord(record: CommandRecord, keys: readonly (SubjectKey | u
 }
 
 /**
- * The row as readers get it: data that rest as they are stay so, sealed ones are opened, and of those that are forgotten
- * there is an event of type `glyn.Forgotten` in the same place. Throws KEY_UNAVAILABLE with `details: { key }`, and
- * EVENT_UNREADABLE for data that were changed or moved.
+ * Decrypts a row for readers. Unencrypted data passes through, and an erased event becomes `glyn.Forgotten` at the same
+ * position. Throws KEY_UNAVAILABLE with `details: { key }`, or EVENT_UNREADABLE if the data was altered or moved.
  */
 export function openRow(keys: Pick<KeyReader, 'find'>, row: StoredEvent): StoredEvent {
   if (!isLikeSealed(row.data)) return row
@@ -71,7 +73,7 @@ export function openRow(keys: Pick<KeyReader, 'find'>, row: StoredEvent): Stored
   const aggregate = { type: aggregateType, id: aggregateId }
   const data = open(sealed, [key.key], boundTo({ aggregate, sequence, type, version, commandId }))
   if (data !== undefined) return { ...row, data, key: id }
-  // It may have been destroyed between the two looks.
+  // The key may have been destroyed since the first lookup.
   if (keys.find(id)?.key === null) return openRow(keys, row)
   throw new GlynError(
     'EVENT_UNREADABLE',
@@ -81,28 +83,28 @@ export function openRow(keys: Pick<KeyReader, 'find'>, row: StoredEvent): Stored
   )
 }
 
-/** State that was made with these keys. Undefined when one of them is destroyed, or not here. */
+/** Encrypts a state with all keys that contributed to it. Returns undefined if one is destroyed or missing. */
 export function sealState(
   keys: Pick<KeyReader, 'find'>,
   state: string,
-  place: StatePlace & { readonly keys: readonly string[] },
+  identity: StatePlace & { readonly keys: readonly string[] },
 ): string | undefined {
-  const found = liveKeys(keys, place.keys)
-  return found === undefined ? undefined : seal(state, found, boundToState(place))
+  const found = liveKeys(keys, identity.keys)
+  return found === undefined ? undefined : seal(state, found, boundToState(identity))
 }
 
-/** Undefined for what cannot be opened any more. State that was not sealed is returned as it is, without keys. */
+/** Returns undefined if the state can no longer be decrypted. An unencrypted state is returned as is, without keys. */
 export function openState(
   keys: Pick<KeyReader, 'find'>,
   state: string,
-  place: StatePlace,
+  identity: StatePlace,
 ): { readonly state: string; readonly keys: readonly string[] } | undefined {
   const sealed = parseSealed(state)
   if (sealed === undefined) return { state, keys: [] }
   const found = liveKeys(keys, sealed.keys)
   if (found === undefined) return undefined
   const bytes = found.flatMap(({ key }) => (key === null ? [] : [key]))
-  const opened = open(sealed, bytes, boundToState(place))
+  const opened = open(sealed, bytes, boundToState(identity))
   return opened === undefined ? undefined : { state: opened, keys: sealed.keys }
 }
 
@@ -125,7 +127,7 @@ function liveKeys(keys: Pick<KeyReader, 'find'>, ids: readonly string[]): readon
 function seal(text: string, keys: readonly SubjectKey[], bound: string): string {
   const bytes = keys.flatMap(({ key }) => (key === null ? [] : [key]))
   const iv = randomBytes(12)
-  const cipher = createCipheriv('aes-256-gcm', together(bytes), iv)
+  const cipher = createCipheriv('aes-256-gcm', combineKeys(bytes), iv)
   cipher.setAAD(Buffer.from(bound))
   const data = cipher.update(text, 'utf8', 'base64url') + cipher.final('base64url')
   return formatSealed({
@@ -139,31 +141,33 @@ function seal(text: string, keys: readonly SubjectKey[], bound: string): string 
 function open(sealed: SealedText, keys: readonly Uint8Array[], bound: string): string | undefined {
   try {
     const iv = Buffer.from(sealed.iv, 'base64url')
-    const decipher: DecipherGCM = createDecipheriv('aes-256-gcm', together(keys), iv, { authTagLength: 16 })
+    const decipher: DecipherGCM = createDecipheriv('aes-256-gcm', combineKeys(keys), iv, {
+      authTagLength: 16,
+    })
     decipher.setAAD(Buffer.from(bound))
     decipher.setAuthTag(Buffer.from(sealed.tag, 'base64url'))
     return decipher.update(sealed.data, 'base64url', 'utf8') + decipher.final('utf8')
   } catch {
-    // What does not fit its tag, and a tag or iv of another length: the caller says what that means.
+    // Authentication failed, or the tag or IV has the wrong length. The caller reports the error.
     return undefined
   }
 }
 
-/** Only all of the keys together open what was made of all of them. */
-const together = (keys: readonly Uint8Array[]): Uint8Array => {
+/** Derives one key from several, so that decryption needs all of them. */
+const combineKeys = (keys: readonly Uint8Array[]): Uint8Array => {
   const [only] = keys
   return keys.length === 1 && only !== undefined ? only : hash('sha256', Buffer.concat(keys), 'buffer')
 }
 
-/** Additional data of GCM: what is sealed opens in this place only. */
-const boundTo = (place: {
+/** The additional authenticated data of GCM, which binds the ciphertext to one event. */
+const boundTo = (identity: {
   readonly aggregate: AggregateKey
   readonly sequence: number
   readonly type: string
   readonly version: number
   readonly commandId: string
 }): string => {
-  const { aggregate, sequence, type, version, commandId } = place
+  const { aggregate, sequence, type, version, commandId } = identity
   return JSON.stringify(['event', aggregate.type, aggregate.id, sequence, type, version, commandId])
 }
 

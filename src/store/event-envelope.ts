@@ -1,16 +1,16 @@
-// From a row of history to what readers see.
+// Converts between stored events and the envelopes that readers see.
 import type { Metadata } from '../core/command.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { copyJson, fromStoredJson } from '../core/json.ts'
 import { eventIdOf, type StoredEvent } from '../core/record.ts'
 
-/** The public form of a stored row. Parses the JSON texts; they were written by this program. */
+/** Returns the public form of a stored event. Its JSON is trusted, because this program wrote it. */
 export const toEventEnvelope = (row: StoredEvent): EventEnvelope => envelopeOf(row, JSON.parse(row.data))
 
-/** For whoever writes it as JSON: also the digits that JavaScript rounds are those that rest. */
+/** Like `toEventEnvelope`, but serializing the result preserves the stored digits of numbers that JavaScript rounds. */
 export const toExactEnvelope = (row: StoredEvent): EventEnvelope => envelopeOf(row, fromStoredJson(row.data))
 
-/** The same event for a reader of its own, who may change it. */
+/** Returns a deep copy that the reader may mutate. */
 export const copyEnvelope = (event: EventEnvelope): EventEnvelope => ({
   ...event,
   aggregate: { ...event.aggregate },
@@ -19,7 +19,7 @@ export const copyEnvelope = (event: EventEnvelope): EventEnvelope => ({
   metadata: { ...event.metadata },
 })
 
-/** The row that it was made of. `offset`: its place in the entry, which it does not say. */
+/** Converts an envelope back. `offset` is the event's index within its entry, which the envelope lacks. */
 export const toStoredEvent = (event: EventEnvelope, offset: number): StoredEvent => ({
   ...event.position,
   offset,
@@ -53,7 +53,9 @@ function envelopeOf(row: StoredEvent, data: unknown): EventEnvelope {
 let knownSecond = Number.NaN
 let knownText = ''
 
-/** As `toISOString`. Neighbours in a log are of the same second, as a rule: its text, `2026-11-25T22:43:42.`, is kept. */
+/**
+ * Like `toISOString`, but caches the prefix (`2026-11-25T22:43:42.`), because adjacent events usually share a second.
+ */
 export function toIsoTime(timeMs: number): string {
   const second = Math.floor(timeMs / 1000)
   if (second !== knownSecond) {

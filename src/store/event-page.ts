@@ -1,20 +1,21 @@
-// What a store answers when part of a log is read: an answer without events does not say that there are none.
+// The result of reading a range of a log. An empty page does not mean that the range has no events.
 import { GlynError } from '../core/errors.ts'
 import type { StoredEvent } from '../core/record.ts'
 
-/** Part of a log, and how far it goes. That there are no events, or fewer than asked for, says nothing by itself. */
+/** A page of a log. Only `throughIndex` shows progress; the number of events does not. */
 export interface EventPage {
   readonly events: readonly StoredEvent[]
   /**
-   * What was wanted up to here is in `events`. Never beyond the end of the log that rests here; `afterIndex` where nothing of the
-   * range does.
+   * All matching events up to this index are in `events`. It never exceeds the end of the local log, and equals
+   * `afterIndex` if none of the range is stored locally.
    */
   readonly throughIndex: number
 }
 
 /**
- * Of rows in their order, read with one more than `limit`: the last entry may be cut, so it is left for the next time. `cut` is its index;
- * undefined when there are no more rows than wanted. No `whole` entries: that one is larger than a page, and to be read by itself.
+ * Trims ordered rows, read with `limit` + 1, to whole entries. `cut` is the index of the last entry, which may be
+ * incomplete and is left for the next page. It is undefined if the rows fit the limit. If `whole` is empty, that entry
+ * exceeds a page and must be read separately.
  */
 export function wholeEntries<Row extends { readonly index: number }>(
   rows: readonly Row[],
@@ -25,10 +26,10 @@ export function wholeEntries<Row extends { readonly index: number }>(
   return { whole: rows.slice(0, rows.findLastIndex(({ index }) => index !== cut) + 1), cut }
 }
 
-/** What a row weighs in memory, about. */
+/** Estimates a row's size in memory. */
 export const charactersOf = ({ data, metadata }: StoredEvent): number => data.length + metadata.length
 
-/** Whole entries from the first on, one at least: none begins after so many rows or characters. */
+/** Returns the leading whole entries, at least one. No further entry is started once a limit is reached. */
 export function firstEntries(
   rows: readonly StoredEvent[],
   {
@@ -37,17 +38,17 @@ export function firstEntries(
   }: { readonly rowsMax?: number; readonly charactersMax: number },
 ): readonly StoredEvent[] {
   let characters = 0
-  for (const [place, row] of rows.entries()) {
-    const isFull = place >= rowsMax || characters >= charactersMax
-    if (isFull && place > 0 && row.index !== rows[place - 1]?.index) return rows.slice(0, place)
+  for (const [at, row] of rows.entries()) {
+    const isFull = at >= rowsMax || characters >= charactersMax
+    if (isFull && at > 0 && row.index !== rows[at - 1]?.index) return rows.slice(0, at)
     characters += charactersOf(row)
   }
   return rows
 }
 
 /**
- * For those who know that the range is committed, and read on from where a page ends. Throws UNAVAILABLE when it ends where it
- * began: the partition has moved away, or entries are missing.
+ * Checks that a page of a committed range made progress. Otherwise throws UNAVAILABLE, because the partition has moved
+ * away or entries are missing.
  */
 export function mustGoOn(
   page: EventPage,
@@ -66,7 +67,9 @@ type ReadPage = (
   range: { readonly afterIndex: number; readonly throughIndex: number; readonly limit: number },
 ) => EventPage
 
-/** The first event of a range that is committed; undefined when all of it was looked at. Throws what `mustGoOn` throws. */
+/**
+ * Returns the first event of a committed range, or undefined if it has none. Throws the errors of `requireProgress`.
+ */
 export function firstEvent(
   readPage: ReadPage,
   partition: number,

@@ -1,5 +1,5 @@
-// Which partition is read next, and how far, in the one order of all events: see `core/event-order.ts`. The places of a reader in the
-// partitions say all about where it is.
+// Decides which partition to read next, and how far, in the global order (see `core/event-order.ts`). A reader's
+// positions in the partitions fully describe its progress.
 import {
   type Cut,
   cutsPartition,
@@ -14,27 +14,36 @@ import type { StoredEvent } from '../core/record.ts'
 import type { EventPage } from './event-page.ts'
 
 export interface EventTurns {
-  /** Comes again until the reader has reached it. Undefined: there is no further cut yet. Rejects with what `readCuts` does. */
+  /**
+   * Returns the same reach until the reader has caught up with it, or undefined if there is no further cut yet. Rejects
+   * if `readCuts` does.
+   */
   next(): Promise<Reach | undefined>
-  /** False while cuts before the place in partition 1 have more for the reader, which came from places of no order. */
+  /**
+   * False while a reader that started from positions outside the order still has entries to read from cuts before its
+   * position in partition 1.
+   */
   readonly isInOrder: boolean
-  /** The reader stands elsewhere now. `passed`: where that is a place of no order, it is through with the cuts up to this index. */
+  /**
+   * Resets after the reader has moved. If the new positions are outside the order, `passed` is the index up to which it
+   * has finished the cuts.
+   */
   forget(passed?: number): void
 }
 
 export function createEventTurns(init: {
-  /** Where the reader stands. */
+  /** Returns the reader's position in a partition. */
   positionOf(partition: number): number
-  /** After this index of partition 1, and how far that was looked through. */
+  /** Reads the cuts after this index of partition 1. */
   readCuts(afterIndex: number): Promise<EventPage>
 }): EventTurns {
   const { positionOf } = init
   let cuts: readonly Cut[] = []
-  let place = 0
+  let cutOffset = 0
   let reaches: Generator<Reach, undefined> | undefined
-  /** No cut that was not read yet is before it. */
-  let lookedThrough: number | undefined
-  /** Up to here the cuts are read though the reader is further in partition 1. */
+  /** All cuts up to this index have been read. */
+  let scannedThrough: number | undefined
+  /** Cuts up to this index must be read, although the reader is already past them in partition 1. */
   let unorderedThrough = 0
 
   return {
@@ -42,21 +51,21 @@ export function createEventTurns(init: {
       for (;;) {
         const reach = reaches?.next().value
         if (reach !== undefined) return reach
-        const cut = cuts[place]
+        const cut = cuts[cutOffset]
         if (cut !== undefined) {
-          place += 1
+          cutOffset += 1
           reaches = unreached(cut, positionOf)
           if (cut.index > unorderedThrough) unorderedThrough = 0
           continue
         }
-        const { events, throughIndex } = await init.readCuts(lookedThrough ?? positionOf(cutsPartition))
-        lookedThrough = events.at(-1)?.index ?? throughIndex
+        const { events, throughIndex } = await init.readCuts(scannedThrough ?? positionOf(cutsPartition))
+        scannedThrough = events.at(-1)?.index ?? throughIndex
         if (events.length === 0) {
-          if (lookedThrough >= unorderedThrough) unorderedThrough = 0
+          if (scannedThrough >= unorderedThrough) unorderedThrough = 0
           return undefined
         }
         cuts = events.map(toCut)
-        place = 0
+        cutOffset = 0
       }
     },
     get isInOrder() {
@@ -64,28 +73,31 @@ export function createEventTurns(init: {
     },
     forget(passed) {
       cuts = []
-      place = 0
+      cutOffset = 0
       reaches = undefined
-      lookedThrough = passed
+      scannedThrough = passed
       unorderedThrough = passed === undefined ? 0 : positionOf(cutsPartition)
     },
   }
 }
 
 /**
- * For a reader that comes with places: it is through with the cuts up to this index of partition 1, and maybe with later ones. Those of a command
- * are of no order, and that of an event lags where nothing was for its reader. `readCut`: by its number, from 1 on. `nextNumber`: of the first cut
- * that is not before the place in partition 1; with it the search begins there, and not among the oldest cuts, which may rest in an archive.
+ * Returns an index of partition 1 up to which a reader at these positions has finished the cuts. The result is a lower
+ * bound. The search is needed because a command's positions are outside the order, and an event's lag in partitions
+ * that had nothing for its reader.
+ *
+ * `readCut` takes a cut's number, from 1. `nextNumber` is the first cut at or after the position in partition 1. If it
+ * is known, the search starts there and avoids the oldest cuts, which may be offloaded.
  */
 export async function findPassed(
-  places: Positions,
+  positions: Positions,
   readCut: (number: number) => Promise<Pick<StoredEvent, 'index' | 'data'> | undefined>,
   nextNumber?: number,
 ): Promise<number> {
   let passed = 0
   const hasPassed = async (mark: number): Promise<boolean> => {
     const cut = await readCut(mark * markEvery)
-    if (cut === undefined || !hasPassedMark(places, cut)) return false
+    if (cut === undefined || !hasPassedMark(positions, cut)) return false
     passed = cut.index - 1
     return true
   }

@@ -1,4 +1,4 @@
-// The hash that chains a partition's log: SHA-256 of node:crypto, as described in proto/store/record.proto.
+// The SHA-256 hash that chains a partition's log, as specified in proto/store/record.proto.
 import { hash } from 'node:crypto'
 import { InvariantError } from '../core/assert.ts'
 import type { HashEntry } from '../raft/entry.ts'
@@ -23,7 +23,7 @@ export const hashEntry: HashEntry = (previousHash, entry) => {
   bytes.set(entry.payload, headerBytes)
   const digest = hash('sha256', bytes.subarray(0, length), 'binary')
   const own = pooledBytes(digestBytes)
-  for (let place = 0; place < digestBytes; place += 1) own[place] = digest.charCodeAt(place)
+  for (let at = 0; at < digestBytes; at += 1) own[at] = digest.charCodeAt(at)
   return own
 }
 

@@ -1,4 +1,5 @@
-// Whoever reads all partitions in turn takes a few entries of each: what else was read with them is kept until its turn comes.
+// A read-ahead cache. A reader of the global order takes only a few entries per turn, so the rest of each page is kept
+// for the next turn.
 import type { RenamedTypes } from '../core/event-filter.ts'
 import type { StoredEvent } from '../core/record.ts'
 
@@ -10,8 +11,8 @@ export interface ReadPage {
 
 export interface KeptPages {
   /**
-   * Whole entries of a partition after `afterIndex`, through `throughIndex` at most, and about `limit` events. Calls `readMore` where nothing
-   * is kept that goes on there.
+   * Returns about `limit` events in whole entries, after `afterIndex` and up to `throughIndex`. Calls `readMore` if no
+   * cached page continues there.
    */
   take(
     partition: number,
@@ -21,7 +22,7 @@ export interface KeptPages {
 }
 
 export function createKeptPages(): KeptPages {
-  /** By partition: from after `afterIndex` on. */
+  /** The cached page of each partition, which starts after `afterIndex`. */
   const pages = new Map<number, ReadPage & { readonly afterIndex: number }>()
 
   return {

@@ -1,22 +1,22 @@
-// A number for the content of each bucket of keys, kept up to date one item at a time: two nodes compare them to find where
-// they differ.
+// Maintains an incremental fingerprint for each bucket of keys. Two nodes compare fingerprints to find the buckets that
+// differ.
 import { keyBuckets } from './key-store.ts'
 
 export interface KeyFingerprints {
-  /** An item came, or one that was there before went: both are the same. */
+  /** Adds or removes an item. Both are the same XOR operation. */
   toggle(item: string, state: 'live' | 'destroyed' | 'forgotten'): void
   all(): readonly number[]
 }
 
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 
-/** Of an id or a reference in base64url. -1 for what is neither. */
+/** Returns the bucket of a base64url key id or subject reference, or -1 for any other string. */
 export const bucketOf = (item: string): number => alphabet.indexOf(item.charAt(0))
 
-/** The first character of everything in a bucket. */
+/** Returns the first character of all items in a bucket. */
 export const firstOf = (bucket: number): string => alphabet.charAt(bucket)
 
-/** Sums of 48 bits of a hash of each item: below 2^53, whatever is added. */
+/** A fingerprint is the XOR of 48-bit item hashes, so it always stays below 2^53. */
 export function createKeyFingerprints(): KeyFingerprints {
   const sums = Array.from({ length: keyBuckets }, () => 0)
   return {
@@ -29,12 +29,12 @@ export function createKeyFingerprints(): KeyFingerprints {
   }
 }
 
-/** Two FNV-1a sums of 24 bits: items are random already, and come from members. */
+/** Combines two 24-bit hashes in the style of FNV-1a. That suffices, because items are random and come from members. */
 function hash48(text: string): number {
   let low = 0x811c9dc5
   let high = 0x01000193
-  for (let place = 0; place < text.length; place += 1) {
-    const code = text.charCodeAt(place)
+  for (let at = 0; at < text.length; at += 1) {
+    const code = text.charCodeAt(at)
     low = Math.imul(low ^ code, 0x01000193)
     high = Math.imul(high + code, 0x85ebca6b) ^ (high >>> 13)
   }

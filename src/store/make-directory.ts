@@ -1,12 +1,12 @@
-// Makes a folder step by step. Not with `recursive`: where the system answers ENOENT for a folder that cannot be made, as
-// under /proc, Node 24 makes the parent and tries again, for ever.
+// Creates a directory one level at a time. With `recursive`, Node 24 loops indefinitely if the system returns ENOENT
+// for a directory that cannot be created, as under /proc.
 import { mkdirSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { GlynError } from '../core/errors.ts'
 
 /**
- * Makes the folder and the folders above it that are missing, and leaves those alone that exist. `what` names it for
- * people. Throws STORE_FULL when the disk is full, STORE_READ_ONLY for every other reason.
+ * Creates the directory and any missing parents, leaving existing ones unchanged. `what` names it in errors. Throws
+ * STORE_FULL if the disk is full, and STORE_READ_ONLY for any other failure.
  */
 export function makeDirectory(
   path: string,
@@ -22,7 +22,7 @@ export function makeDirectory(
     try {
       mkdirSync(folder, { mode })
     } catch (cause) {
-      // Another process may have made it just now.
+      // Another process may have just created it.
       if (isDirectory(folder)) continue
       throw explain(cause, { path, folder, what })
     }
@@ -33,7 +33,7 @@ function isDirectory(path: string): boolean {
   try {
     return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
   } catch {
-    // A parent that is a file, or may not be looked into: making it says why.
+    // A parent is a file or is not accessible. `mkdirSync` will report the reason.
     return false
   }
 }

@@ -1,15 +1,15 @@
-// Small byte arrays that are kept for a while share a buffer: one of their own for each would cost the collection of
-// garbage more than all the rest of an entry (measured: a tenth of the time of a busy node).
+// Allocates small, long-lived byte arrays from shared slabs. A separate buffer for each would cost more garbage
+// collection than the rest of an entry (measured at a tenth of a busy node's time).
 
-/** A buffer goes when the last array in it goes: small, so that a single one that stays does not hold much. */
+/** A slab is freed only with its last array, so slabs are small. */
 const slabBytes = 16 * 1024
-/** Larger ones have a buffer of their own. */
+/** Larger arrays get their own buffer. */
 const pooledBytesMax = 2 * 1024
 
 let slab = new ArrayBuffer(slabBytes)
 let used = 0
 
-/** So many bytes, all zero; the caller owns them, but not the rest of the buffer that they lie in. */
+/** Returns `length` zeroed bytes. The caller owns them, but not the rest of the underlying buffer. */
 export function pooledBytes(length: number): Uint8Array {
   if (length > pooledBytesMax) return new Uint8Array(length)
   if (used + length > slabBytes) {

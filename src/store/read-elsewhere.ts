@@ -1,14 +1,20 @@
-// Reads that may meet events which rest in the archive only: these are fetched, and the read begins anew.
+// Runs a read that may need offloaded events. It fetches them and retries the read.
 import { GlynError } from '../core/errors.ts'
 import { HistoryElsewhere } from '../core/history-elsewhere.ts'
 import type { LocalStore } from './store.ts'
 
-/** What one read wants at once is fetched together. More than so many times means that others displace it. */
+/**
+ * Each fetch gets all blocks that the read needs at that point. More fetches than this mean that other readers keep
+ * evicting them.
+ */
 const fetchesMax = 100
 
 type Fetching = Pick<LocalStore, 'fetch'>
 
-/** At once where all is here. Throws and rejects with what `read` throws, and with UNAVAILABLE while the archive cannot be read. */
+/**
+ * Returns synchronously if `read` does and all events are local. Fails with the errors of `read`, or with UNAVAILABLE
+ * while the archive cannot be read.
+ */
 export function readElsewhere<Result>(
   store: Fetching,
   read: () => Result | Promise<Result>,

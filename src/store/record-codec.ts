@@ -1,12 +1,12 @@
-// The bytes of a `command` entry's payload: protobuf, as described in proto/store/record.proto, the same record always the same bytes.
+// The deterministic protobuf encoding of a `command` entry's payload, as specified in proto/store/record.proto.
 import { PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
 import type { CommandRecord, RecordedEvent } from '../core/record.ts'
 import { pooledBytes } from './pooled-bytes.ts'
 
 /**
- * Canonical: fields in order, defaults left out. The caller owns the bytes. `isWithNext`: the entry after it is part of the same command,
- * and neither is ever in a log without the other.
+ * Encodes canonically, with fields in order and defaults omitted. The caller owns the bytes. `isWithNext` marks that
+ * the next entry belongs to the same command, and that no log holds one without the other.
  */
 export function encodeRecord(
   record: CommandRecord,
@@ -23,13 +23,13 @@ export function encodeRecord(
 const withNextField = 8
 
 /**
- * Whether the record of this `command` entry was encoded with `isWithNext`. That field comes last, and nothing else ends so: the last byte
- * of all others is one of a JSON text.
+ * Returns whether a `command` payload was encoded with `isWithNext`. That field comes last, and every other payload
+ * ends in a byte of JSON, so the last two bytes are unambiguous.
  */
 export const isWithNext = (payload: Uint8Array): boolean =>
   payload.at(-1) === 1 && payload.at(-2) === withNextField << 3
 
-/** Whether {@link encodeRecord} gives just these bytes. */
+/** Returns whether {@link encodeRecord} produces exactly these bytes. */
 export function isEncodingOf(record: CommandRecord, bytes: Uint8Array): boolean {
   const pbf = encodeToScratch(record)
   const isSame = pbf.pos === bytes.length && Buffer.compare(pbf.buf.subarray(0, pbf.pos), bytes) === 0
@@ -51,7 +51,7 @@ function encodeToScratch(record: CommandRecord): PbfWriter {
   return pbf
 }
 
-/** Unknown fields are skipped. Throws INVALID_ARGUMENT for bytes that are not a whole record. */
+/** Skips unknown fields. Throws INVALID_ARGUMENT unless the bytes are a complete record. */
 export function decodeRecord(bytes: Uint8Array): CommandRecord {
   const draft: RecordDraft = {
     type: '',
@@ -80,7 +80,9 @@ export function decodeRecord(bytes: Uint8Array): CommandRecord {
   return { aggregate: { type, id }, commandId, firstSequence, timeMs, metadata, events }
 }
 
-/** As pbf's readString, at half its cost: no view and no TextDecoder for each text. The reader is one of a Buffer. */
+/**
+ * Like pbf's `readString` at half the cost, because it needs no view and no TextDecoder. The reader must wrap a Buffer.
+ */
 function readText(pbf: PbfReader): string {
   const end = pbf.readVarint() + pbf.pos
   const text = (pbf.buf as Buffer).toString('utf8', pbf.pos, end)
@@ -155,7 +157,10 @@ function writeEvent(event: RecordedEvent, pbf: PbfWriter): void {
   pbf.writeStringField(3, event.data)
 }
 
-/** Grown by large records, thrown away above the bound so that one large record does not keep its memory. */
+/**
+ * The scratch buffer grows for large records. Above the limit it is discarded, so that one large record does not pin
+ * its memory.
+ */
 const scratchBytes = 4096
 const scratchBytesMax = 1024 * 1024
 let scratch = new PbfWriter(new Uint8Array(scratchBytes))

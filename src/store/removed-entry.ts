@@ -1,23 +1,27 @@
-// What stands in the log in place of a command whose events were removed: an entry of the same index and term, which takes a few bytes. It goes
-// wherever entries go, to other replicas and into backups.
+// A `removed` entry replaces a command whose events were removed. It has the same index and term, takes a few bytes,
+// and is replicated and backed up like any entry.
 //
-// Its payload remembers the command, so that a late retry is still known, and what the hash of the entry was: the next one is chained to it. Of
-// entries that follow each other only the last one needs that, and blocks leave it out of the others.
+// Its payload holds a digest of the command, so that a late retry is still recognized, and the entry's original hash,
+// to which the next entry is chained. In a run of removed entries only the last needs the hash, so blocks omit it from
+// the others.
 import { hash } from 'node:crypto'
 import type { AggregateKey } from '../core/command.ts'
 import type { CommandRecord } from '../core/record.ts'
 import { type Entry, unknownHash } from '../raft/entry.ts'
 
-/** Of the hash of a command. One aggregate goes on after its events were removed: of a billion other commands, none should look like these. */
-const memoryBytes = 9
+/**
+ * The length of the stored command digest. An aggregate may continue after a removal, and a billion further commands
+ * should not collide with it.
+ */
+const digestBytes = 9
 
-/** SHA-256 over aggregate and id. */
+/** Returns the SHA-256 of the aggregate key and the command id. */
 export const commandDigest = ({ type, id }: AggregateKey, commandId: string): Buffer =>
   hash('sha256', `${type}\u0000${id}\u0000${commandId}`, 'buffer')
 
-/** What removed entries remember of this command. */
+/** Returns the truncated digest that a removed entry stores for this command. */
 export const memoryOf = (aggregate: AggregateKey, commandId: string): Uint8Array =>
-  commandDigest(aggregate, commandId).subarray(0, memoryBytes)
+  commandDigest(aggregate, commandId).subarray(0, digestBytes)
 
 export const removedEntry = (entry: Entry, { aggregate, commandId }: CommandRecord): Entry => ({
   ...entry,
@@ -25,19 +29,19 @@ export const removedEntry = (entry: Entry, { aggregate, commandId }: CommandReco
   payload: Uint8Array.from([...memoryOf(aggregate, commandId), ...entry.hash]),
 })
 
-/** As text, in the column of a store that has the ids of other commands. */
+/** Returns the stored digest as a string, for a store's command id column. */
 export const memoryIn = (payload: Uint8Array): string =>
-  Buffer.from(payload.subarray(0, memoryBytes)).toString('base64')
+  Buffer.from(payload.subarray(0, digestBytes)).toString('base64')
 
 export const hashIn = (payload: Uint8Array): Uint8Array =>
-  payload.length === memoryBytes ? unknownHash : payload.subarray(memoryBytes)
+  payload.length === digestBytes ? unknownHash : payload.subarray(digestBytes)
 
-/** The next entry is removed, too, and follows wherever this one goes: only then its own hash is not needed. */
+/** Returns true if the entry has no hash. The next entry is then also removed and must always accompany it. */
 export const isWithinRun = ({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): boolean =>
-  kind === 'removed' && payload.length === memoryBytes
+  kind === 'removed' && payload.length === digestBytes
 
 export const withinRun = (entry: Entry): Entry => ({
   ...entry,
-  payload: entry.payload.slice(0, memoryBytes),
+  payload: entry.payload.slice(0, digestBytes),
   hash: unknownHash,
 })

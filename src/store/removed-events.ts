@@ -1,4 +1,5 @@
-// What is left of an aggregate whose events were removed: it begins with `glyn.Removed`, and maybe goes on.
+// Helpers for aggregates whose events were removed. Such an aggregate starts with the tombstone `glyn.Removed`, which
+// more events may follow.
 import type { StoredEvent } from '../core/record.ts'
 import {
   isDeletion,
@@ -10,29 +11,30 @@ import {
 import type { LocalStore, Removal } from './store.ts'
 
 /**
- * Events of one aggregate that are to begin with the sequence `first`. Another replica may have sent the log without some that are removed, before this
- * one has heard of the removal: then they begin with the first word of it after the last gap. The same object where none are missing before one.
+ * Takes one aggregate's events, which should start at the sequence `first`. Another replica may have sent a log without
+ * removed events before this one has processed the removal. In that case, returns the events from the first tombstone
+ * after the last gap. Otherwise returns the same array.
  */
 export function fromRemoval(events: readonly StoredEvent[], first: number): readonly StoredEvent[] {
   if (isWhole(events, first)) return events
   const gap = events.findLastIndex(
     ({ sequence }, at) => sequence !== (events[at - 1]?.sequence ?? first - 1) + 1,
   )
-  const word = events.findIndex(({ type }, at) => at >= gap && type === removedEventType)
-  return word === -1 ? events : events.slice(word)
+  const tombstone = events.findIndex(({ type }, at) => at >= gap && type === removedEventType)
+  return tombstone === -1 ? events : events.slice(tombstone)
 }
 
-/** Events that say that others are gone. */
+/** The event types that announce a removal. */
 export const removingTypes: readonly string[] = [removedEventType, releasedEventType]
 
 /**
- * What is gone with an event of {@link removingTypes}. After an end, and after closed books, that waits until it is released; unless it is not all here
- * anyway, as after an import.
+ * Returns the removals that an event of {@link removingTypes} triggers. A removal due to `ends` or `carry` waits for
+ * its release, unless the events are already incomplete here, as after an import.
  */
 export function removalsOf(event: StoredEvent, store: Pick<LocalStore, 'readAggregate'>): readonly Removal[] {
   const { aggregateType, aggregateId, partition, index, sequence, data } = event
   if (event.type === releasedEventType) {
-    // People may have an event of that name.
+    // A user's aggregate may have an event with the same name.
     if (!isSystemType(aggregateType)) return []
     const { type, through } = JSON.parse(data) as Released
     return through.map(([id, throughSequence]) => ({ aggregate: { type, id }, throughSequence }))
@@ -46,17 +48,17 @@ export function removalsOf(event: StoredEvent, store: Pick<LocalStore, 'readAggr
   return [{ aggregate, throughSequence }]
 }
 
-/** Whether these events follow each other, beginning with the sequence `first`. */
+/** Returns whether the events are consecutive and start at the sequence `first`. */
 export const isWhole = (events: readonly StoredEvent[], first: number): boolean =>
   events.length === 0 ||
   (events[0]?.sequence === first && events.at(-1)?.sequence === first + events.length - 1)
 
 /**
- * Of events in their order: those that their aggregates begin with. That is the first one, or what was carried on when all before it were removed, in
- * the same entry as the word of that.
+ * Returns the events with which their aggregates start, from a list in log order. That is either sequence 1, or the
+ * carry event that follows a tombstone in the same entry.
  */
 export const beginnings = (events: readonly StoredEvent[]): readonly StoredEvent[] =>
   events.filter(
-    ({ sequence, offset }, place) =>
-      sequence === 1 || (offset === 1 && events[place - 1]?.type === removedEventType),
+    ({ sequence, offset }, at) =>
+      sequence === 1 || (offset === 1 && events[at - 1]?.type === removedEventType),
   )

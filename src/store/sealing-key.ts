@@ -1,2 +1,2 @@
-// The size of a key: AES-256.
+// The size of an AES-256 key.
 export const keyBytes = 32

@@ -1,5 +1,5 @@
-// Blocks on their way from one replica to another: how they are written, and what proves them. A member only sends what is in blocks, which is
-// committed. The chain from the last hash here to the one that came along says that nothing was changed.
+// Encodes and verifies blocks that one replica sends to another. Blocks hold only committed entries. The hash chain
+// from the last local hash to the hash that was sent proves that they are unchanged.
 import { type PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
 import { decodeConfiguration } from '../raft/configuration.ts'
@@ -18,7 +18,7 @@ export function encodeBlocks({ lastIndex, blocks }: SentBlocks): Uint8Array {
   return writer.finish()
 }
 
-/** Throws INVALID_ARGUMENT for bytes that are no such message. Unknown fields are passed over. */
+/** Skips unknown fields. Throws INVALID_ARGUMENT for a malformed message. */
 export function decodeBlocks(bytes: Uint8Array): SentBlocks {
   return readProtobuf('a message with blocks', bytes, readBlocks)
 }
@@ -91,7 +91,7 @@ export function openSentBlock(
   )
 }
 
-/** After these entries were taken: a log never ends in a later term than the stored one. */
+/** Returns the hard state after adopting entries. A log must never end in a later term than the stored one. */
 export function hardStateAfter({ term, vote, commit }: HardState, last: Entry): HardState {
   const isLater = last.term > term
   return {
@@ -101,7 +101,7 @@ export function hardStateAfter({ term, vote, commit }: HardState, last: Entry): 
   }
 }
 
-/** What a store writes that keeps entries as they are. Throws STORE_CORRUPT. */
+/** Converts blocks into an ordinary write, for a store that keeps entries uncompressed. Throws STORE_CORRUPT. */
 export function writeInstead(
   store: Pick<LocalStore, 'log' | 'recover'>,
   partition: number,

@@ -1,6 +1,7 @@
-// The log of a shared store, as the readers of one node see it. The store can lose its newest entries: it fails over to a standby
-// that lagged, or an older copy is restored. It then gives their indexes to new entries, and a reader that knows only its index would
-// skip those. So a read begins with the entry that was read last and compares it, as Raft does before an append.
+// One node's view of the log of a shared store. The store can lose its newest entries, through a failover to a lagging
+// standby or the restore of an older copy. It then reuses their indexes, and a reader that knew only its index would
+// skip the new entries. Each read therefore starts with the last entry read and compares it, like Raft's consistency
+// check.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -13,49 +14,49 @@ import { sharingNext } from '../time/waiting.ts'
 import { wholeEntries } from './event-page.ts'
 import type { SharedStore } from './shared-store.ts'
 
-/** Entries remembered of each partition: a failover loses those of some seconds. */
+/** The number of entries remembered per partition. A failover loses a few seconds of them. */
 const rememberedMax = 1000
-/** Lost events that are named to people, and in the log of the node. */
+/** The number of lost events that are named in a message, and in the node's log. */
 const namedMax = 3
 const loggedMax = 100
 
 export interface LogRange {
   readonly afterIndex: number
-  /** Of events, about. */
+  /** The approximate number of events. */
   readonly limit: number
-  /** The entry at `afterIndex`, where the reader remembers it. */
+  /** The entry at `afterIndex`, if the reader remembers it. */
   readonly last?: EntryRef | undefined
-  /** What does not pass it may be left out. */
+  /** Events that do not match may be omitted. */
   readonly filter?: SubscriptionFilter | undefined
 }
 
 export interface LogPage {
-  /** Whole entries; without a filter at least one. */
+  /** Whole entries. Without a filter, there is at least one. */
   readonly rows: readonly StoredEvent[]
-  /** The last one that was looked at. */
+  /** The last entry that was scanned. */
   readonly last: EntryRef
 }
 
 /** The store lost the newest entries of a partition. */
 export interface Truncation {
   readonly partition: number
-  /** The last entry that is still there, as far as this node can tell. */
+  /** The last surviving entry, as far as this node can determine. */
   readonly keptIndex: number
   /** The last entry that was lost. */
   readonly lostIndex: number
-  /** Of what was lost, the events that this node had read, as `type/id/sequence`. */
+  /** The lost events that this node had read, as `type/id/sequence`. */
   readonly events: readonly string[]
-  /** Wall time at which this node noticed it. */
+  /** The wall time at which this node noticed the loss. */
   readonly timeMs: number
-  /** Wall time at which this node had learned of the last lost entry: the loss came later. */
+  /** The wall time at which this node learned of the last lost entry. The loss happened after it. */
   readonly knownMs: number
 }
 
 /** An entry that this node has read. */
 export interface ReadEntry extends EntryRef {
-  /** Wall time. */
+  /** The wall time of the read. */
   readonly readMs: number
-  /** Its first event, as `type/id/sequence`; null for one of glyn-node's own. */
+  /** Its first event, as `type/id/sequence`, or null for a system entry. */
   readonly event: string | null
 }
 
@@ -66,24 +67,27 @@ export function describeTruncation({ partition, keptIndex, lostIndex, events }: 
 }
 
 export interface SharedLog {
-  /** The last index, as far as this node knows; 0 for a partition without entries. */
+  /** Returns the last index known to this node, or 0 for an empty partition. */
   headOf(partition: number): number
-  /** There is an entry at this index. */
+  /** Records that an entry exists at this index. */
   learn(partition: number, index: number): void
-  /** Asks the store. Resolves with the last indexes at some moment after the call, when every partition that is shorter is dealt with. */
+  /**
+   * Resolves with the store's last indexes at some time after the call, once the loss in every partition that shrank
+   * has been handled.
+   */
   refresh(): Promise<ReadonlyMap<number, number>>
-  /** The same, for one partition that is no shorter than before, too. */
+  /** Like `refresh`, but also checks this partition for a loss if it has not shrunk. */
   verify(partition: number): Promise<number>
-  /** Asks the store for its last indexes, and verifies one partition, another one with each call. */
+  /** Refreshes the last indexes and verifies one partition, a different one on each call. */
   look(): void
   /**
-   * What follows an entry. Throws HISTORY_TRUNCATED when there is another one in its place, UNAVAILABLE when the store does not
-   * show it or nothing after it, and what the store throws.
+   * Reads the entries after an index. Throws HISTORY_TRUNCATED if the entry at that index was replaced, UNAVAILABLE if
+   * the store returns neither it nor a later one, and any error of the store.
    */
   read(partition: number, range: LogRange): Promise<LogPage>
   /** The last loss that this node noticed. */
   truncationOf(partition: number): Truncation | undefined
-  /** By partition. */
+  /** Returns the newest entry read in each partition. */
   newestRead(): ReadonlyMap<number, ReadEntry>
 }
 
@@ -91,22 +95,22 @@ export function createSharedLog(init: {
   readonly store: Pick<SharedStore, 'heads' | 'readLog' | 'readStream' | 'sequences'>
   readonly clock: Clock
   readonly log: Log
-  /** Every data partition. */
+  /** Returns all data partitions. */
   readonly partitions: () => readonly number[]
-  /** The partition has grown. */
+  /** Called when a partition has grown. */
   readonly onHead: (partition: number, index: number) => void
   readonly onTruncated: (truncation: Truncation) => void
-  /** What it was when the node ran last. */
+  /** The value of `newestRead()` from the node's previous run. */
   readonly newestRead: ReadonlyMap<number, ReadEntry>
 }): SharedLog {
   const { store, clock, log } = init
   /** The last indexes, and the wall times at which this node learned of them. */
   const heads = new Map<number, { readonly index: number; readonly timeMs: number }>()
-  /** The newest entries that were read, ascending. */
+  /** The newest entries that were read, in ascending order. */
   const remembered = new Map<number, ReadEntry[]>()
   const truncations = new Map<number, Truncation>()
   const settling = new Map<number, Promise<void>>()
-  /** Counts calls of `look`. */
+  /** Counts the calls of `poll`. */
   let turn = 0
 
   for (const [partition, entry] of init.newestRead) {
@@ -134,16 +138,16 @@ export function createSharedLog(init: {
   async function verify(partition: number): Promise<number> {
     const found = await refresh()
     const newest = remembered.get(partition)?.at(-1)
-    if (newest !== undefined && !(await isThere(partition, newest))) await settle(partition)
+    if (newest !== undefined && !(await isPresent(partition, newest))) await settle(partition)
     return found.get(partition) ?? 0
   }
 
-  async function isThere(partition: number, { index, hash }: EntryRef): Promise<boolean> {
+  async function isPresent(partition: number, { index, hash }: EntryRef): Promise<boolean> {
     const [row] = await store.readLog(partition, { afterIndex: index - 1, limit: 1 })
     return row?.index === index && entryRefOf(row).hash === hash
   }
 
-  /** Entries seem to be lost. Resolves when it is known which, and told. */
+  /** Handles a suspected loss. Resolves once its extent is known and reported. */
   function settle(partition: number): Promise<void> {
     const known = settling.get(partition)
     if (known !== undefined) return known
@@ -156,12 +160,12 @@ export function createSharedLog(init: {
     const known = heads.get(partition) ?? { index: 0, timeMs: 0 }
     const headIndex = (await store.heads()).get(partition) ?? 0
     const entries = remembered.get(partition) ?? []
-    // The two histories are the same up to some entry, and differ from there on.
+    // The two histories agree up to some entry and differ after it, so a binary search works.
     let kept = 0
     for (let end = entries.length; kept < end; ) {
       const middle = (kept + end) >> 1
       const entry = entries[middle]
-      if (entry !== undefined && (await isThere(partition, entry))) kept = middle + 1
+      if (entry !== undefined && (await isPresent(partition, entry))) kept = middle + 1
       else end = middle
     }
     const lost = entries.splice(kept)
@@ -170,7 +174,7 @@ export function createSharedLog(init: {
     const firstLost = lost[0]?.index ?? Number.POSITIVE_INFINITY
     const truncation = {
       partition,
-      // What lies between two entries that were read may have gone with the second.
+      // Unread entries before the first lost one may be lost too.
       keptIndex: Math.min(headIndex, lost.length > 0 ? (entries.at(-1)?.index ?? firstLost - 1) : headIndex),
       lostIndex: (isShorter ? undefined : lost.at(-1)?.index) ?? known.index,
       events: lost.flatMap(({ event }) => event ?? []),
@@ -186,7 +190,7 @@ export function createSharedLog(init: {
     init.onTruncated(truncation)
   }
 
-  /** Notices it when one of these rows has taken the place of an entry that was read before. */
+  /** Remembers the rows, and detects if one has replaced an entry that was read before. */
   async function remember(partition: number, rows: readonly StoredEvent[]): Promise<void> {
     const known = remembered.get(partition) ?? []
     remembered.set(partition, known)
@@ -207,7 +211,9 @@ export function createSharedLog(init: {
     if (known.length > 2 * rememberedMax) known.splice(0, known.length - rememberedMax)
   }
 
-  /** Along the stream of the aggregate, and compares only where it begins and where it ends with what was read before. */
+  /**
+   * Reads through the aggregate's stream. Only the entries at both ends of the range are compared with earlier reads.
+   */
   async function readAggregate(
     partition: number,
     range: {
@@ -218,7 +224,7 @@ export function createSharedLog(init: {
   ): Promise<LogPage> {
     const { afterIndex, limit, filter } = range
     const aggregate = { type: filter.aggregateTypes?.[0] ?? '', id: filter.aggregateId ?? '' }
-    // Before the stream: it has then all that is there up to here.
+    // Take the head first, so that the stream read covers everything up to it.
     const head = headOf(partition)
     const read = (fromSequence: number, count: number) =>
       store.readStream(aggregate, { fromSequence, limit: count })
@@ -249,7 +255,7 @@ export function createSharedLog(init: {
     return { rows, last: entryRefOf(last) }
   }
 
-  /** Indexes grow with the sequences. */
+  /** A binary search works because indexes increase with sequences. */
   async function firstSequenceAfter(
     aggregate: AggregateKey,
     { fromSequence, afterIndex }: { readonly fromSequence: number; readonly afterIndex: number },
@@ -275,8 +281,8 @@ export function createSharedLog(init: {
       const partitions = init.partitions()
       turn += 1
       const partition = partitions[turn % partitions.length]
-      const asked = partition === undefined ? refresh() : verify(partition)
-      asked.catch((error: unknown) =>
+      const pending = partition === undefined ? refresh() : verify(partition)
+      pending.catch((error: unknown) =>
         log.debug({ error: String(error) }, 'store: it did not say how far it is'),
       )
     },
@@ -289,12 +295,12 @@ export function createSharedLog(init: {
         limit: isBeginning ? limit : limit + 1,
         filter,
       })
-      // The one before can be as large as a page.
+      // The previous entry alone may fill the page.
       if (rows.at(-1)?.index === afterIndex)
         rows = [...rows, ...(await store.readLog(partition, { afterIndex, limit, filter }))]
       const [before] = rows
       await remember(partition, rows)
-      // A reader may remember what was lost before this node ran.
+      // A reader may remember an entry that was lost before this node started.
       if (
         last?.index === afterIndex &&
         before?.index === afterIndex &&
@@ -308,7 +314,7 @@ export function createSharedLog(init: {
       }
       const after = isBeginning ? rows : rows.filter(({ index }) => index > afterIndex)
       const end = after.at(-1)
-      // Nothing would mean that there is nothing to do; but there is, for the store itself has said so.
+      // An empty result would mean that the reader is caught up, but the store has already reported a later head.
       if (end === undefined || (!isBeginning && before?.index !== afterIndex)) {
         const text = `the store shows nothing of partition ${partition} after ${afterIndex} yet`
         throw new GlynError('UNAVAILABLE', text)

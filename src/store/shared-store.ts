@@ -1,112 +1,128 @@
-// The port of a shared inner store: one history that every node reaches and that its own engine replicates. Adapters: memory/, postgres/.
+// The port for a shared store: one history that all nodes access and that the database itself replicates. The adapters
+// are in memory/, postgres/ and sqlite/shared/.
 import type { AggregateKey } from '../core/command.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import type { RecordedEvent, StoredEvent } from '../core/record.ts'
 
-/** The events of one command, for one aggregate: appended together or not at all. */
+/** The events of one command for one aggregate. They are appended atomically. */
 export interface Append {
-  /** The partition that the hash of the aggregate names. */
+  /** The partition to which the aggregate hashes. */
   readonly partition: number
   readonly aggregate: AggregateKey
-  /** The sequence of the aggregate's last event before these; 0 when it has none. */
+  /** The sequence of the aggregate's last event before these, or 0 if it has none. */
   readonly expectedSequence: number
   readonly commandId: string
   /** Milliseconds since 1970 UTC. */
   readonly timeMs: number
-  /** A flat JSON object of strings as text; `{}` when there is none. Read back as the same text. */
+  /** A flat JSON object of strings, or `{}` if there is no metadata. The store must return the identical string. */
   readonly metadata: string
-  /** Never empty. `data` is JSON text and is read back as the same text. */
+  /** Never empty. `data` is JSON, and the store must return the identical string. */
   readonly events: readonly RecordedEvent[]
 }
 
-/** What came of an append. */
+/** The result of one append. */
 export type AppendResult =
-  /** Durable, at (partition, index). */
+  /** The events are durable at this index of the partition. */
   | { readonly type: 'appended'; readonly index: number }
-  /** The aggregate is at `sequence`, which is not the one expected. Nothing of this append is written. */
+  /** The aggregate is at `sequence` instead of the expected one. Nothing was written. */
   | { readonly type: 'conflict'; readonly sequence: number }
-  /** This command id is in the aggregate's history already, with these events. Nothing is written. Comes before `conflict`. */
+  /**
+   * The aggregate already has these events for this command id. Nothing was written. This takes precedence over
+   * `conflict`.
+   */
   | { readonly type: 'duplicate'; readonly events: readonly StoredEvent[] }
 
-/** What goes with an append beside its events. */
+/** The options of {@link SharedStore.append}. */
 export interface AppendOptions {
-  /** All appends or none: when one conflicts, or is a duplicate, throws TRANSACTION_ROLLED_BACK that says which and why. */
+  /**
+   * Writes all appends or none. A conflict or duplicate then throws TRANSACTION_ROLLED_BACK, which names the append and
+   * the reason.
+   */
   readonly isAtomic?: boolean
-  /** Rejects with its reason. An append that is given up may have been written all the same. */
+  /** Rejects the call with the signal's reason. The appends may still be written. */
   readonly signal?: AbortSignal
 }
 
-/** A state at a sequence, as a shared store keeps it. */
+/** An aggregate's snapshot in a shared store. */
 export interface SharedSnapshot {
   readonly aggregate: AggregateKey
   /** The state holds the events 1..sequence. */
   readonly sequence: number
   /** JSON text. */
   readonly state: string
-  /** Names the code that made it; a snapshot of other code is ignored. */
+  /** Identifies the code that made the snapshot. Snapshots from other code are ignored. */
   readonly definition: string
   readonly timeMs: number
 }
 
-/** What a shared store holds. */
+/** The numbers of events and aggregates in a shared store. */
 export interface SharedStatistics {
   readonly events: number
   readonly aggregates: number
 }
 
-/** Entries that a store looks through at once for what passes a filter: some milliseconds. */
+/** The number of entries that one filtered read scans, which takes a few milliseconds. */
 export const filteredEntriesMax = 20_000
 
-/** What the store was first used with. Everybody who uses it later must agree. */
+/** The scope and partition count with which a store was first opened. Every later user must match them. */
 export interface StoreBinding {
   readonly scope: string
   readonly partitions: number
 }
 
 /**
- * Every call is safe beside any other, from any number of processes. Each partition is one totally ordered log: indexes grow
- * in the order in which appends become visible, without gaps, so a reader that has read through an index never finds
- * something new below it. Failures are GlynErrors: UNAVAILABLE (retryable: cannot be reached; an append may have been
- * written), EVENT_STORE_ERROR, STORE_FORMAT, STORE_FULL, STORE_READ_ONLY, TRANSACTION_FAILED, TRANSACTION_ROLLED_BACK;
- * INVALID_CONFIGURATION for a way to it that cannot work (a wrong password, an unknown database),
- * INVALID_ARGUMENT for what no store keeps as it is (see `check-append.ts`), SHUTTING_DOWN after `close`. Each node has a
- * store object of its own, which it opens and closes.
+ * A history that all nodes share. Each node opens and closes its own store object. All methods are safe to call
+ * concurrently, from any number of processes. Each partition is a totally ordered log: indexes have no gaps and
+ * increase in the order in which appends become visible, so a reader never finds a new entry below an index that it has
+ * read.
+ *
+ * Failures are GlynErrors:
+ * - UNAVAILABLE if the store is unreachable. This is retryable, and an append may have been written.
+ * - EVENT_STORE_ERROR, STORE_FORMAT, STORE_FULL, STORE_READ_ONLY, TRANSACTION_FAILED or TRANSACTION_ROLLED_BACK.
+ * - INVALID_CONFIGURATION for connection settings that cannot work, such as a wrong password or an unknown database.
+ * - INVALID_ARGUMENT for data that cannot be stored unchanged (see `check-append.ts`).
+ * - SHUTTING_DOWN after `close`.
  */
 export interface SharedStore {
-  /** Where people find it, without secrets: `postgres://db.example:5432/bank`, or `memory`. */
+  /** The store's display name, without secrets: `postgres://db.example:5432/bank`, or `memory`. */
   readonly location: string
-  /** The SQLite file that the process of the node has open, if it is one: the node guards its locks. */
+  /** The SQLite file that the node's process has open, if any. The node protects its locks. */
   readonly file?: string
-  /** Connects and brings the schema up to date. Idempotent. Throws CLUSTER_MISMATCH when the store is bound to something else. */
+  /**
+   * Connects and migrates the schema. It is idempotent. Throws CLUSTER_MISMATCH if the store has a different binding.
+   */
   open(binding: StoreBinding): Promise<void>
   /**
-   * The id of the cluster whose history this is; null while none has claimed it. With `claim`, 1 to 256 bytes: a store that
-   * has no cluster is that cluster's from now on, for ever. The answer is the one that it belongs to then: of many that claim it at once
-   * one wins, and all are told its id. Linearizable, and durable before it resolves. What an unclaimed store holds stays.
+   * Returns the id of the cluster that owns this history, or null if it is unclaimed. With `claim` (1 to 256 bytes), an
+   * unclaimed store permanently becomes that cluster's and keeps its content. Among concurrent claims one wins, and all
+   * callers get its id. The call is linearizable, and durable before it resolves.
    */
   cluster(claim?: string): Promise<string | null>
   /**
-   * One result for each append, in order. Appends of one call for the same aggregate are made in their order, each on top
-   * of the one before. Each is atomic by itself unless `isAtomic`. Resolves when what was appended is durable.
+   * Resolves with one result per append, in order, once the appended events are durable. Appends to the same aggregate
+   * are applied in order, each on top of the previous one. Unless `isAtomic` is set, each append succeeds or fails
+   * separately.
    */
   append(appends: readonly Append[], options?: AppendOptions): Promise<readonly AppendResult[]>
-  /** Events of one aggregate, by sequence, from `fromSequence` on, at most `limit`. */
+  /** Returns up to `limit` events of one aggregate in order, starting at `fromSequence`. */
   readStream(
     aggregate: AggregateKey,
     range: { readonly fromSequence: number; readonly limit: number },
   ): Promise<readonly StoredEvent[]>
-  /** The sequence of the last event of each of these aggregates, in order; 0 for none. Linearizable. */
+  /** Returns the last sequence of each aggregate, or 0 if it has no events. The call is linearizable. */
   sequences(aggregates: readonly AggregateKey[]): Promise<readonly number[]>
   /**
-   * The events that a command id led to, in order; empty when it is unknown. They are as durable as after an append: the caller is told
-   * that the command was accepted.
+   * Returns the events of a command id in order, or none if it is unknown. They must be as durable as after an append,
+   * because the client is then informed that the command was accepted.
    */
   readCommand(aggregate: AggregateKey, commandId: string): Promise<readonly StoredEvent[]>
   /**
-   * Events of one partition by (index, offset) after `afterIndex`: whole entries, at least one if there is any, at most about `limit`
-   * events. With `filter`, events that do not pass it may be left out, so that a few among many come quickly; but never those of the
-   * first entry after `afterIndex`, nor of the last one that was looked at, which says how far the answer goes. A store that does not
-   * look at `filter` is right, too.
+   * Returns about `limit` events of one partition after `afterIndex`, ordered by index and offset. The result consists
+   * of whole entries, at least one if there is any.
+   *
+   * To speed up sparse reads, a store may omit events that do not match `filter`. It must still return the first entry
+   * after `afterIndex`, and the last entry that it scanned, which shows the progress. Ignoring `filter` is also
+   * correct.
    */
   readLog(
     partition: number,
@@ -116,20 +132,23 @@ export interface SharedStore {
       readonly filter?: EventFilter | undefined
     },
   ): Promise<readonly StoredEvent[]>
-  /** The last index of every partition that has one. */
+  /** Returns the last index of every non-empty partition. */
   heads(): Promise<ReadonlyMap<number, number>>
-  /** The one with the highest sequence, if there is any. */
+  /** Returns the aggregate's snapshot with the highest sequence, if any. */
   latestSnapshot(aggregate: AggregateKey): Promise<SharedSnapshot | undefined>
-  /** Keeps the one with the highest sequence of each aggregate, and of equals the last. A cache: may be lost. */
+  /**
+   * Keeps each aggregate's snapshot with the highest sequence, and the last one among equals. Snapshots are a cache and
+   * may be lost.
+   */
   writeSnapshots(snapshots: readonly SharedSnapshot[]): Promise<void>
-  /** Aggregates with at least one event, by type and id in the order of their UTF-8 bytes, after `after`; for listing. */
+  /** Lists the aggregates after `after` that have events, ordered by the UTF-8 bytes of type and id. */
   aggregates(filter: {
     readonly type?: string
     readonly after?: AggregateKey
     readonly limit: number
   }): Promise<readonly (AggregateKey & { readonly sequence: number })[]>
-  /** Of all partitions. */
+  /** Returns the totals of all partitions. */
   statistics(): Promise<SharedStatistics>
-  /** Waits for what is under way. Idempotent. The history stays. */
+  /** Waits for pending calls and closes the store, keeping its history. It is idempotent. */
   close(): Promise<void>
 }

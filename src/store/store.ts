@@ -1,4 +1,5 @@
-// The port of a local inner store: one node's replicas, replicated by us. Adapters: memory/, sqlite/.
+// The port for a local store, which holds one node's replicas. glyn-node replicates it with Raft. The adapters are in
+// memory/ and sqlite/.
 import type { AggregateKey } from '../core/command.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import type { ElsewhereBlock } from '../core/history-elsewhere.ts'
@@ -11,18 +12,20 @@ import type { Block } from './block.ts'
 import type { EventPage } from './event-page.ts'
 import type { SyncTimes } from './sync-times.ts'
 
-/** What one partition has to write in one turn. */
+/** The changes of one partition in one batch. */
 export interface PartitionWrite {
   readonly partition: number
-  /** Null: unchanged. */
+  /** Null if unchanged. */
   readonly hardState: HardState | null
-  /** Entries with index >= this are removed before the append. Refused below the stored commit index, unless `isGivenUp`. */
+  /**
+   * Entries from this index on are deleted before the append. Committed entries may be deleted only with `isGivenUp`.
+   */
   readonly truncateFrom: number | null
-  /** Contiguous, starting at the stored last index + 1 after the truncation. */
+  /** Consecutive entries that start right after the last index that remains after the truncation. */
   readonly entries: readonly Entry[]
   /**
-   * The replica moved away, and its log is deleted: also what is committed, with the snapshots that were made of it. A store that is damaged
-   * there may keep it whole: then the entry at `truncateFrom` can still be found.
+   * True if the replica moved away. Its log is then deleted, including committed entries and their snapshots. A store
+   * that is damaged there may keep the whole log, in which case the entry at `truncateFrom` remains readable.
    */
   readonly isGivenUp?: boolean
 }
@@ -31,44 +34,47 @@ export interface Snapshot {
   readonly aggregate: AggregateKey
   /** The state holds the events 1..sequence. */
   readonly sequence: number
-  /** The index of the entry of that last event. */
+  /** The index of the entry that holds the last of these events. */
   readonly index: number
   readonly partition: number
   /** JSON text. */
   readonly state: string
-  /** Names the code that made it (a hash of the aggregate's file, say); a snapshot of other code is ignored. */
+  /**
+   * Identifies the code that made the snapshot, for example by a hash of the aggregate's file. Snapshots from other
+   * code are ignored.
+   */
   readonly definition: string
   readonly timeMs: number
 }
 
-/** One durable transaction: everything or nothing, with one fsync. */
+/** An atomic, durable transaction with one fsync. */
 export interface StoreBatch {
   readonly partitions: readonly PartitionWrite[]
   readonly snapshots: readonly Snapshot[]
-  /** Settings of the node; null removes one. */
+  /** Changes to the node's settings. Null deletes a setting. */
   readonly settings: Readonly<Record<string, string | null>>
 }
 
-/** A block on its way to another replica. */
+/** A block that is sent to another replica. */
 export interface SentBlock extends Block {
-  /** Of its last entry. */
+  /** The hash of its last entry. */
   readonly hash: Uint8Array
 }
 
 export interface SentBlocks {
-  /** Of all blocks of the partition; 0 without any. */
+  /** The last index in any block of the partition, or 0 if it has none. */
   readonly lastIndex: number
-  /** Consecutive. */
+  /** Consecutive blocks. */
   readonly blocks: readonly SentBlock[]
 }
 
-/** Of one aggregate, the events 1 to `throughSequence`. */
+/** Identifies the events 1 to `throughSequence` of one aggregate. */
 export interface Removal {
   readonly aggregate: AggregateKey
   readonly throughSequence: number
 }
 
-/** What the store knows of a partition when it is opened. */
+/** The state of a partition when the store is opened. */
 export interface RecoveredPartition {
   readonly partition: number
   readonly hardState: HardState
@@ -80,87 +86,94 @@ export interface StoreStatistics {
   readonly events: number
   readonly entries: number
   readonly bytes: number
-  /** Of `bytes`: room of what was deleted, for what will be written. */
+  /** The part of `bytes` that deletions have freed for reuse. */
   readonly freeBytes: number
-  /** Durable transactions since the store was opened; fewer than the calls of `write` where those were grouped. */
+  /**
+   * The number of durable transactions since the store was opened. Group commit makes it lower than the number of
+   * `write` calls.
+   */
   readonly commits: number
 }
 
 export interface StoreProblem {
-  /** What it is, who it is as far as the system tells, and what to do about it. */
+  /** Describes the problem, the responsible process if known, and the fix. */
   readonly text: string
-  /** Nothing is acknowledged while it lasts. */
+  /** True if no write is acknowledged while the problem lasts. */
   readonly stopsWrites: boolean
 }
 
-/** Events of one type and version, of the aggregates of one type. */
+/** The counts of one combination of aggregate type, event type and version. */
 export interface EventKind {
   readonly aggregateType: string
   readonly eventType: string
   readonly version: number
   readonly events: number
-  /** Aggregates whose first event is one of these. */
+  /** The number of aggregates whose first event is of this kind. */
   readonly aggregates: number
-  /** The entry of the first of them, in the lowest partition that has any. */
+  /** The first entry with such an event, in the lowest partition that has one. */
   readonly first: { readonly partition: number; readonly index: number }
 }
 
 /**
- * Reads are synchronous and see at least every batch whose promise has resolved. Methods that take `throughIndex`
- * never show anything above it: the caller passes the commit index. Old events may rest in an archive only: reads of those throw
- * HistoryElsewhere and never return less, and `readElsewhere` repeats them.
+ * Reads are synchronous and see at least every batch whose promise has resolved. Methods never return entries above
+ * `throughIndex`, for which callers pass the commit index. A read of offloaded events throws `HistoryOffloaded` instead
+ * of returning partial results, and `readWithFetch` retries it.
  */
 export interface LocalStore {
-  /** A UUID made with the database. A node that lost its disk, or restored a backup, has another one. */
+  /** A UUID created with the database. It changes when a node loses its disk or restores a backup. */
   readonly storageId: string
-  /** Where people find it: a path, or `memory`. */
+  /** The store's display name: a path, or `memory`. */
   readonly location: string
-  /** Whether old entries move into blocks. Left out where there is no choice. */
+  /** Whether old entries are compressed into blocks. It is absent if the store has no such option. */
   readonly compresses?: boolean
   recover(): readonly RecoveredPartition[]
   /**
-   * Resolves when the batch is durable. Batches become durable in the order of the calls; those that gather while a
-   * commit is under way share the next one, and its failure. A failure is final: every later write fails with the same
-   * error, and the node must stop acknowledging. It is a GlynError (STORE_FULL, STORE_READ_ONLY, STORE_CORRUPT,
-   * EVENT_STORE_ERROR), or an InvariantError for a batch that breaks the rules of `check-write.ts`. Not final is
-   * OVERLOADED: too much waits for the disk, and nothing of the batch was taken.
+   * Resolves when the batch is durable. Batches become durable in call order. Those that arrive during a commit share
+   * the next commit and its outcome.
+   *
+   * A failure is permanent: every later write fails with the same error, and the node must stop acknowledging. It is a
+   * GlynError (STORE_FULL, STORE_READ_ONLY, STORE_CORRUPT, EVENT_STORE_ERROR), or an InvariantError if the batch
+   * violates the rules of `check-write.ts`. The exception is OVERLOADED, which means that the queue is full and none of
+   * the batch was accepted.
    */
   write(batch: StoreBatch): Promise<void>
   /**
-   * The partition is committed through this index; 0: its log is given up. Whoever reads the database without this store sees what is
-   * committed a second later, though no write follows. Left out where nobody can.
+   * Reports a partition's commit index, or 0 if its log was discarded. External readers of the database see the commit
+   * a second later, even if no write follows. The method is absent if there can be no such readers.
    */
   committed?(partition: number, index: number): void
   /**
-   * Blocks of the partition for another replica, from the one that begins right after `afterIndex`: up to about `bytesMax`, one at least if
-   * there is one. Left out where there are none.
+   * Returns blocks for another replica, starting with the one that begins right after `afterIndex`: about `bytesMax`,
+   * and at least one if it exists. The method is absent if the store has no blocks.
    */
   readBlocks?(
     partition: number,
     range: { readonly afterIndex: number; readonly bytesMax: number },
   ): SentBlocks
   /**
-   * Blocks of another replica follow the last one here, and take the place of what the log has there. All of it is durable, or nothing was written:
-   * STORE_CORRUPT for what does not fit the log here, and null where older releases may still open the store. While this is under way nothing
-   * else of the partition is written. Left out where only the leader's entries are taken.
+   * Atomically and durably appends another replica's blocks after the last local one, replacing the entries that they
+   * cover. Nothing else may be written to the partition meanwhile. Rejects with STORE_CORRUPT if they do not match the
+   * local log, and resolves with null if older releases may still open the store. The method is absent if the store
+   * accepts entries only from the leader.
    */
   takeBlocks?(partition: number, blocks: readonly SentBlock[]): Promise<CommittedEnd | null>
   /**
-   * Reads leave out the events 1 to `throughSequence` of the aggregate from now on: all of them at once. The one that follows says so, and is
-   * `glyn.Removed`. Durable when it resolves; idempotent. Their room is given back later, as old history is compressed.
+   * Atomically hides the events 1 to `throughSequence` of each aggregate from reads. The next event is the tombstone
+   * `glyn.Removed`. The call is idempotent, and durable when it resolves. The disk space is reclaimed later, as old
+   * history is compressed.
    */
   removeEvents(partition: number, removals: readonly Removal[]): Promise<void>
-  /** Aggregates of this type of which events are removed. It counts them, so it is for people who ask. */
+  /** Counts the aggregates of this type that have removed events. This is a scan, so use it only on demand. */
   countRemoved(type: string): number
-  /** Left out where all events stay here. */
+  /** Absent if the store cannot offload events. */
   readonly archivable?: ArchivableBlocks
-  /** Resolves when a read that was refused with HistoryElsewhere can be repeated. Rejects with UNAVAILABLE. */
+  /** Resolves when a read that threw `HistoryOffloaded` can be retried. Rejects with UNAVAILABLE. */
   fetch?(blocks: readonly ElsewhereBlock[]): Promise<void>
   /** The durable log of one partition, for consensus. */
   log(partition: number): LogReader
   /**
-   * Events of one aggregate, by sequence, from `fromSequence`, at most `limit`: fewer only where they end. Throws STORE_CORRUPT when one
-   * is missing.
+   * Returns `limit` events of one aggregate from `fromSequence` on, or fewer if its history ends. Throws STORE_CORRUPT
+   * if one is missing.
    */
   readAggregate(
     aggregate: AggregateKey,
@@ -172,17 +185,17 @@ export interface LocalStore {
     },
   ): readonly StoredEvent[]
   /**
-   * The events that a command id led to, in order; empty when it is unknown. When they were removed, it is the first event that is left: that of
-   * another command.
+   * Returns the events of a command id in order, or none if it is unknown. If they were removed, returns the first
+   * remaining event, which belongs to another command.
    */
   readCommand(
     aggregate: AggregateKey,
     command: { readonly partition: number; readonly commandId: string; readonly throughIndex: number },
   ): readonly StoredEvent[]
   /**
-   * Events of one partition by (index, offset), with `afterIndex` < index <= `throughIndex`; whole entries, at least one if there is
-   * any, at most about `limit` events. With `filter` only those that pass it as they are stored; of one aggregate, maybe
-   * its other types, too.
+   * Returns about `limit` events with `afterIndex` < index <= `throughIndex`, ordered by index and offset. The result
+   * consists of whole entries, at least one if there is any. `filter` matches events by their stored types. If it
+   * selects one aggregate, other event types of that aggregate may be included.
    */
   readPartition(
     partition: number,
@@ -196,32 +209,32 @@ export interface LocalStore {
   latestSnapshot(aggregate: AggregateKey): Snapshot | undefined
   settings(): ReadonlyMap<string, string>
   statistics(): StoreStatistics
-  /** How long the disk takes. Left out where there is none. */
+  /** Returns the fsync latencies. The method is absent if there is no disk. */
   syncs?(): SyncTimes
-  /** What other programs keep the store from: it goes on by itself when they let it. And what was found damaged while it was read. */
+  /** Returns obstructions by other programs, which clear automatically when they end, and damage found by reads. */
   problems(): readonly StoreProblem[]
   /**
-   * Which kinds of events rest here, by aggregate type, event type and version. Kept while entries are written: what it
-   * costs does not grow with the history. Uncommitted entries count too.
+   * Returns the kinds of stored events, including uncommitted ones. The counts are maintained on writing, so the cost
+   * does not grow with the history.
    */
   eventKinds(): readonly EventKind[]
-  /** Snapshots of these aggregates, by type and id, after `after`; for checking and making them again. */
+  /** Lists snapshots after `after`, ordered by type and id, for checking and rebuilding them. */
   snapshots(filter: {
     readonly type?: string
     readonly after?: AggregateKey
     readonly limit: number
   }): readonly Snapshot[]
   /**
-   * Aggregates that have at least one event, by type and id; for listing. Not those of which only the word is left that all were removed.
-   * What counts as committed is what `commitIndexOf` says; without it the stored commit index, which lags.
+   * Lists the aggregates that have committed events, ordered by type and id, except those with only a tombstone left.
+   * `commitIndexOf` defaults to the stored commit index, which lags.
    */
   aggregates(filter: {
     readonly type?: string
-    /** Those that come later. */
+    /** Lists only aggregates after this one. */
     readonly after?: AggregateKey
     readonly limit: number
     readonly commitIndexOf?: (partition: number) => number
   }): readonly (AggregateKey & { readonly sequence: number })[]
-  /** Waits for the batches under way. Idempotent. */
+  /** Waits for pending batches and closes the store. It is idempotent. */
   close(): Promise<void>
 }

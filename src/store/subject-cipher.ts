@@ -1,23 +1,24 @@
-// What hosts of aggregates need to keep the data of subjects encrypted. Implemented by erasure/.
+// The interface through which aggregate hosts encrypt the data of subjects. It is implemented in erasure/.
 import { invariant } from '../core/assert.ts'
 import type { AggregateKey } from '../core/command.ts'
 import type { CommandRecord, StoredEvent } from '../core/record.ts'
 import type { StatePlace } from './event-cipher.ts'
 
-/** What `seal` made, and the ids of the keys that it used: one for each event, none where nothing was sealed. */
+/** The result of `seal`. `keys` has one key id per event, and is empty if nothing was encrypted. */
 export interface SealedRecord {
   readonly record: CommandRecord
   readonly keys: readonly (string | undefined)[]
 }
 
 export interface SubjectCipher {
-  /** As `openRow`. A key that is not here is fetched from other nodes meanwhile: try again, or wait for `fetch`. */
+  /** Like `openRow`. A missing key is fetched from other nodes in the background, so retry or wait for `fetch`. */
   open(row: StoredEvent): StoredEvent
-  /** Resolves when the key is here. Throws KEY_UNAVAILABLE when nobody who can be asked in time has it. */
+  /** Resolves when the key is available locally. Throws KEY_UNAVAILABLE if no node that answers in time has it. */
   fetch(key: string): Promise<void>
   /**
-   * `subjects`: one for each event. Undefined when a key is not there yet, or it is not known to be durable where the events
-   * will be: wait for `prepare`, and decide again. Throws SUBJECT_FORGOTTEN.
+   * Encrypts a record, with one subject per event. Returns undefined if a key does not exist yet or is not known to be
+   * durable on the partition's replicas. The caller must then wait for `prepare` and decide again. Throws
+   * SUBJECT_FORGOTTEN.
    */
   seal(
     partition: number,
@@ -25,15 +26,15 @@ export interface SubjectCipher {
     subjects: readonly (string | undefined)[],
   ): SealedRecord | undefined
   /**
-   * Resolves when there is a key for each of these subjects that is durable on a majority of the partition's voters.
-   * Also when one is forgotten: `seal` says so. Throws UNAVAILABLE, and what the store of keys throws.
+   * Resolves when each subject has a key that is durable on a majority of the partition's voters. It also resolves for
+   * an erased subject, which `seal` reports. Throws UNAVAILABLE and the errors of the key store.
    */
   prepare(partition: number, aggregate: AggregateKey, subjects: readonly string[]): Promise<void>
-  /** As `sealState` and `openState`. */
-  sealState(state: string, place: StatePlace & { readonly keys: readonly string[] }): string | undefined
+  /** See the functions of the same names in `event-cipher.ts`. */
+  sealState(state: string, identity: StatePlace & { readonly keys: readonly string[] }): string | undefined
   openState(
     state: string,
-    place: StatePlace,
+    identity: StatePlace,
   ): { readonly state: string; readonly keys: readonly string[] } | undefined
 }
 

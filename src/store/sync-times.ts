@@ -1,17 +1,17 @@
-// How long a disk takes to make a commit durable, counted in buckets: for people, and for who decides whether it is too slow to lead.
+// A histogram of fsync latencies, for operators and for deciding whether a node is too slow to lead.
 
-/** Upper ends of what is counted together. */
+/** The upper bounds of the buckets. */
 const boundsMs = [0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000] as const
-/** A healthy disk, also a busy one or one that turns, hardly ever takes longer. One of the bounds. */
+/** A healthy disk rarely takes longer, even a busy or spinning one. This must be one of the bounds. */
 export const slowSyncMs = 250
 
 export interface SyncTimes {
   readonly sumMs: number
-  /** How many syncs ended within `maxMs`, and not within that of the bucket before. Null: those that took longer than all bounds. */
+  /** The non-cumulative count of each bucket. A `maxMs` of null is the bucket above all bounds. */
   readonly counts: readonly { readonly maxMs: number | null; readonly count: number }[]
-  /** How long those took together that took longer than `slowSyncMs`. */
+  /** The total duration of the syncs that took longer than `slowSyncMs`. */
   readonly slowMs: number
-  /** How long the one that is under way has taken so far; 0 when there is none. */
+  /** The duration so far of the sync in progress, or 0 if there is none. */
   readonly underWayMs: number
 }
 
@@ -27,20 +27,20 @@ export function createSyncCounter(): SyncCounter {
   return {
     took(ms) {
       const found = boundsMs.findIndex(maxMs => ms <= maxMs)
-      const place = found === -1 ? boundsMs.length : found
-      counts[place] = (counts[place] ?? 0) + 1
+      const bucket = found === -1 ? boundsMs.length : found
+      counts[bucket] = (counts[bucket] ?? 0) + 1
       sumMs += ms
       if (ms > slowSyncMs) slowMs += ms
     },
     times: underWayMs => ({
       sumMs,
       slowMs,
-      counts: counts.map((count, place) => ({ maxMs: boundsMs[place] ?? null, count })),
+      counts: counts.map((count, bucket) => ({ maxMs: boundsMs[bucket] ?? null, count })),
       underWayMs,
     }),
   }
 }
 
-/** Syncs that have ended, and took longer than `slowSyncMs`. */
+/** Counts the finished syncs that took longer than `slowSyncMs`. */
 export const slowSyncsOf = ({ counts }: SyncTimes): number =>
   counts.reduce((sum, { maxMs, count }) => (maxMs === null || maxMs > slowSyncMs ? sum + count : sum), 0)

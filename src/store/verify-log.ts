@@ -1,4 +1,4 @@
-// Walks the hash chain of one partition and names the first entry that is not what was written.
+// Verifies a partition's hash chain and reports the first damaged entry.
 import { isGlynError } from '../core/errors.ts'
 import { type ElsewhereBlock, HistoryElsewhere } from '../core/history-elsewhere.ts'
 import { type Entry, genesisHash, type HashEntry, unknownHash } from '../raft/entry.ts'
@@ -12,20 +12,23 @@ export interface LogFault {
 export interface VerifyOptions {
   readonly throughIndex: number
   readonly hashEntry: HashEntry
-  /** 1 when left out. The entry before it is trusted. */
+  /** Defaults to 1. The entry before it is trusted. */
   readonly fromIndex?: number
 }
 
-/** How much of the log is read at once: bounds the memory and the time between two yields. */
+/** The size of one read, which bounds the memory and the time between yields. */
 const stepBytesMax = 1024 * 1024
 
-/** What the next entry is chained to; undefined where the log has no such entry. What follows within a run of removed entries needs none. */
+/**
+ * Returns the hash to which the next entry is chained, or undefined if there is no such entry. Within a run of removed
+ * entries, a placeholder suffices.
+ */
 export const hashAt = (log: LogReader, index: number): Uint8Array | undefined =>
   index === 0 ? genesisHash : (log.hash(index) ?? (log.term(index) === undefined ? undefined : unknownHash))
 
 /**
- * Yields the last index that was found good, about once a mebibyte, so that the caller can show progress or let others
- * run. Returns the first fault, or null.
+ * Yields the last verified index about once per mebibyte, so that the caller can report progress or run other work.
+ * Returns the first fault, or null.
  */
 export function* verifyLog(log: LogReader, options: VerifyOptions): Generator<number, LogFault | null, void> {
   const { throughIndex, hashEntry, fromIndex = 1 } = options
@@ -55,12 +58,12 @@ export function* verifyLog(log: LogReader, options: VerifyOptions): Generator<nu
 }
 
 type Step =
-  /** They rest in the archive only, and were found whole there. */
+  /** The entries are offloaded. They were verified in the archive before that. */
   | { readonly type: 'elsewhere'; readonly block: ElsewhereBlock }
   | { readonly type: 'entries'; readonly entries: readonly Entry[] }
   | ({ readonly type: 'fault' } & LogFault)
 
-/** Reads on; where the reading itself finds damage, entry by entry up to it. */
+/** Reads the next entries. If the read finds damage, it falls back to single entries to locate it. */
 function readStep(log: LogReader, range: { readonly from: number; readonly to: number }): Step {
   const { from, to } = range
   const read = (last: number, bytesMax: number): Step => {

@@ -1,4 +1,4 @@
-// Keys in memory: for nodes without a disk, and the model that other adapters are compared with.
+// An in-memory key store, for nodes without a disk and as the reference model for other adapters.
 import { createKeyFingerprints, firstOf } from '../key-fingerprints.ts'
 import { type KeyStore, type KnownKeys, type SubjectKey, subjectsToForget } from '../key-store.ts'
 
@@ -6,7 +6,7 @@ export function createMemoryKeyStore(): KeyStore {
   const keys = new Map<string, SubjectKey>()
   const bySubject = new Map<string, Set<string>>()
   const forgotten = new Set<string>()
-  const told = new Set<string>()
+  const recorded = new Set<string>()
   const fingerprints = createKeyFingerprints()
 
   function put(key: SubjectKey): void {
@@ -34,7 +34,7 @@ export function createMemoryKeyStore(): KeyStore {
     return destroyed.map(key => ({ ...key, key: null }))
   }
 
-  /** It was declared lost elsewhere. */
+  /** Destroys a key that another node has declared lost. */
   function lose(own: SubjectKey, subject: string): SubjectKey {
     own.key?.fill(0)
     bySubject.get(own.subject)?.delete(own.id)
@@ -82,9 +82,9 @@ export function createMemoryKeyStore(): KeyStore {
         forgotten: [...forgotten].filter(isIn).sort().slice(0, limit),
       }
     },
-    untold: () => [...keys.values()].filter(({ id, key }) => key === null && !told.has(id)),
+    untold: () => [...keys.values()].filter(({ id, key }) => key === null && !recorded.has(id)),
     markTold(ids) {
-      for (const id of ids) told.add(id)
+      for (const id of ids) recorded.add(id)
       return Promise.resolve()
     },
     close: () => Promise.resolve(),

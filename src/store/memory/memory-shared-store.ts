@@ -1,4 +1,4 @@
-// A shared store in this process: nodes of one program share a history that is forgotten with it.
+// An in-memory shared store. Nodes in one process share its history, which is lost when the process exits.
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
@@ -12,10 +12,10 @@ interface Stream {
   readonly commands: Map<string, readonly StoredEvent[]>
 }
 
-/** What stores in memory share. Made by {@link createSharedMemory}; its content is theirs. */
+/** The data that in-memory stores share. Create it with {@link createSharedMemory} and treat it as opaque. */
 export interface SharedMemory {
   binding: StoreBinding | null
-  /** The one that has claimed it. */
+  /** The id of the cluster that has claimed the store. */
   cluster: string | null
   readonly streams: Map<string, Stream>
   /** The entry of index n is at n - 1. */
@@ -35,7 +35,7 @@ export function createSharedMemory(): SharedMemory {
   }
 }
 
-/** Each node has a store of its own, which it opens and closes; those with the same `memory` have the same history. */
+/** Each node opens and closes its own store. Stores with the same `memory` share one history. */
 export function createMemorySharedStore(options: { readonly memory?: SharedMemory } = {}): SharedStore {
   const location = 'memory'
   const memory = options.memory ?? createSharedMemory()
@@ -49,7 +49,7 @@ export function createMemorySharedStore(options: { readonly memory?: SharedMemor
     return memory.binding
   }
 
-  function judge(append: Append): AppendResult | null {
+  function refusalOf(append: Append): AppendResult | null {
     const stream = memory.streams.get(keyOf(append.aggregate))
     const events = stream?.commands.get(append.commandId)
     if (events !== undefined) return { type: 'duplicate', events }
@@ -77,7 +77,7 @@ export function createMemorySharedStore(options: { readonly memory?: SharedMemor
     return { type: 'appended', index }
   }
 
-  /** Takes back what {@link write} did last. */
+  /** Reverts the last call of {@link write}. */
   function undo(append: Append): void {
     const key = keyOf(append.aggregate)
     const stream = memory.streams.get(key)
@@ -113,7 +113,7 @@ export function createMemorySharedStore(options: { readonly memory?: SharedMemor
       signal?.throwIfAborted()
       const written: Append[] = []
       return appends.map((append, number) => {
-        const refused = judge(append)
+        const refused = refusalOf(append)
         if (refused === null) {
           written.push(append)
           return write(append)
@@ -140,8 +140,8 @@ export function createMemorySharedStore(options: { readonly memory?: SharedMemor
       bound()
       const log = memory.logs.get(partition) ?? []
       const events: StoredEvent[] = []
-      for (let place = Math.max(afterIndex, 0); place < log.length; place += 1) {
-        const entry = log[place] ?? []
+      for (let at = Math.max(afterIndex, 0); at < log.length; at += 1) {
+        const entry = log[at] ?? []
         if (events.length > 0 && events.length + entry.length > limit) break
         events.push(...entry)
       }
@@ -189,7 +189,7 @@ export function createMemorySharedStore(options: { readonly memory?: SharedMemor
 
 const keyOf = (aggregate: AggregateKey): string => `${aggregate.type}\u0000${aggregate.id}`
 
-/** By the bytes of UTF-8, as databases order texts. */
+/** Compares UTF-8 bytes, as the databases do. */
 const inOrder = (a: AggregateKey, b: AggregateKey): number =>
   Buffer.compare(Buffer.from(a.type), Buffer.from(b.type)) ||
   Buffer.compare(Buffer.from(a.id), Buffer.from(b.id))

@@ -1,4 +1,4 @@
-// The store that forgets: for tests, demonstrations and nodes that keep nothing. Same behaviour as SQLite's.
+// An in-memory local store for tests, demonstrations and ephemeral nodes. It behaves like the SQLite store.
 import { randomUUID } from 'node:crypto'
 import { invariant } from '../../core/assert.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -31,7 +31,7 @@ import type {
 
 interface Row {
   readonly entry: Entry
-  /** Also of a command whose events were removed here: readers leave them out. */
+  /** The record is kept even after its events are removed. Reads filter them out. */
   readonly record: CommandRecord | null
 }
 
@@ -39,12 +39,12 @@ interface Partition {
   hardState: HardState
   /** The row of index n is at n - 1. */
   readonly rows: Row[]
-  /** Up to here the rows were read back from blocks. */
+  /** The rows up to this index were decoded from blocks. */
   packedIndex: number
   readonly blocks: SentBlock[]
 }
 
-/** Where the events of one aggregate are: `events[n]` has the sequence n + 1. */
+/** The locations of one aggregate's events. `events[n]` has the sequence n + 1. */
 interface Stream {
   readonly key: AggregateKey
   readonly events: { readonly partition: number; readonly index: number; readonly offset: number }[]
@@ -53,11 +53,11 @@ interface Stream {
 }
 
 export interface MemoryStoreOptions {
-  /** A new UUID when left out. */
+  /** Defaults to a new UUID. */
   readonly storageId?: string
   /**
-   * What is committed goes through blocks of so many characters, as old history does on disks, and the store fails when it is not what it was.
-   * Left out: it does not. It saves no memory.
+   * If set, committed entries make a round trip through blocks of this size, like old history on disk, and the store
+   * fails if they change. This saves no memory.
    */
   readonly blockCharacters?: number
 }
@@ -68,10 +68,10 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
   const streams = new Map<string, Stream>()
   const snapshots = new Map<string, Snapshot>()
   const settings = new Map<string, string>()
-  /** The last sequence of each aggregate that is removed. */
+  /** The last removed sequence of each aggregate. */
   const removals = new Map<string, number>()
-  /** What came here as removed is still known: see `removed-entry.ts`. */
-  const memories = new Set<string>()
+  /** The digests of commands that arrived as removed entries. See `removed-entry.ts`. */
+  const removedCommands = new Set<string>()
   const removedThrough = (aggregate: AggregateKey): number => removals.get(keyOf(aggregate)) ?? 0
   const kinds = createEventKinds()
   const statistics = { events: 0, entries: 0, bytes: 0, freeBytes: 0, commits: 0 }
@@ -100,7 +100,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     statistics.commits += 1
   }
 
-  /** Everything that can be refused is refused here, before anything is changed. */
+  /** Validates the whole batch before anything changes. */
   function checkBatch(batch: StoreBatch): Map<Entry, CommandRecord> {
     invariant(!Object.hasOwn(batch.settings, storageIdSetting), storageIdIsReserved)
     const records = new Map<Entry, CommandRecord>()
@@ -155,7 +155,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       const record = records.get(entry) ?? null
       partition.rows.push({ entry, record })
       if (record !== null) remember(record, { partition: number, index: entry.index })
-      if (entry.kind === 'removed') memories.add(`${number}/${memoryIn(entry.payload)}`)
+      if (entry.kind === 'removed') removedCommands.add(`${number}/${memoryIn(entry.payload)}`)
       statistics.entries += 1
       statistics.bytes += entry.payload.length
     }
@@ -163,26 +163,28 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     if (blockCharacters !== undefined && number !== controllerPartition) pack(partition, blockCharacters)
   }
 
-  /** The entry, or what stands in its place once its events are removed. */
+  /** Returns the entry, or its `removed` replacement if its events are removed. */
   function entryLeft({ entry, record }: Row): Entry {
     if (entry.kind !== 'command' || record === null || removals.size === 0) return entry
     const last = record.firstSequence + record.events.length - 1
     return last > removedThrough(record.aggregate) ? entry : removedEntry(entry, record)
   }
 
-  /** Takes removed events out of the blocks. */
+  /** Rewrites the blocks without the removed events. */
   function rewrite({ rows, blocks }: Partition): void {
-    for (const [place, { firstIndex, lastIndex, hash }] of blocks.entries()) {
+    for (const [blockIndex, { firstIndex, lastIndex, hash }] of blocks.entries()) {
       const some = rows.slice(firstIndex - 1, lastIndex)
       if (some.every(row => entryLeft(row) === row.entry)) continue
       const block = encodeBlock(some.map(entryLeft), Number.POSITIVE_INFINITY)
       invariant(block !== null, () => `the entries ${firstIndex} to ${lastIndex} are no block any more`)
-      blocks[place] = { ...block, hash }
+      blocks[blockIndex] = { ...block, hash }
       readBack(rows, block, some.map(entryLeft))
     }
   }
 
-  /** Throws an InvariantError unless the block holds just these entries. Rows have what it holds. */
+  /**
+   * Replaces the rows with the block's content. Throws an InvariantError unless the block holds exactly these entries.
+   */
   function readBack(rows: Row[], block: Block, entries: readonly Entry[]): void {
     const previousHash = rows[block.firstIndex - 2]?.entry.hash ?? genesisHash
     const checked = checkBlock(block, { entries, previousHash, hashEntry })
@@ -200,7 +202,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     for (;;) {
       const { packedIndex } = partition
       const entries = rows.slice(packedIndex, hardState.commit).map(entryLeft)
-      // To look at them costs less than to encode them in vain.
+      // Summing the sizes is cheaper than encoding a block that is not full.
       if (entries.reduce((sum, entry) => sum + entryBytes(entry), 0) < charactersMin) return
       const block = encodeBlock(entries, charactersMin)
       if (block === null) return
@@ -210,7 +212,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     }
   }
 
-  /** Blocks hold what no leader replaces. */
+  /** Blocks hold committed entries, so they are truncated only when the replica discards its log. */
   function unpack(
     { partition: number, truncateFrom, isGivenUp }: PartitionWrite,
     partition: Partition,
@@ -222,15 +224,15 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     partition.packedIndex = blocks.at(-1)?.lastIndex ?? 0
   }
 
-  function remember(record: CommandRecord, place: { readonly partition: number; readonly index: number }) {
+  function remember(record: CommandRecord, location: { readonly partition: number; readonly index: number }) {
     const key = keyOf(record.aggregate)
     const stream: Stream = streams.get(key) ?? { key: record.aggregate, events: [], commands: new Map() }
     streams.set(key, stream)
     record.events.forEach((_, offset) => {
-      stream.events[record.firstSequence + offset - 1] = { ...place, offset }
+      stream.events[record.firstSequence + offset - 1] = { ...location, offset }
     })
-    kinds.count(toStoredEvents(record, place).filter(isLeft), 1)
-    if (!stream.commands.has(record.commandId)) stream.commands.set(record.commandId, place.index)
+    kinds.count(toStoredEvents(record, location).filter(isLeft), 1)
+    if (!stream.commands.has(record.commandId)) stream.commands.set(record.commandId, location.index)
     statistics.events += record.events.length
   }
 
@@ -241,7 +243,8 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     const stream = streams.get(keyOf(record.aggregate))
     invariant(stream !== undefined, `no stream of ${record.aggregate.type}/${record.aggregate.id}`)
     stream.events.length =
-      stream.events.findLastIndex((place, at) => at < record.firstSequence - 1 && place !== undefined) + 1
+      stream.events.findLastIndex((location, at) => at < record.firstSequence - 1 && location !== undefined) +
+      1
     kinds.count(toStoredEvents(record, { partition, index: entry.index }).filter(isLeft), -1)
     if (stream.commands.get(record.commandId) === entry.index) stream.commands.delete(record.commandId)
     statistics.events -= record.events.length
@@ -258,10 +261,10 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
   function remove({ aggregate, throughSequence }: Removal): void {
     const before = removedThrough(aggregate)
     if (throughSequence <= before) return
-    const places = streams.get(keyOf(aggregate))?.events ?? []
-    const events = places
+    const locations = streams.get(keyOf(aggregate))?.events ?? []
+    const events = locations
       .slice(before, throughSequence)
-      .flatMap(place => eventsAt(place.partition, place.index)[place.offset] ?? [])
+      .flatMap(location => eventsAt(location.partition, location.index)[location.offset] ?? [])
     kinds.count(events, -1)
     removals.set(keyOf(aggregate), throughSequence)
     if ((snapshots.get(keyOf(aggregate))?.sequence ?? 0) <= throughSequence)
@@ -342,17 +345,17 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     },
     log: logOf,
     readAggregate(aggregate, { partition, fromSequence, throughIndex, limit }) {
-      const places = streams.get(keyOf(aggregate))?.events ?? []
+      const locations = streams.get(keyOf(aggregate))?.events ?? []
       const events: StoredEvent[] = []
       const first = Math.max(1, fromSequence, removedThrough(aggregate) + 1)
-      for (const place of places.slice(first - 1)) {
-        if (place === undefined || place.partition !== partition) continue
-        if (place.index > throughIndex || events.length >= limit) break
-        const event = eventsAt(partition, place.index)[place.offset]
+      for (const location of locations.slice(first - 1)) {
+        if (location === undefined || location.partition !== partition) continue
+        if (location.index > throughIndex || events.length >= limit) break
+        const event = eventsAt(partition, location.index)[location.offset]
         if (event !== undefined) events.push(event)
       }
       const left = fromRemoval(events, first)
-      // What is missing may have been removed, which a later event says. And more may follow that one.
+      // The missing events may have been removed. The tombstone would come later, and more events may follow it.
       if (events.length >= limit && !isWhole(events, first)) {
         const all = { partition, fromSequence, throughIndex, limit: Number.MAX_SAFE_INTEGER }
         return store.readAggregate(aggregate, all).slice(0, limit)
@@ -372,7 +375,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       const [first] = events
       if (first !== undefined && isLeft(first)) return events
       const memory = `${partition}/${memoryIn(memoryOf(aggregate, commandId))}`
-      if (first === undefined && !memories.has(memory)) return []
+      if (first === undefined && !removedCommands.has(memory)) return []
       const range = { partition, fromSequence: 1, throughIndex, limit: Number.MAX_SAFE_INTEGER }
       const all = store.readAggregate(aggregate, range)
       return all.filter(({ type }) => type === removedEventType).slice(-1)
@@ -380,18 +383,18 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     readPartition(partition, { afterIndex, throughIndex, limit, filter = {} }) {
       const events: StoredEvent[] = []
       const last = Math.min(throughIndex, rowsOf(partition).length)
-      let looked = Math.max(afterIndex, last)
+      let scannedThrough = Math.max(afterIndex, last)
       for (let index = afterIndex + 1; index <= last; index += 1) {
         const more = eventsAt(partition, index).filter(
           event => passesStored(filter, event) && isOfAggregate(filter, event) && isLeft(event),
         )
         if (events.length > 0 && events.length + more.length > limit) {
-          looked = index - 1
+          scannedThrough = index - 1
           break
         }
         events.push(...more)
       }
-      return { events, throughIndex: looked }
+      return { events, throughIndex: scannedThrough }
     },
     latestSnapshot: aggregate => snapshots.get(keyOf(aggregate)),
     settings: () => new Map(settings),
@@ -405,7 +408,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
         if (type !== undefined && stream.key.type !== type) continue
         if (after !== undefined && byKey(stream.key, after) <= 0) continue
         const sequence = stream.events.findLastIndex(
-          place => place !== undefined && place.index <= committed(place.partition),
+          location => location !== undefined && location.index <= committed(location.partition),
         )
         const removed = removedThrough(stream.key)
         if (sequence < 0 || (removed > 0 && sequence <= removed)) continue
@@ -433,11 +436,11 @@ interface CountedKind extends Omit<EventKind, 'first'> {
   readonly index: number
 }
 
-/** Counted by partition, whose end alone can be truncated: the first of a kind goes last. */
+/** Counts events per partition. Only a log's end can be truncated, so the first event of a kind is the last to go. */
 function createEventKinds() {
   const counted = new Map<string, CountedKind>()
   return {
-    /** In their order. */
+    /** The events must be in log order. */
     count(events: readonly StoredEvent[], sign: 1 | -1): void {
       const first = new Set(beginnings(events))
       for (const event of events) {
@@ -478,7 +481,7 @@ function createEventKinds() {
 
 const keyOf = (aggregate: AggregateKey): string => `${aggregate.type}\u0000${aggregate.id}`
 
-/** By the bytes of UTF-8, as SQLite orders texts. */
+/** Compares UTF-8 bytes, as SQLite does. */
 const byBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b))
 const byKey = (a: AggregateKey, b: AggregateKey): number => byBytes(a.type, b.type) || byBytes(a.id, b.id)
 const byTypeAndId = (a: Stream, b: Stream): number => byKey(a.key, b.key)

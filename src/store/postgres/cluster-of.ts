@@ -1,7 +1,7 @@
-// Which cluster a PostgreSQL store belongs to: one row, which the first that claims it fills.
+// Records which cluster owns a PostgreSQL store. The first cluster to claim the store fills the row.
 import type { Session } from './connections.ts'
 
-/** Of many claims at once the first to lock the row wins: the others wait for it, and find that it is filled. */
+/** Among concurrent claims, the first to lock the row wins. The others wait and then find it filled. */
 export async function clusterOf(
   session: Session,
   { schema, claim }: { readonly schema: string; readonly claim: string | null },
@@ -10,7 +10,7 @@ export async function clusterOf(
     const update = `update ${schema}.store set cluster_id = $1 where id = 1 and cluster_id is null`
     await session.transaction(() => session.query(update, [claim]))
   }
-  // A statement of its own: one that waited does not see what it waited for.
+  // This needs a separate statement, because one that waited for a lock does not see the winner's commit.
   const [row] = await session.query<{ cluster: string | null }>(
     `select cluster_id as cluster from ${schema}.store where id = 1`,
   )

@@ -1,41 +1,48 @@
-// Whether the database confirms what it commits. With a synchronous standby a commit waits for it, and until then nobody sees its rows.
-// But when the server is restarted meanwhile, or the wait is ended by hand (`pg_cancel_backend`), they are seen all the same, and no standby
-// has them. So what was found in the tables is durable when a commit that came after it has ended: that lies behind it in the one log.
+// Confirms that visible rows are durable. With a synchronous standby, a commit's rows stay invisible until the standby
+// has them. If the server restarts or the wait is cancelled (`pg_cancel_backend`), they become visible without being
+// replicated. A row that was read is therefore known to be durable only once a later commit completes, since that
+// commit follows it in the WAL.
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { realTimers, withHardDeadline } from '../../time/waiting.ts'
 import type { Connections } from './connections.ts'
 
-/** A commit that takes longer waits for somebody who is away. */
+/** A commit that takes longer is assumed to be waiting for a standby that is down. */
 const confirmMsMax = 5000
-/** An append that takes longer is a reason to ask. */
+/** An append that takes longer needs a confirmation. */
 const slowAppendMs = 2000
 
 export interface Confirmations {
   /**
-   * Resolves when all that could be read before the call is as durable as an acknowledged append. Throws UNAVAILABLE when the database does
-   * not confirm it in time. Whoever asks at the same time shares one commit, and so one connection.
+   * Resolves once everything readable before the call is as durable as an acknowledged append. Throws UNAVAILABLE if
+   * the database does not confirm in time. Concurrent callers share one commit and one connection.
    */
   confirm(): Promise<void>
-  /** Of an append. One that was slow may have been told to wait no longer, and is answered when it is confirmed. */
+  /** Tracks an append. A slow one may have had its wait cancelled, so it resolves only after a confirmation. */
   watch<T>(append: Promise<T>): Promise<T>
-  /** An append takes long, or the last one failed: what the tables say does not mean that the database takes anything. */
+  /**
+   * Returns true if an append is slow or the last one failed. Successful reads then do not prove that the database
+   * accepts writes.
+   */
   isInDoubt(): boolean
 }
 
-/** A commit that only asks. Waiting for a connection is no sign of a standby that is away: its time begins when it is `sent`. */
-interface Asking {
+/**
+ * A commit made only for confirmation. Its timeout starts at `sent`, because waiting for a connection says nothing
+ * about standbys.
+ */
+interface Probe {
   readonly sent: Promise<void>
   readonly done: Promise<void>
 }
 
 export function createConfirmations(connections: Connections): Confirmations {
   const { location } = connections
-  let asking: Asking | undefined
-  /** When each append under way began, oldest first. */
+  let currentProbe: Probe | undefined
+  /** The start time of each append in flight, oldest first. */
   const begun = new Set<{ readonly atMs: number }>()
   let hasFailed = false
 
-  function ask(): Asking {
+  function startProbe(): Probe {
     const { promise: sent, resolve: send } = Promise.withResolvers<void>()
     const run = async (): Promise<void> => {
       try {
@@ -48,28 +55,28 @@ export function createConfirmations(connections: Connections): Confirmations {
         )
         hasFailed = false
       } finally {
-        asking = undefined
+        currentProbe = undefined
         send()
       }
     }
-    asking = { sent, done: run() }
-    return asking
+    currentProbe = { sent, done: run() }
+    return currentProbe
   }
 
-  async function end({ sent, done }: Asking): Promise<void> {
+  async function end({ sent, done }: Probe): Promise<void> {
     await sent
     await withHardDeadline(realTimers, confirmMsMax, () => done, { late: () => unconfirmed(location) })
   }
 
   async function confirm(): Promise<void> {
-    // One that is under way may lie before what was read since: all who find it share the one that comes after it.
-    const before = asking
+    // A commit in flight may precede what the caller has read, so such callers share the next one.
+    const before = currentProbe
     if (before !== undefined) {
       await end(before).catch((error: unknown) => {
-        if (asking === before) throw error
+        if (currentProbe === before) throw error
       })
     }
-    await end(asking ?? ask())
+    await end(currentProbe ?? startProbe())
   }
   const isSlow = ({ atMs }: { readonly atMs: number }): boolean => performance.now() - atMs > slowAppendMs
 
@@ -97,7 +104,10 @@ export function createConfirmations(connections: Connections): Confirmations {
   }
 }
 
-/** Some bytes of the server's log that change no table. `synchronous_commit`: behind a pooler the session has settings of others. */
+/**
+ * Writes a few bytes to the WAL without changing a table. It sets `synchronous_commit` because a pooled session may
+ * have another client's settings.
+ */
 const confirmText = `
 select pg_logical_emit_message(true, 'glyn-node', ''),
   case when current_setting('synchronous_commit', true) = 'off' then set_config('synchronous_commit', 'on', true) end`

@@ -1,5 +1,5 @@
-// The way to the database: connections that come back after an outage or a switchover, and statements that are tried again
-// where that is safe.
+// Manages database connections. It reconnects after an outage or a switchover, and retries statements when that is
+// safe.
 import { createHash } from 'node:crypto'
 import type { PoolClient } from 'pg'
 import { GlynError, isGlynError } from '../../core/errors.ts'
@@ -15,56 +15,62 @@ import {
 } from './postgres-errors.ts'
 import type { PostgresSettings } from './postgres-options.ts'
 
-/** Runs statements. The rows are in the order of the answer. */
+/** Runs statements and returns their rows in result order. */
 export interface Session {
   /**
-   * A statement whose answer must not be that of a standby has a column `isStandby`, `pg_is_in_recovery()`: a pooler may lead
-   * to another server than the one that was greeted. Such an answer is an outage.
+   * A statement that must not run on a standby selects `pg_is_in_recovery()` as `isStandby`, because a pooler may route
+   * it to another server than the handshake. A result from a standby counts as an outage.
    */
   query<Row>(text: string, values?: readonly unknown[]): Promise<readonly Row[]>
-  /** Everything of `action` or nothing, with statements that see what was committed before each of them. */
+  /** Runs `action` in a read-committed transaction. */
   transaction<T>(action: () => Promise<T>): Promise<T>
 }
 
 export interface Connections {
   readonly location: string
   /**
-   * Runs `action` on a connection to the primary. It is run again when the database wrote nothing of it: it gave the
-   * transaction up for the sake of another, or is not the primary any more; and, when `isRepeatable`, also when the connection
-   * was lost. Waits for an outage to end, for `connectTimeoutMs` at most. Throws GlynErrors.
+   * Runs `action` on a connection to the primary. It is retried if nothing was written: after a deadlock or
+   * serialization failure, or if the server is no longer the primary. With `isRepeatable`, it is also retried after a
+   * lost connection. Waits up to `connectTimeoutMs` for an outage to end. Throws GlynErrors.
    */
   run<T>(action: (session: Session) => Promise<T>, options?: { readonly isRepeatable?: boolean }): Promise<T>
-  /** Waits for what runs. */
+  /** Waits for running actions, then closes the pool. */
   close(): Promise<void>
 }
 
-/** A transaction that was given up this often stands in a crowd that more tries do not help. */
+/** If a transaction is aborted this often, contention is too high for retries to help. */
 const attemptsMax = 20
 const backoff = { backoffMsMin: 25, backoffMsMax: 1000 }
-/** Callers that wait for a connection; a node has fewer unless the database stands still. */
+/** The limit on callers waiting for a connection. A node reaches it only if the database is stalled. */
 const waitingMax = 10_000
-/** A statement that takes longer may have lost its server without a word: another look at the address tells, and so on, since a failover takes its time. */
-const doubtMs = 3000
+/**
+ * A slower statement may have silently lost its server. The address is probed at this interval, because a failover
+ * takes time.
+ */
+const probeIntervalMs = 3000
 
 export function createConnections(settings: PostgresSettings): Connections {
   const { location, connectTimeoutMs, statementTimeoutMs } = settings
   let opening: Promise<ServerPool> | null = null
   let finding: Promise<void> | null = null
-  let looking: Promise<ServerFacts | null> | null = null
+  let probing: Promise<ServerFacts | null> | null = null
   const names = new Map<string, string>()
-  /** False: a pooler does not keep the names of statements apart. */
+  /** False once a pooler has proved unable to handle named statements. */
   let mayName = true
   const running = new Set<Promise<unknown>>()
   let closing: Promise<void> | null = null
   let failures = 0
   /**
-   * Raised when a connection is lost or leads to no primary: the others were made to the same server, and are not used again.
-   * Without that a pool would stay on a demoted primary for as long as it is busy.
+   * Incremented when a connection is lost or does not lead to a primary, which retires all older connections. A busy
+   * pool would otherwise stay on a demoted primary.
    */
   let generation = 1
   const generations = new WeakMap<PoolClient, number>()
 
-  /** A statement with a name is planned once per connection: planning takes longer than running it. One name is one text. */
+  /**
+   * Named statements are planned once per connection, and planning takes longer than execution. The name is a hash of
+   * the SQL.
+   */
   function nameOf(text: string, values: readonly unknown[]): { readonly name?: string } {
     if (values.length === 0 || !mayName) return {}
     const name = names.get(text) ?? `glyn_${createHash('sha256').update(text).digest('hex').slice(0, 24)}`
@@ -72,13 +78,13 @@ export function createConnections(settings: PostgresSettings): Connections {
     return { name }
   }
 
-  function distrust(before: number): void {
+  function retireGeneration(before: number): void {
     if (generation !== before) return
     generation += 1
     finding = null
   }
 
-  /** One that was made since the last outage. */
+  /** Returns a connection that was opened after the last outage. */
   async function connect({ pool, findPrimary }: ServerPool): Promise<PoolClient> {
     for (;;) {
       finding ??= findPrimary()
@@ -93,8 +99,8 @@ export function createConnections(settings: PostgresSettings): Connections {
         client.release(true)
       } catch (error) {
         finding = null
-        // A standby was met, and no primary; what else goes wrong may concern one connection only.
-        if (isGlynError(error)) distrust(current)
+        // A GlynError means that no primary was found. Other errors may affect only one connection.
+        if (isGlynError(error)) retireGeneration(current)
         throw error
       }
     }
@@ -111,15 +117,15 @@ export function createConnections(settings: PostgresSettings): Connections {
     }
     const client = await connect(server)
     const made = generations.get(client) ?? generation
-    const facts = server.factsOf(client)
+    const serverInfo = server.factsOf(client)
     failures = 0
     sent()
     let isGood = true
     const query = async <Row>(text: string, values: readonly unknown[] = []): Promise<readonly Row[]> => {
       let isWaiting = true
-      const endDoubt = repeat(realTimers, doubtMs, async () => {
-        if (!(await hasMoved(server, facts)) || !isWaiting) return
-        distrust(made)
+      const stopProbing = repeat(realTimers, probeIntervalMs, async () => {
+        if (!(await hasMoved(server, serverInfo)) || !isWaiting) return
+        retireGeneration(made)
         cut(client)
       })
       try {
@@ -127,26 +133,26 @@ export function createConnections(settings: PostgresSettings): Connections {
         if (settings.needsPrimary && rows[0]?.isStandby === true) throw standbyError(location)
         return rows as Row[]
       } catch (error) {
-        // By its settings, and not because it was demoted: another connection would find the same.
-        if (isReadOnly(error) && facts?.isReadOnly === true) throw toStoreError(error, location)
+        // The server is read-only by configuration, not by demotion, so another connection would not help.
+        if (isReadOnly(error) && serverInfo?.isReadOnly === true) throw toStoreError(error, location)
         isGood &&= leavesConnectionGood(error)
         throw error
       } finally {
         isWaiting = false
-        endDoubt()
+        stopProbing()
       }
     }
     const transaction = async <R>(inner: () => Promise<R>): Promise<R> => {
       await query('begin isolation level read committed')
       try {
-        if (facts?.isPooled === true) await query(transactionSettings, [`${statementTimeoutMs}`])
+        if (serverInfo?.isPooled === true) await query(transactionSettings, [`${statementTimeoutMs}`])
         const value = await inner()
         await query('commit')
         return value
       } catch (error) {
         if (isGood) {
           await query('rollback').catch(() => {
-            // The server rolls back when the connection ends, and it ends now. What went wrong first is thrown on.
+            // Closing the connection rolls back on the server. The original error is rethrown.
             isGood = false
           })
         }
@@ -156,30 +162,30 @@ export function createConnections(settings: PostgresSettings): Connections {
     try {
       return await action({ query, transaction })
     } finally {
-      // A connection in doubt is cut: its end would wait for an answer that may never come.
+      // Destroy a suspect connection, because a graceful close could wait indefinitely.
       if (!isGood) {
         cut(client)
-        distrust(made)
+        retireGeneration(made)
       }
       client.release(!isGood)
     }
   }
 
   /**
-   * A server that lost its power says nothing, and its address may lead to the new primary long ago. When another server
-   * answers there, what waits for the old one is given up: nobody knows whether it was written.
+   * A server that lost power sends nothing, and its address may already lead to the new primary. If another server
+   * answers there, statements that wait for the old one are abandoned with an unknown outcome.
    */
   async function hasMoved(server: ServerPool, known: ServerFacts | undefined): Promise<boolean> {
     if (known === undefined || known.isPooled) return false
-    looking ??= server
+    probing ??= server
       .findPrimary()
       .then(server.probe)
-      // Nobody answers there either: a statement has its deadline.
+      // If the probe fails too, the statement's own timeout applies.
       .catch(() => null)
       .finally(() => {
-        looking = null
+        probing = null
       })
-    const found = await looking
+    const found = await probing
     return found !== null && found.started !== known.started
   }
 
@@ -199,15 +205,16 @@ export function createConnections(settings: PostgresSettings): Connections {
           mayName = false
           continue
         }
-        const meant = toStoreError(error, location)
-        const isLost = meant instanceof GlynError && meant.code === 'UNAVAILABLE' && (!isSent || isRepeatable)
+        const storeError = toStoreError(error, location)
+        const isLost =
+          storeError instanceof GlynError && storeError.code === 'UNAVAILABLE' && (!isSent || isRepeatable)
         const isOutage = isLost || isReadOnly(error)
         if (isOutage) failures += 1
         const pauseMs = backoffMs(isOutage ? failures : number, backoff, Math.random)
         const mayTry = isGivenUp(error)
           ? number < attemptsMax
           : isOutage && performance.now() + pauseMs < deadline
-        if (!mayTry) throw meant
+        if (!mayTry) throw storeError
         await pause(realTimers, pauseMs)
       }
     }
@@ -228,7 +235,7 @@ export function createConnections(settings: PostgresSettings): Connections {
     async close() {
       closing ??= (async () => {
         await Promise.allSettled(running)
-        // One that never was, because its options are wrong, needs no end; who called was told why.
+        // A pool that failed to open needs no closing, and its callers already got the error.
         const server = await opening?.catch(() => null)
         await server?.end()
       })()
@@ -237,7 +244,7 @@ export function createConnections(settings: PostgresSettings): Connections {
   }
 }
 
-/** Of a session that the next transaction of somebody else may get: for this transaction only. */
+/** Transaction-local settings, for a pooled session that another client may get next. */
 const transactionSettings = `
 select set_config('statement_timeout', $1, true),
   set_config('idle_in_transaction_session_timeout', '${idleInTransactionMs}', true),

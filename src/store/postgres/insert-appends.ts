@@ -1,15 +1,15 @@
-// The one statement that writes: many appends over many partitions in one round trip, all of them or none.
+// The single insert statement. It writes many appends to many partitions atomically, in one round trip.
 import type { Append } from '../shared-store.ts'
 import type { Session } from './connections.ts'
 
 /**
- * Resolves with the index of each append, or with null, and nothing written, when the event that an append expects to be
- * the last is not there, nor made by one before it. Fails with a unique violation, and nothing written, when its sequence or its command id is taken.
+ * Resolves with the index of each append. Resolves with null if an append's expected last event neither exists nor
+ * comes from an earlier append of the call. Fails with a unique violation if a sequence or command id is taken. In both
+ * cases nothing is written.
  *
- * The rows of `partitions` are locked in the order of their numbers, so that two calls never wait for each other, and stay
- * locked until the commit: indexes become visible in their order. What the statement sees of `events` may be older than
- * what it gets from the lock; that does no harm. An event that is there stays there, so the one expected is no gap; and of
- * two that come after it the constraint lets in one.
+ * The rows of `partitions` are locked in ascending order to avoid deadlocks, and stay locked until the commit, so
+ * indexes become visible in order. The statement's snapshot of `events` may predate the lock, which is harmless. Events
+ * are never deleted, so the expected one cannot become a gap, and the constraint admits only one successor.
  */
 export async function insertAppends(
   session: Session,
@@ -26,7 +26,7 @@ export async function insertAppends(
     const { aggregate, partition, expectedSequence } = append
     const key = `${aggregate.type}\u0000${aggregate.id}`
     const command = `${key}\u0000${append.commandId}`
-    // On top of another of this call, or a repetition of it.
+    // The append conflicts with an earlier one in this call, or repeats it.
     if ((next.get(key) ?? expectedSequence) !== expectedSequence || commands.has(command)) return null
     if (!next.has(key) && expectedSequence > 0) {
       expected[0].push(aggregate.type)
@@ -56,7 +56,7 @@ export async function insertAppends(
         append.commandId,
         append.timeMs,
       ]
-      for (const [place, value] of row.entries()) columns[place]?.push(value)
+      for (const [at, value] of row.entries()) columns[at]?.push(value)
     }
   }
   const counts = [...partitions.values()]
@@ -70,10 +70,10 @@ export async function insertAppends(
   ])
   if (bases.length !== partitions.size) return null
   const baseOf = new Map(bases.map(({ partition, base }) => [partition, base]))
-  return appends.map(({ partition }, place) => (baseOf.get(partition) ?? 0) + (steps[place] ?? 0))
+  return appends.map(({ partition }, at) => (baseOf.get(partition) ?? 0) + (steps[at] ?? 0))
 }
 
-/** `synchronous_commit` for this statement: behind a pooler the session has settings of others. */
+/** The statement sets `synchronous_commit` because a pooled session may have another client's settings. */
 const statementOf = (schema: string): string => `
 with
 wanted as (

@@ -1,17 +1,17 @@
-// Which of many appends are refused, and why, when their partitions are locked.
+// Determines which appends must be refused, and why, while their partitions are locked.
 import type { AggregateKey } from '../../core/command.ts'
 import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
 import type { Append, AppendResult } from '../shared-store.ts'
 import type { Session } from './connections.ts'
 import { eventColumns } from './stored-rows.ts'
 
-/** What is to be done with one append. An `again` repeats the command id of an earlier append of the same call. */
+/** The decision for one append. `again` means that it repeats the command id of an earlier append in the same call. */
 export type Verdict =
   | { readonly type: 'write' }
   | { readonly type: 'again'; readonly of: number }
   | { readonly type: 'refused'; readonly result: AppendResult }
 
-/** Judges each append on top of those before it. */
+/** Checks each append, taking the earlier ones into account. */
 export async function judgeAppends(
   session: Session,
   options: { readonly schema: string; readonly appends: readonly Append[] },
@@ -19,7 +19,7 @@ export async function judgeAppends(
   const { schema, appends } = options
   const keys = [...new Map(appends.map(({ aggregate }) => [keyOf(aggregate), aggregate])).values()]
   const found = await readSequences(session, { schema, aggregates: keys })
-  const sequences = new Map(keys.map((aggregate, place) => [keyOf(aggregate), found[place] ?? 0]))
+  const sequences = new Map(keys.map((aggregate, at) => [keyOf(aggregate), found[at] ?? 0]))
   const commands = await readCommands(session, { schema, appends })
   const written = new Map<string, number>()
   return appends.map((append, number): Verdict => {

@@ -1,42 +1,48 @@
-// Opens connections to the primary, and to no other server. With several hosts all of them are asked at once, each with a
-// deadline of its own, and the first primary is taken: a host that is switched off costs nothing.
+// Opens connections to the primary only. Several hosts are probed in parallel, each with its own deadline, and the
+// first primary wins, so a host that is down causes no delay.
 import type { ClientBase, ClientConfig, Pool, PoolClient } from 'pg'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { codeOf, standbyError, toStoreError } from './postgres-errors.ts'
 import type { PostgresHost } from './postgres-hosts.ts'
 import type { PostgresSettings } from './postgres-options.ts'
 
-/** What is known of the server at the other end of a connection. */
+/** Information about the server behind a connection. */
 export interface ServerFacts {
-  /** When it was started: another server, or the same after a restart, has another one. */
+  /** The server's start time, which identifies both the server and its current run. */
   readonly started: string
-  /** It was when it was greeted: by its settings, or it is a standby and one is wanted. */
+  /** True if the server was read-only at the handshake, by configuration or because it is a permitted standby. */
   readonly isReadOnly: boolean
-  /** A pooler is between: the next transaction may meet another session, and a session is not ours to change. */
+  /** True behind a pooler. The next transaction may get another session, so session settings must not be changed. */
   readonly isPooled: boolean
 }
 
 export interface ServerPool {
   readonly pool: Pool
   factsOf(client: PoolClient): ServerFacts | undefined
-  /** Looks for the primary among several hosts; at once where there is one host. Throws UNAVAILABLE, and what the way to it has. */
+  /**
+   * Finds the primary among several hosts, or returns immediately if there is one host. Throws UNAVAILABLE or a
+   * connection error.
+   */
   findPrimary(): Promise<void>
-  /** The facts of the server that a new connection meets now. */
+  /** Returns information about the server that a new connection reaches now. */
   probe(): Promise<ServerFacts>
-  /** Ends all connections. One whose server says nothing more is not waited for. */
+  /** Closes all connections, without waiting for an unresponsive server. */
   end(): Promise<void>
 }
 
-/** Parts of `connectTimeoutMs` that one of several hosts gets to answer. */
+/** Each of several hosts must answer within `connectTimeoutMs` divided by this number. */
 const hostShare = 5
-/** A node that freezes in a transaction holds locks that its successor needs: the database ends it after this time. */
+/**
+ * A node that freezes in a transaction holds locks that its successor needs, so the database ends the session after
+ * this time.
+ */
 export const idleInTransactionMs = 2000
-/** A peer that vanished is noticed by the kernel, also where nothing is sent: its own default is two hours. */
+/** Lets the kernel detect a vanished peer on an idle connection. Its default is two hours. */
 const keepAliveMs = 10_000
-/** A server that is there says goodbye at once. */
-const goodbyeMs = 1000
+/** A live server acknowledges a close well within this time. */
+const closeTimeoutMs = 1000
 
-/** Connects nowhere yet. The driver is loaded here, for who uses no PostgreSQL needs none of it. */
+/** Creates the pool without connecting. The driver is imported lazily, so that other stores never load it. */
 export async function openPool(settings: PostgresSettings): Promise<ServerPool> {
   const { hosts, needsPrimary, location, poolSize, connectTimeoutMs, statementTimeoutMs } = settings
   const { Client, Pool, types } = await import('pg')
@@ -44,7 +50,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     try {
       new Client({ connectionString })
     } catch (error) {
-      // The error may hold the whole text, with the password: only its code is told on.
+      // The error may contain the connection string with its password, so report only the code.
       const code = codeOf(error) || 'it cannot be read'
       throw new GlynError(
         'INVALID_CONFIGURATION',
@@ -52,23 +58,27 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
       )
     }
   }
-  const facts = new WeakMap<object, ServerFacts>()
+  const infos = new WeakMap<object, ServerFacts>()
   const hostMs = hosts.length === 1 ? connectTimeoutMs : Math.ceil(connectTimeoutMs / hostShare)
   let primary = hosts[0]?.connectionString ?? ''
 
-  /** Awaited before a connection is given out: who it is, and our settings. */
-  async function greet(client: ClientBase): Promise<ServerFacts> {
-    const values = [`${statementTimeoutMs}`, `${idleInTransactionMs}`, (client as unknown as Known).processID]
-    // The types of the driver do not know the deadline of a single statement.
-    const greeting = { text: greetingText, values, query_timeout: connectTimeoutMs }
+  /** The handshake before a connection is used. It identifies the server and applies the session settings. */
+  async function handshake(client: ClientBase): Promise<ServerFacts> {
+    const values = [
+      `${statementTimeoutMs}`,
+      `${idleInTransactionMs}`,
+      (client as unknown as DriverInternals).processID,
+    ]
+    // The driver's types lack the per-statement timeout.
+    const handshakeQuery = { text: handshakeSql, values, query_timeout: connectTimeoutMs }
     try {
-      const { rows } = await client.query<ServerFacts & { readonly isStandby: boolean }>(greeting)
+      const { rows } = await client.query<ServerFacts & { readonly isStandby: boolean }>(handshakeQuery)
       const [row] = rows
       if (row === undefined || (row.isStandby && needsPrimary)) throw standbyError(location)
-      facts.set(client, row)
+      infos.set(client, row)
       return row
     } catch (error) {
-      // Its end would wait for an answer that may never come.
+      // A graceful close could wait indefinitely.
       cut(client)
       throw error
     }
@@ -76,18 +86,18 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
 
   async function probe({ connectionString }: Pick<PostgresHost, 'connectionString'>): Promise<ServerFacts> {
     const client = new Client({ connectionString, connectionTimeoutMillis: hostMs })
-    // What goes wrong is told to who waits for an answer.
+    // Errors also reject the pending call, which reports them.
     client.on('error', () => {})
     try {
       await client.connect()
-      return await greet(client)
+      return await handshake(client)
     } finally {
       cut(client)
     }
   }
 
   const pool = new Pool({
-    // The pool makes a connection when it has room, and it goes to where the primary is then.
+    // The pool connects on demand, so each new client must use the current primary.
     Client: class extends Client {
       constructor(config?: ClientConfig) {
         super({ ...config, connectionString: primary })
@@ -96,35 +106,35 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     application_name: 'glyn-node',
     max: poolSize,
     connectionTimeoutMillis: connectTimeoutMs,
-    // Here a little later than there: what the server gives up is known, what is given up here is not.
+    // The client times out after the server, because only a server-side timeout has a known outcome.
     query_timeout: statementTimeoutMs + 1000,
     keepAlive: true,
     keepAliveInitialDelayMillis: keepAliveMs,
     idleTimeoutMillis: 60_000,
     types: {
-      // 8-byte integers are indexes, sequences and times: all within 53 bits.
+      // All 8-byte integers are indexes, sequences or times, which fit in 53 bits.
       getTypeParser: (oid: number, format?: 'text' | 'binary') =>
         oid === types.builtins.INT8 ? Number : types.getTypeParser(oid, format as 'text'),
     },
-    onConnect: greet as (client: ClientBase) => void,
+    onConnect: handshake as (client: ClientBase) => void,
   })
-  // The next call finds the pool without the connection that was lost while nobody used it, and makes another.
+  // The pool drops a lost idle connection, and the next call opens a new one.
   pool.on('error', () => {})
   const clients = new Set<PoolClient>()
   pool.on('connect', client => {
     clients.add(client)
-    // While somebody uses it, its statement fails and says so.
+    // If the connection is in use, its statement fails and reports the error.
     client.on('error', () => {})
   })
   pool.on('remove', client => clients.delete(client))
 
   return {
     pool,
-    factsOf: client => facts.get(client),
+    factsOf: client => infos.get(client),
     async findPrimary() {
       if (hosts.length === 1) return
       const failures = new Map<PostgresHost, Error>()
-      /** One that may not be written is better than none: it can be read. */
+      /** A read-only server is the fallback, because it can still serve reads. */
       let readable: PostgresHost | undefined
       const found = hosts.map(async host => {
         try {
@@ -143,20 +153,20 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     async end() {
       const timer = setTimeout(() => {
         for (const client of clients) cut(client)
-      }, goodbyeMs)
+      }, closeTimeoutMs)
       await pool.end()
       clearTimeout(timer)
     },
   }
 }
 
-/** Ends a connection without a word. */
+/** Destroys a connection without a graceful close. */
 export function cut(client: ClientBase): void {
-  ;(client as unknown as Known).connection?.stream?.destroy()
+  ;(client as unknown as DriverInternals).connection?.stream?.destroy()
 }
 
-/** What the driver has and its types do not. */
-interface Known {
+/** Driver fields that its types do not declare. */
+interface DriverInternals {
   readonly processID?: number
   readonly connection?: { readonly stream?: { destroy(): void } }
 }
@@ -174,11 +184,12 @@ function noPrimary(location: string, failures: ReadonlyMap<PostgresHost, Error>)
 }
 
 /**
- * `synchronous_commit`: an acknowledged append is on the disk, whatever the database's default is. `enable_seqscan`: every
- * statement has its index; a plan that was made while a table was small must not read all of it when it is large. A pooler
- * shows a process id of its own; behind it nothing of a session is changed, for others get it next.
+ * `synchronous_commit` makes an acknowledged append durable regardless of the database's default. `enable_seqscan` is
+ * off because every statement has an index, and a plan made for a small table must not scan it once it is large. A
+ * pooler is recognized by its different process id. Behind one, no session setting is changed, because other clients
+ * get the session next.
  */
-const greetingText = `
+const handshakeSql = `
 select pg_is_in_recovery() as "isStandby",
   pg_is_in_recovery() or current_setting('default_transaction_read_only') = 'on' as "isReadOnly",
   pg_backend_pid() is distinct from $3::integer as "isPooled",

@@ -1,45 +1,45 @@
-// What PostgreSQL and the way to it say, in our words: one place that maps their codes to ours.
+// Maps PostgreSQL and network errors to GlynErrors.
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
 
-/** The SQLSTATE or the code of Node.js of an error, or ''. */
+/** Returns an error's SQLSTATE or Node.js code, or ''. */
 export function codeOf(error: unknown): string {
   const code = error instanceof Error ? (error as { code?: unknown }).code : undefined
   return typeof code === 'string' ? code : ''
 }
 
-/** The database gave the transaction up for the sake of another: nothing was written, and the same again may go through. */
+/** Detects a serialization failure or deadlock. Nothing was written, and a retry may succeed. */
 export const isGivenUp = (error: unknown): boolean => ['40001', '40P01'].includes(codeOf(error))
 
-/** The session may not write: nothing was written. The server has become a standby, or is read-only by its settings. */
+/** Detects a refused write on a server that became a standby or is configured read-only. Nothing was written. */
 export const isReadOnly = (error: unknown): boolean => codeOf(error) === '25006'
 
 /**
- * A pooler between here and the server (PgBouncer in transaction mode, without `max_prepared_statements`) has led a named
- * statement to a server that does not know the name, or knows it already. Nothing was run.
+ * Detects that a pooler (PgBouncer in transaction mode, without `max_prepared_statements`) routed a named statement to
+ * a session in which the name is unknown or taken. Nothing was executed.
  */
 export const isForeignName = (error: unknown): boolean => ['26000', '42P05'].includes(codeOf(error))
 
 /** An append that a constraint refused. */
 export const isUniqueViolation = (error: unknown): boolean => codeOf(error) === '23505'
 
-/** True when the connection is as good as before: the server refused one statement, and nothing more. */
+/** Returns true if the server only refused one statement and the connection is still usable. */
 export function leavesConnectionGood(error: unknown): boolean {
   const code = codeOf(error)
   return /^[0-9A-Z]{5}$/.test(code) && !/^(08|57P|25P0[34]|25006)/.test(code)
 }
 
-/** The server answers, and is a standby: another one is the primary, or will be soon. */
+/** The error for a server that turns out to be a standby. */
 export const standbyError = (location: string): GlynError =>
   new GlynError(
     'UNAVAILABLE',
     `store ${location}: the server there is a standby. This passes when the address leads to the primary, or when the standby is promoted; if it stays, name the primary, or all servers (@db-1,db-2/), in the connection string`,
   )
 
-/** The GlynError that `error` means. `location` is without secrets. */
+/** Converts an error to a GlynError. `location` must not contain secrets. */
 export function toStoreError(error: unknown, location: string): Error {
   if (isGlynError(error) || error instanceof InvariantError) return error
-  // Every address of a host name was tried: the first says it.
+  // All addresses of the host failed. The first error is representative.
   const cause = error instanceof AggregateError && error.errors.length > 0 ? error.errors[0] : error
   const message = cause instanceof Error ? cause.message : String(cause)
   const code = codeOf(cause)
@@ -56,7 +56,7 @@ type Explanation = readonly [pattern: RegExp, code: ErrorCode, explanation: stri
 
 const unexplained: Explanation = [/^/, 'EVENT_STORE_ERROR', 'PostgreSQL refused']
 
-/** Looked up by code, or by message where there is no code; the first that matches. */
+/** The first match wins. Patterns apply to the code, or to the message if there is no code. */
 const explanations: readonly Explanation[] = [
   [
     /^ECONNREFUSED$/,

@@ -1,22 +1,22 @@
-// The servers of a connection string, which may name several as libpq's may: `postgres://bank@db-1,db-2:5433/bank`, or lists
-// in `?host=` and `?port=`. The driver knows one host only, so each gets a connection string of its own.
+// Parses the hosts of a connection string. As in libpq, there may be several: `postgres://bank@db-1,db-2:5433/bank`, or
+// lists in `?host=` and `?port=`. The driver supports only one, so each host gets its own connection string.
 
 /** One server of a connection string. */
 export interface PostgresHost {
-  /** For people: `db-1:5432`, or the folder of a unix socket. */
+  /** The display name: `db-1:5432`, or the directory of a Unix socket. */
   readonly name: string
-  /** Names this server only. */
+  /** A connection string for this server alone. */
   readonly connectionString: string
 }
 
-/** A string with one host is left as it is. Null when the list of ports does not fit that of hosts. */
+/** A string with one host is left unchanged. Returns null if the numbers of ports and hosts do not match. */
 export function hostsOf(connectionString: string): readonly PostgresHost[] | null {
   const [, scheme = '', authority = '', rest = ''] =
     /^(postgres(?:ql)?:\/\/)([^/?#]*)(.*)$/s.exec(connectionString) ?? []
   const at = authority.lastIndexOf('@') + 1
-  const place = rest.indexOf('?')
-  const path = place === -1 ? rest : rest.slice(0, place)
-  const query = new URLSearchParams(place === -1 ? '' : rest.slice(place + 1))
+  const queryAt = rest.indexOf('?')
+  const path = queryAt === -1 ? rest : rest.slice(0, queryAt)
+  const query = new URLSearchParams(queryAt === -1 ? '' : rest.slice(queryAt + 1))
   const { env } = process
   const inAuthority = splitPorts(authority.slice(at))
   const hosts = listOf(query.get('host')) ?? inAuthority.hosts ?? listOf(env['PGHOST']) ?? ['localhost']
@@ -26,7 +26,7 @@ export function hostsOf(connectionString: string): readonly PostgresHost[] | nul
   if (hosts.length === 1) return [{ name: nameOf(hosts[0] ?? '', ports[0] || '5432'), connectionString }]
   return hosts.map((host, number) => {
     const port = (ports.length === 1 ? ports[0] : ports[number]) || '5432'
-    // The driver takes the host and the port of the query before those of the authority.
+    // The driver prefers the host and port in the query to those in the authority.
     query.set('host', host.replace(/^\[(.+)\]$/, '$1'))
     query.set('port', port)
     const single = `${scheme}${authority.slice(0, at)}server${path || '/'}?${query}`
@@ -37,7 +37,7 @@ export function hostsOf(connectionString: string): readonly PostgresHost[] | nul
 const listOf = (text: string | null | undefined): readonly string[] | undefined =>
   text ? text.split(',') : undefined
 
-/** `db-1,db-2:5433` and `[::1]:7`: a host without a port has the default one. */
+/** Parses lists such as `db-1,db-2:5433` and `[::1]:7`. A host without a port uses the default. */
 function splitPorts(text: string): {
   readonly hosts?: readonly string[]
   readonly ports?: readonly string[]
@@ -49,7 +49,7 @@ function splitPorts(text: string): {
   return { ...(hosts.some(Boolean) && { hosts }), ...(ports.some(Boolean) && { ports }) }
 }
 
-/** A text with a % that stands for nothing is left as it is. */
+/** A string with an invalid percent escape is returned unchanged. */
 export function decoded(text: string): string {
   try {
     return decodeURIComponent(text)

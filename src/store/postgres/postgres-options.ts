@@ -1,31 +1,31 @@
-// What a user says about the database, checked, and the name under which it appears in logs and errors.
+// Validates the PostgreSQL options and derives the store's name for logs and errors.
 import { GlynError } from '../../core/errors.ts'
 import { decoded, hostsOf, type PostgresHost } from './postgres-hosts.ts'
 
-/** Where PostgreSQL is, and how it is used. */
+/** The connection options of a PostgreSQL store. */
 export interface PostgresOptions {
   /**
-   * `postgres://user:password@host:5432/database?sslmode=verify-full`; what is left out comes from the environment
-   * (PGHOST, PGUSER, PGPASSWORD …, and ~/.pgpass). `?host=/var/run/postgresql` is a unix socket. Several hosts,
-   * `@db-1,db-2:5433/`, are a primary and its standbys: the primary is used, whichever it is. A standby is refused, unless
-   * `target_session_attrs=any` allows to read from one.
+   * For example, `postgres://user:password@host:5432/database?sslmode=verify-full`. Omitted parts come from the
+   * environment (PGHOST, PGUSER, PGPASSWORD and others) and from ~/.pgpass. `?host=/var/run/postgresql` selects a Unix
+   * socket. With several hosts (`@db-1,db-2:5433/`), the current primary is used. A standby is refused unless
+   * `target_session_attrs=any` allows reading from it.
    */
   readonly connectionString: string
-  /** The schema of the tables; one for each scope. It is made if it is missing. Default: `glyn`. */
+  /** The schema for the tables, one per scope. It is created if missing. Defaults to `glyn`. */
   readonly schema?: string
-  /** Connections at most, of each node. Default: 10. */
+  /** The maximum number of connections per node. Defaults to 10. */
   readonly poolSize?: number
-  /** How long a call waits for a connection before it fails with UNAVAILABLE. Default: 5,000. */
+  /** How long a call waits for a connection before it fails with UNAVAILABLE. Defaults to 5,000. */
   readonly connectTimeoutMs?: number
-  /** How long one statement may take, on the server and here. Default: 30,000. */
+  /** The timeout of one statement, on both server and client. Defaults to 30,000. */
   readonly statementTimeoutMs?: number
 }
 
-/** The options with their defaults, and what follows from them. */
+/** The options with defaults applied, and values derived from them. */
 export interface PostgresSettings {
-  /** One at least. */
+  /** Never empty. */
   readonly hosts: readonly PostgresHost[]
-  /** The newest state is wanted, and events are written: only the primary will do. */
+  /** True if the store needs fresh reads and writes, which only the primary provides. */
   readonly needsPrimary: boolean
   readonly location: string
   readonly schema: string
@@ -39,7 +39,7 @@ const defaultSchema = 'glyn'
 /** Names that need no quotes, so that people can write `select * from glyn.events` in psql. */
 const schemaName = /^[a-z_][a-z0-9_]{0,62}$/
 
-/** Throws INVALID_CONFIGURATION; never with the password in it. */
+/** Throws INVALID_CONFIGURATION. The message never contains the password. */
 export function checkPostgresOptions(options: PostgresOptions): PostgresSettings {
   const {
     schema = defaultSchema,
@@ -79,7 +79,7 @@ function checkHosts(connectionString: string): readonly PostgresHost[] {
     )
   }
   const authority = connectionString.replace(/^postgres(ql)?:\/\//, '').split(/[/?#]/)[0] ?? ''
-  // A password with a bare / ? or # would make its beginning a port, which would be shown.
+  // With an unescaped / ? or # in the password, its beginning would be parsed as a port and shown in messages.
   const isCut = !authority.includes('@') && connectionString.includes('@')
   const hosts = isCut ? [] : hostsOf(connectionString)
   if (hosts === null) {
@@ -98,7 +98,7 @@ function checkHosts(connectionString: string): readonly PostgresHost[] {
 const parsed = ({ connectionString }: PostgresHost): URL | null =>
   URL.parse(connectionString) ?? URL.parse(connectionString.replace('@/', '@socket/'))
 
-/** As the driver reads the text, without what is secret. */
+/** Returns the location as the driver interprets it, without secrets. */
 function locationOf(hosts: readonly PostgresHost[], schema: string): string {
   const [first] = hosts
   const url = first === undefined ? null : parsed(first)

@@ -1,19 +1,19 @@
-// The tables of a PostgreSQL store, as an ordered list of steps from one format to the next.
+// The schema of a PostgreSQL store, as an ordered list of migrations.
 import { GlynError } from '../../core/errors.ts'
 import type { StoreBinding } from '../shared-store.ts'
 import type { Connections, Session } from './connections.ts'
 import { codeOf, isGivenUp } from './postgres-errors.ts'
 
 export interface PostgresMigration {
-  /** The format after this step, in the column `format` of the table `store`. Ascending, from 1. */
+  /** The format after this migration, stored in `store.format`. Versions ascend from 1. */
   readonly version: number
   readonly statements: (schema: string) => readonly string[]
 }
 
 /**
- * One row per event. `partitions` has one row for each partition, which an append updates, and so locks until it is
- * committed: that is why indexes become visible in their order and without holes. The constraints are the fence against
- * two leaders: a sequence is there once, a command id is there once in an aggregate.
+ * `events` has one row per event. An append updates its partition's row in `partitions`, which locks the row until the
+ * commit, so indexes become visible in order and without gaps. The constraints fence off a second leader: sequences and
+ * command ids are unique within an aggregate.
  */
 const firstFormat = (schema: string): readonly string[] => [
   `create table ${schema}.store (
@@ -68,12 +68,12 @@ interface Found extends StoreBinding {
   readonly format: number
 }
 
-/** Each of many that open at once may lose a race this often. */
+/** How often a node may lose the race when many open the store at once. */
 const racesMax = 20
 
 /**
- * Makes the tables, or brings them to the newest format. Writes nothing when there is nothing to do. Throws STORE_FORMAT
- * for a newer format and for tables of another program, CLUSTER_MISMATCH for another binding.
+ * Creates the tables or migrates them to the newest format, and writes nothing if they are current. Throws STORE_FORMAT
+ * for a newer format or another program's tables, and CLUSTER_MISMATCH for a different binding.
  */
 export async function openSchema(
   connections: Connections,
@@ -90,7 +90,7 @@ export async function openSchema(
     const found = await connections
       .run(session => findStore(session, schema), { isRepeatable: true })
       .catch(error => {
-        // A table of this name with other columns.
+        // A table with this name exists but has other columns.
         throw error instanceof GlynError && codeOf(error.cause) === '42703' ? occupied(error) : error
       })
     if (found !== null) checkFound(found)
@@ -111,7 +111,7 @@ export async function openSchema(
 
   async function create(session: Session): Promise<void> {
     const [known] = await session.query('select 1 as known from pg_namespace where nspname = $1', [schema])
-    // Whoever may use the schema need not be allowed to make one.
+    // A user who may use the schema does not need the privilege to create one.
     if (known === undefined) await session.query(`create schema ${schema}`)
     for (const step of migrations) {
       for (const statement of step.statements(schema)) await session.query(statement)
@@ -131,7 +131,7 @@ export async function openSchema(
     const [row] = await session.query<Found>(
       `select format, scope, partitions from ${schema}.store where id = 1 for update`,
     )
-    // Another node may have been first.
+    // Another node may have migrated first.
     for (const step of migrations) {
       if (row === undefined || step.version <= row.format) continue
       for (const statement of step.statements(schema)) await session.query(statement)
@@ -183,7 +183,7 @@ async function findStore(session: Session, schema: string): Promise<Found | null
   return found ?? null
 }
 
-/** Names that exist already: another node made them a moment ago, or they are not ours. */
+/** Detects name conflicts. Either another node has just created the objects, or they belong to another program. */
 function isRaceOf(error: unknown): boolean {
   const cause = error instanceof GlynError ? error.cause : error
   const isTuple = cause instanceof Error && cause.message.includes('concurrently updated')

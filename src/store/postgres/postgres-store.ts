@@ -1,4 +1,4 @@
-// A shared store in PostgreSQL: the database orders, makes durable and replicates; see docs/stores.md.
+// A shared store in PostgreSQL. The database provides ordering, durability and replication. See docs/stores.md.
 import { GlynError } from '../../core/errors.ts'
 import { checkAppends } from '../check-append.ts'
 import type { SharedStore, StoreBinding } from '../shared-store.ts'
@@ -13,14 +13,14 @@ import { latestSnapshot, writeSnapshots } from './snapshots.ts'
 import { writeAppends } from './write-appends.ts'
 
 /**
- * A store in PostgreSQL 12 or newer, for all nodes that are given the same database and schema. Connects at `open`. Throws
- * INVALID_CONFIGURATION when an option is wrong; the calls throw what the port says.
+ * Creates a store in PostgreSQL 12 or newer, shared by all nodes that use the same database and schema. It connects in
+ * `open`. Throws INVALID_CONFIGURATION for an invalid option. Its methods throw the errors described in `SharedStore`.
  */
 export function postgresStore(options: PostgresOptions): SharedStore {
   return createPostgresStore(options)
 }
 
-/** The same, with the steps between formats as an argument. */
+/** Like `postgresStore`, with replaceable migrations. */
 export function createPostgresStore(
   options: PostgresOptions,
   migrations: readonly PostgresMigration[] = postgresMigrations,
@@ -43,7 +43,7 @@ export function createPostgresStore(
     return connections.run(action, { isRepeatable: true })
   }
 
-  /** A standby that is read on purpose has only what it has. */
+  /** There is nothing to confirm when deliberately reading from a standby. */
   async function confirm(): Promise<void> {
     if (settings.needsPrimary) await confirmations.confirm()
   }
@@ -55,7 +55,7 @@ export function createPostgresStore(
       await openSchema(connections, { schema, binding: { scope, partitions }, migrations })
       binding = { scope, partitions }
     },
-    // Claimed twice by one cluster is claimed once: it may be repeated.
+    // Claiming is idempotent, so it may be retried like a read.
     async cluster(claim) {
       const found = await read(session => clusterOf(session, { schema, claim: claim ?? null }))
       if (claim !== undefined) await confirm()
@@ -65,7 +65,8 @@ export function createPostgresStore(
       checkAppends(appends, bound().partitions)
       signal?.throwIfAborted()
       if (appends.length === 0) return []
-      // Whoever calls gathers: the appends of one call share a statement, and calls of different moments one commit of the server.
+      // The caller does the batching. One call's appends share a statement, and the server groups the commits of
+      // concurrent calls.
       const written = confirmations.watch(writeAppends(connections, { schema, appends, isAtomic }))
       return await (signal === undefined ? written : unlessAborted(written, signal))
     },
@@ -89,7 +90,7 @@ export function createPostgresStore(
       return heads
     },
     latestSnapshot: aggregate => read(session => latestSnapshot(session, { schema, aggregate })),
-    // Written twice is written once: it may be repeated.
+    // Writing snapshots is idempotent, so it may be retried like a read.
     writeSnapshots: snapshots => read(session => writeSnapshots(session, { schema, snapshots })),
     aggregates: ({ type = null, after, limit }) =>
       read(session =>
@@ -120,7 +121,7 @@ export function createPostgresStore(
   }
 }
 
-/** What is under way goes on; who waits for it is let go. */
+/** Rejects when the signal aborts. The work itself continues. */
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   const { promise, reject } = Promise.withResolvers<never>()
   const giveUp = (): void => reject(signal.reason)

@@ -1,4 +1,4 @@
-// The reads of events: each one statement along one index.
+// Reads events. Each statement uses one index.
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'

@@ -1,4 +1,4 @@
-// Snapshots: one row for each aggregate, replaced by the same or a higher sequence.
+// Stores one snapshot per aggregate. A snapshot with the same or a higher sequence replaces it.
 import type { AggregateKey } from '../../core/command.ts'
 import type { SharedSnapshot } from '../shared-store.ts'
 import type { Session } from './connections.ts'
@@ -29,7 +29,7 @@ export async function writeSnapshots(
     const other = newest.get(key)
     if (other === undefined || snapshot.sequence >= other.sequence) newest.set(key, snapshot)
   }
-  // Rows are locked in one order, whoever writes: no two calls wait for each other.
+  // All writers lock rows in the same order, to avoid deadlocks.
   const snapshots = [...newest].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, snapshot]) => snapshot)
   if (snapshots.length === 0) return
   await session.query(

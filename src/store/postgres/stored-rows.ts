@@ -1,6 +1,6 @@
-// The columns of an event as the port wants them: a row of an answer is a StoredEvent as it is.
+// The column list that makes each result row a StoredEvent.
 
-/** For a select from `<schema>.events` under the alias. */
+/** Returns the columns for a select from `<schema>.events` with this alias. */
 export const eventColumns = (alias: string): string =>
   `${alias}.partition, ${alias}.idx as "index", ${alias}.event_offset as "offset", ` +
   `${alias}.aggregate_type as "aggregateType", ${alias}.aggregate_id as "aggregateId", ${alias}.sequence, ` +

@@ -1,4 +1,4 @@
-// From appends to results: first in one statement that assumes that all are good; when it is refused, judged one by one under locks.
+// Writes appends optimistically in one statement. If that is refused, each append is checked under locks.
 import { GlynError } from '../../core/errors.ts'
 import { rolledBack } from '../check-append.ts'
 import type { Append, AppendResult } from '../shared-store.ts'
@@ -7,7 +7,7 @@ import { insertAppends } from './insert-appends.ts'
 import { judgeAppends, rowsOf } from './judge-appends.ts'
 import { isUniqueViolation } from './postgres-errors.ts'
 
-/** One statement holds so many events and characters at most: the server parses it in one piece. */
+/** The limits of one statement, which the server must parse in one piece. */
 const eventsPerStatementMax = 2000
 const charactersPerStatementMax = 8 * 1024 * 1024
 
@@ -19,7 +19,7 @@ export async function writeAppends(
   const parts = partsOf(appends)
   if (isAtomic && parts.length > 1) return writeJudged(connections, { schema, appends, isAtomic })
   const results: AppendResult[] = []
-  // One after the other: the appends of an aggregate stay in their order.
+  // The parts are written sequentially to keep each aggregate's appends in order.
   for (const part of parts) {
     const indexes = await insertOrNull(connections, { schema, appends: part })
     if (indexes === null)
@@ -29,7 +29,7 @@ export async function writeAppends(
   return results
 }
 
-/** The indexes, or null when the database refused one of the appends, and so wrote none. */
+/** Returns the indexes, or null if the database refused an append and therefore wrote none. */
 async function insertOrNull(
   connections: Connections,
   options: { readonly schema: string; readonly appends: readonly Append[] },
@@ -58,7 +58,7 @@ async function writeJudged(
         const append = appends[number]
         const verdict = verdicts[number]
         if (append !== undefined && verdict !== undefined) {
-          // Nothing was written yet: the commit that does not come has nothing to undo.
+          // Nothing has been written yet, so the rollback has nothing to undo.
           const result: AppendResult =
             verdict.type === 'refused' ? verdict.result : { type: 'duplicate', events: [] }
           throw rolledBack(connections.location, { number, append, result })
@@ -134,6 +134,6 @@ function partsOf(appends: readonly Append[]): Append[][] {
   return parts
 }
 
-/** Of the texts that can be long. */
+/** Counts the characters of the fields that can be long. */
 export const charactersOf = (append: Append): number =>
   append.events.reduce((sum, event) => sum + event.data.length + append.metadata.length, 0)
