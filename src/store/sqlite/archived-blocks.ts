@@ -1,6 +1,6 @@
-// Blocks whose events rest in the archive only. Their rows in `blocks` stay, with the hash, the terms and what a node needs itself, and so do all
-// indexes: only reading an old event needs the archive. What was fetched from there lies beside them for a while, so that every thread and
-// the next reader find it.
+// Tracks offloaded blocks. Their rows in `blocks` keep the hash, the terms and the events that the node itself needs,
+// and all indexes stay, so only reading an old event needs the archive. Fetched blocks are cached in a table, which all
+// threads share.
 import type { Database, Statement } from 'better-sqlite3'
 import { invariant } from '../../core/assert.ts'
 import type {
@@ -16,7 +16,7 @@ import { restOf } from '../block-rest.ts'
 import { allEvents, commandBitsDefault, hashOfMemory } from './block-tables.ts'
 import { plainBytes } from './log-entries.ts'
 
-/** `increment`: that of the archive with the first entry of the block. */
+/** `increment` is the archive increment that holds the block's first entry. */
 export const archivedBlocksTables = `
 create table if not exists archived_blocks (
   block integer primary key,
@@ -38,8 +38,8 @@ create table if not exists fetched_blocks (
 `
 
 /**
- * Who counts all events must not count less without a word. SQLite says which table it does not find: so that name is the message. `blocks` in the
- * comment is for `showBlocks`.
+ * A query over all events must fail instead of silently missing offloaded ones. SQLite names the table that it cannot
+ * find, so that name serves as the error message. `showBlocks` looks for the word `blocks` in the SQL comment.
  */
 const eventsHere = `
 drop view events;
@@ -48,26 +48,26 @@ create view events as /* blocks */ select * from
 create view events_here as ${allEvents};
 `
 
-/** To be called in a transaction. */
+/** Must be called in a transaction. */
 function showArchived(database: Database): void {
   const shown = database.prepare("select 1 from sqlite_schema where name = 'events_here'").get()
   if (shown === undefined) database.exec(eventsHere)
 }
 
-/** Of fetched texts, deflated. On a disk that is nearly full, a little. */
+/** The compressed size of the cache. The lower limit applies on a nearly full disk. */
 const fetchedBytesMax = 256 * 1024 ** 2
 const fetchedBytesMin = 32 * 1024 ** 2
-/** More room is made than is needed, because to count what is there takes a while. */
+/** Eviction frees more than needed, because measuring the cache is slow. */
 const fetchedShareLeft = 31 / 32
 
 export interface ArchivedBlocks {
-  /** Undefined: all of the block is here. */
+  /** Returns undefined if the block is not offloaded. */
   placeOf(block: number): ArchivePlace | undefined
-  /** What was fetched of one that is archived. */
+  /** Returns the cached content of an offloaded block. */
   fetched(block: number): BlockText | undefined
-  /** As `ArchivableBlocks.lastArchived`. */
+  /** See `ArchivableBlocks.lastArchived`. */
   last: ArchivableBlocks['lastArchived']
-  /** As `ArchivableBlocks.ends`. */
+  /** See `ArchivableBlocks.ends`. */
   ends(...range: Parameters<ArchivableBlocks['ends']>): readonly BlockEnd[]
   hadCommand: ArchivableBlocks['hadCommand']
 }
@@ -80,13 +80,13 @@ const nothingArchived: ArchivedBlocks = {
   hadCommand: () => false,
 }
 
-/** False in a database that no node of this release has written. */
+/** Returns false for a database that only older releases have written. */
 export const hasArchivedBlocks = (database: Database): boolean =>
   database.prepare("select 1 from sqlite_schema where name = 'fetched_blocks'").get() !== undefined
 
 export function readArchivedBlocks(database: Database, commandBits = commandBitsDefault): ArchivedBlocks {
   if (!hasArchivedBlocks(database)) return nothingArchived
-  const readPlace = database.prepare<[number], ArchivePlace>(
+  const readLocation = database.prepare<[number], ArchivePlace>(
     'select series, increment from archived_blocks where block = ?',
   )
   const readFetched = database.prepare<[number], BlockText>(
@@ -110,7 +110,7 @@ export function readArchivedBlocks(database: Database, commandBits = commandBits
   return {
     hadCommand: (block, { payload }) =>
       readCommand.get(hashOfMemory(payload, commandBits), block) !== undefined,
-    placeOf: block => readPlace.get(block),
+    placeOf: block => readLocation.get(block),
     fetched: block => readFetched.get(block),
     last: partition => readLast.get(partition),
     ends: (partition, { afterIndex, throughIndex, limit }) =>
@@ -120,8 +120,11 @@ export function readArchivedBlocks(database: Database, commandBits = commandBits
   }
 }
 
-/** Null also for a damaged text, which must not end the writer: that block stays as it is, and whoever reads it is told. */
-function restOfWhole(block: Block): Block | null {
+/**
+ * Also returns null for a damaged block, which must not stop the writer. The block stays unchanged, and its readers get
+ * the error.
+ */
+function localPartIfIntact(block: Block): Block | null {
   try {
     return restOf(block)
   } catch {
@@ -130,9 +133,9 @@ function restOfWhole(block: Block): Block | null {
 }
 
 export interface ArchivedBlocksWriter {
-  /** To be called in a transaction. */
+  /** Must be called in a transaction. */
   leave(blocks: readonly LeavingBlock[]): void
-  /** In the place of what is there of these blocks; the oldest others make room. To be called in a transaction. */
+  /** Caches the blocks, replacing earlier copies and evicting the oldest others. Must be called in a transaction. */
   keepFetched(blocks: readonly FetchedBlock[]): void
 }
 
@@ -167,17 +170,20 @@ export function writeArchivedBlocks(
       'delete from fetched_blocks where number = (select min(number) from fetched_blocks) returning length(text)',
     )
     .pluck() as Statement<[], number>
-  /** At most: others delete some, too. Not counted at the start, which a damaged page of this cache must not stop. */
+  /**
+   * An upper bound, because other code also deletes cached blocks. It is computed lazily, so that a damaged cache page
+   * cannot prevent a start.
+   */
   let bytes: number | undefined
 
   return {
     leave(leaving) {
       for (const { number: block, hash, series, increment } of leaving) {
         const found = readBlock.get(block)
-        // It was given up, or has gone, meanwhile.
+        // The block was discarded or replaced meanwhile.
         if (found === undefined || Buffer.compare(found.hash, hash) !== 0) continue
         if (isArchived.get(block) !== undefined) continue
-        const rest = restOfWhole({ ...found, firstIndex: 0, terms: [] })
+        const rest = localPartIfIntact({ ...found, firstIndex: 0, terms: [] })
         if (rest === null) continue
         showArchived(database)
         shorten.run(rest.textBytes, rest.linesBytes, rest.text, block)

@@ -1,5 +1,5 @@
-// Compares the indexes of blocks with what is in them, for `doctor --deep`: the hash chains prove the texts, and an event that no index leads to
-// is missing all the same. The database may be in use meanwhile.
+// Compares the block indexes with the blocks, for `doctor --deep`. The hash chain verifies the content, but an event
+// that no index refers to is still missing. The database may be in use meanwhile.
 import type { Database, Statement } from 'better-sqlite3'
 import type { StoredEvent } from '../../core/record.ts'
 import { type Block, openBlock } from '../block.ts'
@@ -14,18 +14,18 @@ interface Row extends Omit<Block, 'terms'> {
 
 const faultsMax = 20
 
-/** Yields how many blocks it has looked at, of how many. Returns a line for each fault. */
+/** Yields its progress in blocks, and returns one line per fault. */
 export function* checkBlockIndexes(
   database: Database,
 ): Generator<{ readonly done: number; readonly total: number }, readonly string[], void> {
   if (!hasBlockTables(database)) return []
-  // Those have been read back in the archive before they went there.
-  const isHere = hasArchivedBlocks(database) ? 'not in (select block from archived_blocks)' : 'is not null'
+  // Offloaded blocks were verified in the archive before they were offloaded.
+  const isLocal = hasArchivedBlocks(database) ? 'not in (select block from archived_blocks)' : 'is not null'
   const one = <Parameters extends unknown[]>(sql: string): Statement<Parameters, number> =>
     database.prepare<Parameters, number>(sql).pluck() as Statement<Parameters, number>
   const readNext = database.prepare<[number, number], Row>(
     `select number, partition, first_idx as firstIndex, last_idx as lastIndex, text_bytes as textBytes,
-       lines_bytes as linesBytes, text from blocks where number > ? and number <= ? and number ${isHere} order by number limit 1`,
+       lines_bytes as linesBytes, text from blocks where number > ? and number <= ? and number ${isLocal} order by number limit 1`,
   )
   const readStream = database.prepare<
     [number, string, string],
@@ -36,10 +36,10 @@ export function* checkBlockIndexes(
      from block_aggregates where aggregate_type = ? and aggregate_id = ?`,
   )
   const hasCommand = one<[number, number]>('select 1 from block_commands where hash = ? and block = ?')
-  const countBlocks = one<[number]>(`select count(*) from blocks where number <= ? and number ${isHere}`)
-  const countPlaces = one<[number]>(`select count(*) from block_places where block <= ? and block ${isHere}`)
+  const countBlocks = one<[number]>(`select count(*) from blocks where number <= ? and number ${isLocal}`)
+  const countPlaces = one<[number]>(`select count(*) from block_places where block <= ? and block ${isLocal}`)
   const countCommands = one<[number]>(
-    `select count(*) from block_commands where block <= ? and block ${isHere}`,
+    `select count(*) from block_commands where block <= ? and block ${isLocal}`,
   )
   const faults: string[] = []
   const newest = one<[]>('select max(number) from blocks').get() ?? 0
@@ -52,14 +52,14 @@ export function* checkBlockIndexes(
     const { number, partition, firstIndex, lastIndex } = row
     const where = `partition ${partition}, the block of the entries ${firstIndex} to ${lastIndex}`
     let events: readonly StoredEvent[]
-    let memories: readonly Uint8Array[]
+    let removedPayloads: readonly Uint8Array[]
     try {
       const range = { partition, afterIndex: 0, throughIndex: lastIndex }
       const opened = openBlock({ ...row, terms: [] })
       events = opened.events(range)
-      memories = opened.memories()
+      removedPayloads = opened.memories()
     } catch {
-      // The hash chains name it.
+      // The check of the hash chain reports this block.
       expected.blocks = Number.NaN
       return number
     }
@@ -80,8 +80,8 @@ export function* checkBlockIndexes(
       if (hasCommand.get(hash, number) === undefined)
         faults.push(`${where}: no index leads to command ${commandId} of ${type}/${id}`)
     }
-    for (const memory of memories) {
-      const hash = hashOfMemory(memory, commandBitsDefault)
+    for (const payload of removedPayloads) {
+      const hash = hashOfMemory(payload, commandBitsDefault)
       hashes.add(hash)
       if (hasCommand.get(hash, number) === undefined)
         faults.push(`${where}: no index leads to a command whose events were removed`)
@@ -96,7 +96,7 @@ export function* checkBlockIndexes(
     yield { done, total }
   }
   const compareCounts = database.transaction(() => {
-    // A log that was given up meanwhile, or is damaged, says nothing about the rest.
+    // The counts cannot be compared if a log was discarded meanwhile or is damaged.
     if (expected.blocks !== countBlocks.get(newest)) return
     const found = { places: countPlaces.get(newest), commands: countCommands.get(newest) }
     if (found.places === expected.places && found.commands === expected.commands) return

@@ -1,5 +1,5 @@
-// Reads what left the rows of `log`: committed entries in blocks. Everything here is called inside the read transaction that also reads
-// `log` and `tail`, so that nothing is missing or there twice while blocks are made.
+// Reads committed entries from blocks. Every method must be called in the read transaction that also reads `log` and
+// `tail`, so that concurrent packing causes no gaps or duplicates.
 import type { Database, Statement } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
@@ -21,22 +21,24 @@ import { corrupt, plainBytes } from './log-entries.ts'
 import { readRemovals } from './removals.ts'
 import { sqliteCodeOf, unlessCorrupt } from './sqlite-errors.ts'
 
-/** A page of a partition ends after so many bytes of text: with a filter that little passes, others would wait for all of them. */
+/** A page ends after this much text. A sparse filter would otherwise scan all blocks and block other work. */
 const pageBytesMax = 2 * 1024 * 1024
 
 export interface BlockReaderOptions {
   readonly location: string
-  /** Blocks that stay open, some hundred kilobytes each. */
+  /** The number of decompressed blocks to cache. Each takes a few hundred kilobytes. */
   readonly openMax: number
   readonly commandBits?: number | undefined
-  /** Told of an aggregate that was read from many blocks, one by one. */
+  /** Called for an aggregate that was read from many separate blocks. */
   readonly onScattered?: ((aggregate: AggregateKey) => void) | undefined
   /** Called when a read got by without a derived table, because the table is damaged. */
   readonly onDamage?: (() => void) | undefined
 }
 
-/** Archived blocks that are asked for together: what reads a partition, or an aggregate, fetches once for all of them. */
-const fetchedAtOnce = 128
+/**
+ * The number of offloaded blocks to request together, so that a scan of a partition or an aggregate needs few fetches.
+ */
+const fetchBatchMax = 128
 
 interface EventRange {
   readonly afterIndex: number
@@ -45,19 +47,19 @@ interface EventRange {
 }
 
 export interface BlockReader {
-  /** The last index of the partition in blocks; 0: all of it is in rows. */
+  /** Returns the partition's last index in blocks, or 0 if it has none. */
   lastIndex(partition: number): number
-  /** As `LocalStore.readBlocks`. */
+  /** See `LocalStore.readBlocks`. */
   readBlocks(partition: number, range: { readonly afterIndex: number; readonly bytesMax: number }): SentBlocks
   /**
-   * As `LocalStore.readPartition`, of what is in blocks. `isFull`: the limit ends it, and not the end of the blocks. Null when nothing of
-   * the range is in them.
+   * Like `LocalStore.readPartition`, for the entries in blocks. `isFull` means that a limit ended the page, not the end
+   * of the blocks. Returns null if no block overlaps the range.
    */
   readPartition(
     partition: number,
     range: EventRange & {
       readonly passes: (event: StoredEvent) => boolean
-      /** Nothing passes that an archived block has not kept. */
+      /** True if the filter matches only events that stay local in offloaded blocks. */
       readonly isOfNode?: boolean
     },
   ): (EventPage & { readonly isFull: boolean }) | null
@@ -70,22 +72,22 @@ export interface BlockReader {
     aggregate: AggregateKey,
     command: { readonly partition: number; readonly commandId: string; readonly throughIndex: number },
   ): readonly StoredEvent[]
-  /** Whether blocks had the events of this command, before they were removed. */
+  /** Returns whether blocks held this command's events before they were removed. */
   remembers(
     aggregate: AggregateKey,
     command: { readonly partition: number; readonly commandId: string },
   ): boolean
-  /** In order, from a place on. `isLeft`: what stands in the place of those whose events are removed. */
+  /** Yields entries in order. With `isLeft`, entries whose events are removed are replaced by `removed` entries. */
   entries(
     partition: number,
     range: { readonly from: number; readonly to: number; readonly isLeft?: boolean },
   ): Generator<Entry, void, void>
-  /** Of one entry; undefined when it is in no block. */
+  /** Returns undefined if the entry is in no block. */
   term(partition: number, index: number): number | undefined
   hash(partition: number, index: number): Uint8Array | undefined
   configurations(partition: number): readonly ConfigurationEntry[]
   nextAggregate(after: AggregateKey): AggregateKey | undefined
-  /** The last sequence that is not after the index that is committed; null when there is none. */
+  /** Returns the aggregate's last committed sequence, or null if there is none. */
   committedSequence(aggregate: AggregateKey, committed: (partition: number) => number): number | null
 }
 
@@ -104,7 +106,7 @@ const columns =
   'number, blocks.partition as partition, first_idx as firstIndex, last_idx as lastIndex, terms, blocks.hash as hash, ' +
   'text_bytes as textBytes, lines_bytes as linesBytes'
 
-/** Throws what SQLite throws, and STORE_CORRUPT for a block that is damaged. */
+/** The reader throws SQLite errors, and STORE_CORRUPT for a damaged block. */
 export function createBlockReader(database: Database, options: BlockReaderOptions): BlockReader {
   if (!hasBlockTables(database)) return noBlocks
   const { location, openMax, commandBits = commandBitsDefault } = options
@@ -127,12 +129,12 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     `select aggregate_type as type, aggregate_id as id from block_aggregates
      where (aggregate_type, aggregate_id) > (?, ?) order by aggregate_type, aggregate_id limit 1`,
   )
-  const ofPlace = `select sequence, ${columns} from block_places join blocks on number = block where aggregate = ?`
-  const readPlaceAt = database.prepare<[number, number], BlockRow & { readonly sequence: number }>(
-    `${ofPlace} and sequence <= ? order by sequence desc limit 1`,
+  const selectBlockOf = `select sequence, ${columns} from block_places join blocks on number = block where aggregate = ?`
+  const readBlockAt = database.prepare<[number, number], BlockRow & { readonly sequence: number }>(
+    `${selectBlockOf} and sequence <= ? order by sequence desc limit 1`,
   )
-  const readPlaceFrom = database.prepare<[number, number], BlockRow & { readonly sequence: number }>(
-    `${ofPlace} and sequence >= ? order by sequence limit 1`,
+  const readBlockFrom = database.prepare<[number, number], BlockRow & { readonly sequence: number }>(
+    `${selectBlockOf} and sequence >= ? order by sequence limit 1`,
   )
   const readCommandBlocks = database.prepare<[number, number], BlockRow>(
     `select ${columns} from block_commands join blocks on number = block
@@ -145,18 +147,18 @@ export function createBlockReader(database: Database, options: BlockReaderOption
   const readArchive = database
     .prepare<[string], string>('select value from settings where name = ?')
     .pluck() as Statement<[string], string>
-  /** By their numbers, the one that was used last at the end. Numbers are never given again. */
+  /** An LRU cache by block number, most recently used last. Block numbers are never reused. */
   const opened = new Map<number, { readonly rewrites: number; readonly block: OpenBlock }>()
   const removals = readRemovals(database, options.onDamage)
 
-  /** What came back from the archive, and is open, still has what was removed since. */
+  /** A cached block from the archive may still contain events that were removed since. */
   const stateOf = (number: number): ReturnType<typeof removals.ofBlock> => {
     const state = removals.ofBlock(number)
     return archived.placeOf(number) === undefined ? state : { ...state, isDue: 2 }
   }
 
-  /** With `isRestEnough` also one whose events rest in the archive. Throws HistoryElsewhere. */
-  function open(row: BlockRow, { isRestEnough = false } = {}): OpenBlock {
+  /** Throws `HistoryOffloaded` for an offloaded block that is not cached, unless its local part is enough. */
+  function open(row: BlockRow, { isLocalPartEnough = false } = {}): OpenBlock {
     const { number } = row
     const { rewrites } = stateOf(number)
     const last = opened.get(number)
@@ -164,7 +166,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     const openLocal = (): OpenBlock => guarded(row, () => openBlock(localBlock(row)))
     const block = known ?? (isArchived(row) ? openFetched(row)?.opened : openLocal())
     if (block === undefined) {
-      if (!isRestEnough) throw elsewhere([row, ...followingElsewhere(row)])
+      if (!isLocalPartEnough) throw offloadedError([row, ...followingOffloaded(row)])
       return openLocal()
     }
     opened.delete(number)
@@ -176,7 +178,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     return block
   }
 
-  /** Of an archived block, only the events that stay on the node. */
+  /** For an offloaded block, returns only the local part. */
   function localBlock(row: BlockRow): Block {
     const terms = JSON.parse(row.terms)
     const text = readText.get(row.number)
@@ -190,7 +192,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       () => archived.fetched(number),
       () => void options.onDamage?.(),
     )
-  const isElsewhere = (row: BlockRow): boolean => isArchived(row) && readFetched(row) === undefined
+  const needsFetch = (row: BlockRow): boolean => isArchived(row) && readFetched(row) === undefined
 
   /** Undefined if the cache lacks the block. A damaged copy counts as missing, so the block is fetched again, which replaces the copy. */
   function openFetched(row: BlockRow): { readonly block: Block; readonly opened: OpenBlock } | undefined {
@@ -207,21 +209,23 @@ export function createBlockReader(database: Database, options: BlockReaderOption
   const hashBefore = ({ partition, firstIndex }: BlockRow): Uint8Array =>
     plainBytes((firstIndex === 1 ? undefined : readAfter.get(partition, firstIndex - 2)?.hash) ?? genesisHash)
 
-  function elsewhere(rows: readonly BlockRow[]): HistoryElsewhere {
+  function offloadedError(rows: readonly BlockRow[]): HistoryElsewhere {
     const blocks = rows.flatMap((row): ElsewhereBlock[] => {
       const { number, partition, firstIndex, lastIndex, hash } = row
-      const place = archived.placeOf(number)
+      const blockRow = archived.placeOf(number)
       const hashes = { previousHash: hashBefore(row), hash: plainBytes(hash) }
-      return place === undefined ? [] : [{ number, partition, firstIndex, lastIndex, ...hashes, ...place }]
+      return blockRow === undefined
+        ? []
+        : [{ number, partition, firstIndex, lastIndex, ...hashes, ...blockRow }]
     })
     return new HistoryElsewhere(blocks, readArchive.get(archiveSetting))
   }
 
-  /** Who reads a partition wants them next. */
-  function followingElsewhere({ partition, lastIndex }: BlockRow): readonly BlockRow[] {
+  /** Returns the following offloaded blocks, which a scan of the partition needs next. */
+  function followingOffloaded({ partition, lastIndex }: BlockRow): readonly BlockRow[] {
     const rows: BlockRow[] = []
     let next = readAfter.get(partition, lastIndex)
-    while (next !== undefined && rows.length < fetchedAtOnce && isElsewhere(next)) {
+    while (next !== undefined && rows.length < fetchBatchMax && needsFetch(next)) {
       rows.push(next)
       next = readAfter.get(partition, next.lastIndex)
     }
@@ -232,7 +236,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     try {
       return read()
     } catch (error) {
-      // Named already, or no fault of the text.
+      // The error is already specific, or is not caused by the block's content.
       const isNamed = hasCode(error, 'STORE_CORRUPT') || error instanceof HistoryElsewhere
       if (isNamed || sqliteCodeOf(error) !== null) throw error
       const { partition, firstIndex, lastIndex } = row
@@ -244,33 +248,36 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     }
   }
 
-  /** Of one aggregate in one block, in order. */
+  /** Returns one aggregate's events in one block, in order. */
   const eventsOf = (row: BlockRow, aggregate: AggregateKey): readonly StoredEvent[] =>
     guarded(row, () =>
-      open(row, { isRestEnough: staysHere(aggregate.type) }).eventsOf(aggregate, row.partition),
+      open(row, { isLocalPartEnough: staysHere(aggregate.type) }).eventsOf(aggregate, row.partition),
     )
 
-  /** As {@link eventsOf}. What else the aggregate has elsewhere is named with it: each block by itself would be fetched after the other. */
+  /**
+   * Like {@link eventsOf}, but the error also lists the aggregate's other offloaded blocks, so that they are fetched
+   * together.
+   */
   function eventsOfOrAllMissing(
     number: number,
-    place: BlockRow & { readonly sequence: number },
+    blockRow: BlockRow & { readonly sequence: number },
     aggregate: AggregateKey,
   ): readonly StoredEvent[] {
     try {
-      return eventsOf(place, aggregate)
+      return eventsOf(blockRow, aggregate)
     } catch (error) {
       if (!(error instanceof HistoryElsewhere)) throw error
-      const rows: BlockRow[] = [place]
-      let next = readPlaceFrom.get(number, place.sequence + 1)
+      const rows: BlockRow[] = [blockRow]
+      let next = readBlockFrom.get(number, blockRow.sequence + 1)
       while (
         next !== undefined &&
-        rows.length < fetchedAtOnce &&
+        rows.length < fetchBatchMax &&
         archived.placeOf(next.number) !== undefined
       ) {
-        if (isElsewhere(next)) rows.push(next)
-        next = readPlaceFrom.get(number, next.sequence + 1)
+        if (needsFetch(next)) rows.push(next)
+        next = readBlockFrom.get(number, next.sequence + 1)
       }
-      throw elsewhere(rows)
+      throw offloadedError(rows)
     }
   }
 
@@ -289,14 +296,17 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     return row !== undefined && row.firstIndex <= index ? row : undefined
   }
 
-  /** The first sequence of the aggregate in a block that ends after the index. Blocks and sequences grow together. */
+  /**
+   * Returns the aggregate's first sequence in a block that ends after the index. Blocks and sequences increase
+   * together.
+   */
   function sequenceAfter(aggregate: number, last: number, afterIndex: number): number {
     let low = 1
     let high = last + 1
     while (low < high) {
       const middle = Math.floor((low + high) / 2)
-      const place = readPlaceAt.get(aggregate, middle)
-      if (place !== undefined && place.lastIndex > afterIndex) high = middle
+      const blockRow = readBlockAt.get(aggregate, middle)
+      if (blockRow !== undefined && blockRow.lastIndex > afterIndex) high = middle
       else low = middle + 1
     }
     return low
@@ -309,12 +319,12 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       let bytes = 0
       for (let after = afterIndex; bytes < bytesMax; ) {
         const row = readAfter.get(partition, after)
-        // The rest of a damaged block has no hash.
+        // The remainder of a damaged block has no hash.
         if (row === undefined || row.firstIndex !== after + 1 || row.hash.length === 0) break
         const block = isArchived(row) ? openFetched(row)?.block : localBlock(row)
         if (block === undefined) {
           if (blocks.length > 0) break
-          throw elsewhere([row, ...followingElsewhere(row)])
+          throw offloadedError([row, ...followingOffloaded(row)])
         }
         const { firstIndex, lastIndex, hash } = row
         const { terms, textBytes, linesBytes, text } = block
@@ -326,36 +336,40 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     },
     readPartition(partition, { afterIndex, throughIndex, limit, passes, isOfNode = false }) {
       const events: StoredEvent[] = []
-      let looked = afterIndex
+      let scannedThrough = afterIndex
       let bytes = 0
-      for (let row = readAfter.get(partition, looked); row !== undefined && looked < throughIndex; ) {
+      for (
+        let row = readAfter.get(partition, scannedThrough);
+        row !== undefined && scannedThrough < throughIndex;
+      ) {
         const current = row
         const through = Math.min(throughIndex, current.lastIndex)
         const hasRemoved = stateOf(current.number).isDue !== 0
         const read = (after: number, to: number): readonly StoredEvent[] => {
           const range = { partition, afterIndex: after, throughIndex: to }
-          const whole = guarded(current, () => open(current, { isRestEnough: isOfNode }).events(range))
+          const whole = guarded(current, () => open(current, { isLocalPartEnough: isOfNode }).events(range))
           const found = whole.filter(passes)
           return hasRemoved ? removals.left(found) : found
         }
-        for (const event of read(looked, through)) {
+        for (const event of read(scannedThrough, through)) {
           if (events.length < limit) {
             events.push(event)
             continue
           }
-          // One too many: its entry may be cut, so it is left for the next time, unless it is the only one.
+          // The limit is exceeded. This entry may be incomplete, so leave it for the next page unless it is the only
+          // one.
           const cut = event.index
           const whole = events.findLastIndex(({ index }) => index !== cut) + 1
           if (whole > 0) return { events: events.slice(0, whole), throughIndex: cut - 1, isFull: true }
           return { events: read(cut - 1, cut), throughIndex: cut, isFull: true }
         }
-        looked = through
+        scannedThrough = through
         bytes += current.textBytes
-        if (bytes >= pageBytesMax && looked < throughIndex)
-          return { events, throughIndex: looked, isFull: true }
-        row = readAfter.get(partition, looked)
+        if (bytes >= pageBytesMax && scannedThrough < throughIndex)
+          return { events, throughIndex: scannedThrough, isFull: true }
+        row = readAfter.get(partition, scannedThrough)
       }
-      return looked === afterIndex ? null : { events, throughIndex: looked, isFull: false }
+      return scannedThrough === afterIndex ? null : { events, throughIndex: scannedThrough, isFull: false }
     },
     readAggregate(aggregate, { partition, fromSequence, afterIndex, throughIndex, limit }) {
       const events: StoredEvent[] = []
@@ -370,20 +384,20 @@ export function createBlockReader(database: Database, options: BlockReaderOption
           if (index > afterIndex && index <= throughIndex && events.length < limit) events.push(event)
         }
       }
-      let mayBeTogether = true
+      let mayBeConsolidated = true
       let opens = 0
-      let place = readPlaceAt.get(number, from) ?? readPlaceFrom.get(number, from)
-      while (place !== undefined && place.firstIndex <= throughIndex && events.length < limit) {
-        const { sequence } = place
+      let blockRow = readBlockAt.get(number, from) ?? readBlockFrom.get(number, from)
+      while (blockRow !== undefined && blockRow.firstIndex <= throughIndex && events.length < limit) {
+        const { sequence } = blockRow
         const wanted = Math.max(sequence, from)
-        const stream = mayBeTogether ? readStream({ ...aggregate, number }, wanted) : undefined
+        const stream = mayBeConsolidated ? readStream({ ...aggregate, number }, wanted) : undefined
         if (stream === undefined) {
-          // What is together is the beginning.
-          mayBeTogether = false
+          // The consolidated copy covers only a prefix of the stream, so there is no more of it.
+          mayBeConsolidated = false
           opens += 1
-          if (place.partition === partition) take(eventsOfOrAllMissing(number, place, aggregate))
+          if (blockRow.partition === partition) take(eventsOfOrAllMissing(number, blockRow, aggregate))
         } else take(stream.events)
-        place = readPlaceFrom.get(number, (stream?.last ?? sequence) + 1)
+        blockRow = readBlockFrom.get(number, (stream?.last ?? sequence) + 1)
       }
       if (opens >= scatteredMin) options.onScattered?.(aggregate)
       return events
@@ -418,7 +432,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     },
     hash(partition, index) {
       const row = findEntry(partition, index)
-      // The rest of a damaged block, whose end was given up, has none.
+      // A damaged block whose end was discarded has no hash.
       if (row === undefined || row.hash.length === 0) return undefined
       return index === row.lastIndex ? plainBytes(row.hash) : entriesOf(row)[index - row.firstIndex]?.hash
     },
@@ -431,14 +445,14 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       const known = readNumber.get(aggregate.type, aggregate.id)
       if (known === undefined) return null
       let last = known.last
-      for (let place = readPlaceAt.get(known.number, last); place !== undefined; ) {
-        const through = committed(place.partition)
-        if (place.lastIndex <= through) return last
-        // Whoever asks knows less than this store: the block says where that ends.
-        const event = eventsOf(place, aggregate).findLast(({ index }) => index <= through)
+      for (let blockRow = readBlockAt.get(known.number, last); blockRow !== undefined; ) {
+        const through = committed(blockRow.partition)
+        if (blockRow.lastIndex <= through) return last
+        // The caller's commit index lies within this block, so search its events.
+        const event = eventsOf(blockRow, aggregate).findLast(({ index }) => index <= through)
         if (event !== undefined) return event.sequence
-        last = place.sequence - 1
-        place = readPlaceAt.get(known.number, last)
+        last = blockRow.sequence - 1
+        blockRow = readBlockAt.get(known.number, last)
       }
       return null
     },

@@ -1,5 +1,6 @@
-// Gives back the room of removed events: takes them out of the texts of blocks, in the pauses of the writer, one block in one transaction. What is
-// left of them keeps the hash chain whole, see `removed-entry.ts`. Blocks whose events rest in an archive have none to give. Of rows, the packer does the same when it makes a block of them.
+// Reclaims the space of removed events by rewriting blocks while the writer is idle, one block per transaction. The
+// `removed` entries keep the hash chain intact (see `removed-entry.ts`). Offloaded blocks have no space to reclaim. For
+// rows, the packer does the same when it turns them into a block.
 import type { Database } from 'better-sqlite3'
 import { InvariantError } from '../../core/assert.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -15,25 +16,25 @@ import type { Removals } from './removals.ts'
 import { sqliteCodeOf } from './sqlite-errors.ts'
 import { type LockWaiting, prepareTransaction, unsynced } from './write-transaction.ts'
 
-interface Place {
+interface BlockRange {
   readonly number: number
   readonly partition: number | null
   readonly firstIndex: number
   readonly lastIndex: number
 }
 
-/** Rewrites the next block. False: none is left that has removed events. */
+/** Returns a function that rewrites the next block, or returns false if it can rewrite none. */
 export function createBlockRewriter(components: {
   readonly database: Database
   readonly reader: BlockReader
   readonly writer: BlockWriter
   readonly removals: Removals
   readonly waiting: LockWaiting
-  /** Older releases that may still open this database, or be sent these entries, cannot read them. */
+  /** False while older releases, which cannot read `removed` entries, may still open this database or receive them. */
   readonly isAllowed: () => boolean
 }): () => boolean {
   const { database, reader, writer, removals, isAllowed } = components
-  const readNext = database.prepare<[], Place>(
+  const readNext = database.prepare<[], BlockRange>(
     `select block as number, partition, first_idx as firstIndex, last_idx as lastIndex
      from block_rewrites indexed by block_rewrites_due left join blocks on number = block
      where is_due = 1 order by block limit 1`,
@@ -49,7 +50,7 @@ export function createBlockRewriter(components: {
 
   const rewrite = prepareTransaction(
     database,
-    ({ number, partition, firstIndex, lastIndex }: Place) => {
+    ({ number, partition, firstIndex, lastIndex }: BlockRange) => {
       if (partition === null) {
         removeNote.run(number)
         return
@@ -92,7 +93,7 @@ export function createBlockRewriter(components: {
     } catch (error) {
       const isOfDatabase = sqliteCodeOf(error) !== null || error instanceof InvariantError
       if (isOfDatabase && !isDamage(error)) throw error
-      // Its text is damaged, or not here. It stays as it is, and reads leave out what is removed all the same.
+      // The block is damaged or not local. It stays unchanged, and reads still filter out the removed events.
       unsynced(database, () => giveUp(next.number))
     }
     return true

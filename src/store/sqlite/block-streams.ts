@@ -1,24 +1,31 @@
-// The events of old aggregates, together once more. An account that rested for long has each of its events in another block, and took 17 ms to load,
-// 30 times as long as from rows. So what was read from many blocks is copied into one row, in a pause of the writer. Not a snapshot of the
-// state: this depends on no code, also serves those who want the events or look for a command id, and what is encrypted stays so.
+// Keeps a consolidated copy of the events of old aggregates. A rarely used aggregate has each event in a different
+// block, and took 17 ms to load, 30 times as long as from rows. Events that were read from many blocks are therefore
+// copied into one row while the writer is idle. Unlike a snapshot, this copy depends on no code, also serves event
+// reads and command id lookups, and keeps encrypted data encrypted.
 //
-// Invariant: of each aggregate these rows have the beginning of what is left, without a gap, and end where the events of a block end.
+// Invariant: these rows hold a gapless prefix of each aggregate's remaining events, and end at a block boundary.
 import { deflateSync, inflateSync } from 'node:zlib'
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { isCorrupt } from './sqlite-errors.ts'
 
-/** Blocks that one read has opened: from here on it is worth a copy. */
+/** A copy is worthwhile if one read opens at least this many blocks. */
 export const scatteredMin = 20
-/** Blocks that are read at once: a commit that comes meanwhile waits for them. */
+/** The number of blocks read per step. A commit that arrives meanwhile must wait. */
 const blocksMax = 64
-/** Of one row, and the rest of a block: whoever reads a page of events unpacks all of the row. A page has about so many. */
+/**
+ * The events per row, plus the rest of the last block. Reading a page decompresses a whole row, so rows are about the
+ * size of a page.
+ */
 const rowEvents = 1000
 
 type EventItem = Omit<StoredEvent, 'aggregateType' | 'aggregateId'>
 
-/** What is together of an aggregate, where it has this sequence. Undefined when that is in blocks only, or the copy is damaged: blocks have all of it. */
+/**
+ * Returns the aggregate's consolidated row that contains this sequence. Returns undefined if there is none or it is
+ * damaged, in which case the blocks have the events.
+ */
 export type ReadStream = (
   aggregate: AggregateKey & { readonly number: number },
   sequence: number,
@@ -57,7 +64,10 @@ type ReadAggregate = (
   },
 ) => readonly StoredEvent[]
 
-/** Copies more of what the aggregate has in blocks. False: too little for a copy is left. To be called in a transaction. */
+/**
+ * Returns a function that copies more of an aggregate's events from blocks, and returns false if too few are left. It
+ * must be called in a transaction.
+ */
 export function createStreamWriter(
   database: Database,
   readAggregate: ReadAggregate,
@@ -67,7 +77,7 @@ export function createStreamWriter(
      from block_aggregates left join removals using (aggregate_type, aggregate_id)
      where aggregate_type = ? and aggregate_id = ?`,
   )
-  const readPlaces = database.prepare<
+  const readBlockRows = database.prepare<
     [number, number, number],
     { readonly sequence: number; readonly partition: number; readonly lastIndex: number }
   >(
@@ -80,14 +90,14 @@ export function createStreamWriter(
   return aggregate => {
     const known = readEnd.get(aggregate.type, aggregate.id)
     if (known === undefined) return false
-    const places = readPlaces.all(known.number, known.end, blocksMax)
-    const [first] = places
-    const last = places.at(-1)
-    if (first === undefined || last === undefined || places.length < scatteredMin) return false
-    // Then a page of events lies in few blocks.
-    if (last.sequence - first.sequence > places.length * (rowEvents / scatteredMin)) return false
-    if (places.some(({ partition }) => partition !== first.partition)) return false
-    const taken = places.filter(({ sequence }) => sequence < first.sequence + rowEvents)
+    const blockRows = readBlockRows.all(known.number, known.end, blocksMax)
+    const [first] = blockRows
+    const last = blockRows.at(-1)
+    if (first === undefined || last === undefined || blockRows.length < scatteredMin) return false
+    // The events are dense enough that a page spans few blocks.
+    if (last.sequence - first.sequence > blockRows.length * (rowEvents / scatteredMin)) return false
+    if (blockRows.some(({ partition }) => partition !== first.partition)) return false
+    const taken = blockRows.filter(({ sequence }) => sequence < first.sequence + rowEvents)
     const events = readAggregate(aggregate, {
       partition: first.partition,
       fromSequence: known.end + 1,
@@ -96,11 +106,11 @@ export function createStreamWriter(
       limit: Number.MAX_SAFE_INTEGER,
     })
     const end = events.at(-1)
-    // A gap would be there for ever.
+    // A gap in the copy would be permanent.
     if (end === undefined || end.sequence !== known.end + events.length) return false
     const items = events.map(({ aggregateType: _, aggregateId: __, ...item }) => item)
     const text = Buffer.from(JSON.stringify(items))
     insert.run(known.number, known.end + 1, end.sequence, text.length, deflateSync(text))
-    return taken.length < places.length || places.length === blocksMax
+    return taken.length < blockRows.length || blockRows.length === blocksMax
   }
 }

@@ -1,10 +1,12 @@
-// The tables of blocks: old history, which left the rows of `log`. They are made at the first start, without a new format: releases
-// that do not know them pass over them, as long as they are empty.
+// The tables for blocks, which hold old history that has left `log`. They are created at the first start without a
+// format change, because older releases can ignore them while they are empty.
 //
-// Invariant, true at every commit: of each partition, `blocks` hold the beginning, `log` what follows, `tail` the rest. What is in blocks is
-// committed. The other tables are indexes of the blocks' texts. An aggregate has one row in `block_places` for each block that has events
-// of it, with the first sequence there. What `block_streams` has is a copy, see `block-streams.ts`. `block_rewrites` names the blocks that have
-// or had removed events, see `block-rewriter.ts`.
+// Invariant at every commit: `blocks` holds the start of each partition, `log` the following entries and `tail` the
+// rest. Entries in blocks are committed.
+//
+// The other tables index the blocks. `block_places` has one row per aggregate and block, with the aggregate's first
+// sequence in that block. `block_streams` holds copies (see `block-streams.ts`). `block_rewrites` lists the blocks that
+// have or had removed events (see `block-rewriter.ts`).
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import { eventsAt } from '../block.ts'
@@ -13,23 +15,23 @@ import { removalsTable } from './removals.ts'
 import { eventsInRows } from './sqlite-schema.ts'
 
 /**
- * The view of the newest events, which every program can read, is there from the start. The one of all events unpacks blocks with a function
- * that is part of `sqlite3`, and not of the libraries of other programs; SQLite asks for it as soon as the view names it. So that view
- * changes with the first block.
+ * The view of recent events always exists and works in any program. The view of all events needs a decompression
+ * function that only the `sqlite3` shell has, and SQLite requires it as soon as a view mentions it. That view is
+ * therefore replaced only when the first block is written.
  */
 const newestEvents = `create view if not exists recent_events as ${eventsInRows};`
 
 const isLeft = (type: string, id: string, sequence: string): string =>
   `not exists (select 1 from removals where removals.aggregate_type = ${type} and removals.aggregate_id = ${id} and through_sequence >= ${sequence})`
 
-/** With the first removal: until then nobody looks there for each row. */
+/** Replaces the view at the first removal. Until then, reads avoid a lookup per row. */
 const newestEventsLeft = `
 drop view recent_events;
 create view recent_events as select * from (${eventsInRows}) as rows
 where ${isLeft('rows.aggregate_type', 'rows.aggregate_id', 'rows.sequence')};
 `
 
-// With a limit, SQLite unpacks each block once, and not for each of its events.
+// The `limit` makes SQLite decompress each block once instead of once per event.
 export const allEvents = `
 select
   json_extract(line.value, '$[0]') as aggregate_type, json_extract(line.value, '$[1]') as aggregate_id,
@@ -51,7 +53,7 @@ union all
 select * from recent_events
 `
 
-/** The first level of a cluster at which no older release can open this database again. */
+/** From this cluster level on, no release without block support can open the database. */
 export const blocksLevel = 4
 
 export const blockTables = `
@@ -119,7 +121,7 @@ ${removalsTable}
 ${newestEvents}
 `
 
-/** To be called in a transaction that puts something into blocks. */
+/** Must be called in a transaction that writes a block. */
 export function showBlocks(database: Database): void {
   const shown = database
     .prepare("select 1 from sqlite_schema where name = 'events' and sql like '%blocks%'")
@@ -127,7 +129,7 @@ export function showBlocks(database: Database): void {
   if (shown === undefined) database.exec(`drop view events; create view events as ${allEvents};`)
 }
 
-/** To be called in a transaction that removes events. */
+/** Must be called in a transaction that removes events. */
 export function showRemovals(database: Database): void {
   const sqlOf = database.prepare<[string], string>('select sql from sqlite_schema where name = ?').pluck()
   if (!String(sqlOf.get('recent_events')).includes('removals')) database.exec(newestEventsLeft)
@@ -136,19 +138,19 @@ export function showRemovals(database: Database): void {
     database.exec('drop view events; create view events as select * from recent_events;')
 }
 
-/** False in a database that no node of this release has written. */
+/** Returns false for a database that only older releases have written. */
 export const hasBlockTables = (database: Database): boolean =>
   database.prepare("select 1 from sqlite_schema where name = 'block_streams'").get() !== undefined
 
-/** Of the hash that finds a command. Two commands may have the same: the text of the block says which one it is. */
+/** The bits of the hash that indexes commands. Collisions are resolved by reading the block. */
 export const commandBitsDefault = 48
 
 export function commandHash(aggregate: AggregateKey, commandId: string, bits: number): number {
   return hashOfMemory(memoryOf(aggregate, commandId), bits)
 }
 
-/** The same of a removed entry, by what it remembers. */
-export function hashOfMemory(memory: Uint8Array, bits: number): number {
-  const digest = Buffer.from(memory.buffer, memory.byteOffset, memory.length)
+/** Returns the index hash for a command digest, such as that of a removed entry. */
+export function hashOfMemory(stored: Uint8Array, bits: number): number {
+  const digest = Buffer.from(stored.buffer, stored.byteOffset, stored.length)
   return Math.floor(digest.readUIntBE(0, commandBitsDefault / 8) / 2 ** (commandBitsDefault - bits))
 }

@@ -1,4 +1,5 @@
-// Moves entries between the rows of `log` and blocks. Everything here is called inside the transaction of the one connection that writes.
+// Moves entries between the rows of `log` and blocks. Every method must be called in a transaction of the writer
+// connection.
 import type { Database, Statement } from 'better-sqlite3'
 import { invariant } from '../../core/assert.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -14,28 +15,28 @@ import type { Removals } from './removals.ts'
 import { rowId, rowsBetween } from './row-id.ts'
 import { rowColumnNames } from './sqlite-schema.ts'
 
-/** A block that was compared with the rows it is to replace. */
+/** A block that was verified against the rows that it will replace. */
 export interface CheckedBlock {
   readonly partition: number
   readonly block: Block
-  /** What it holds, read back. */
+  /** The entries decoded from the block. */
   readonly entries: readonly Entry[]
   readonly events: readonly StoredEvent[]
 }
 
 export interface BlockWriter {
-  /** Its entries are no rows. Throws an InvariantError unless it follows the last block. */
+  /** Adds a block whose entries have no rows. Throws an InvariantError unless it follows the last block. */
   addBlock(checked: CheckedBlock): void
-  /** The block takes the place of its rows. Throws an InvariantError when there were others. */
+  /** Replaces rows with their block. Throws an InvariantError if the rows do not match. */
   replaceRows(checked: CheckedBlock): void
   /**
-   * The other way round, for the blocks that hold `from` or what follows it: what is committed is given up only there. Returns how many events
-   * had rows before, and have none now, because they were removed meanwhile.
+   * Converts the blocks that hold `from` or later entries back to rows, because only rows can be truncated. Returns the
+   * number of events that once had rows but were removed since.
    */
   restoreRows(partition: number, from: number): number
-  /** The same block, from which removed events were taken out. `before`: what it had. */
+  /** Replaces a block with its version without removed events. `before` holds its previous events. */
   rewrite(number: number, rewritten: CheckedBlock, before: readonly StoredEvent[]): void
-  /** Events of the partition that are in blocks. */
+  /** Counts the partition's events in blocks. */
   events(partition: number): number
 }
 
@@ -69,7 +70,7 @@ export function createBlockWriter(
        lines_bytes as linesBytes, text from blocks
      where partition = ? order by last_idx desc limit 1`,
   )
-  /** Without its text, nobody knows the hash of an entry within it. */
+  /** The hash of an entry inside a damaged block is unknown, so it is cleared. */
   const shortenBlock = database.prepare<[number, number]>(
     "update blocks set last_idx = ?, hash = x'' where number = ?",
   )
@@ -90,7 +91,7 @@ export function createBlockWriter(
   const updateText = database.prepare<[number, number, Uint8Array, number]>(
     'update blocks set text_bytes = ?, lines_bytes = ?, text = ? where number = ?',
   )
-  /** Some of its events are removed already: they came from a replica that still had them. */
+  /** Marks a block that contains removed events, because it came from a replica that still had them. */
   const noteRewrite = database.prepare<[number]>(
     'insert into block_rewrites (block, rewrites, is_due) values (?, 0, 1)',
   )
@@ -98,10 +99,10 @@ export function createBlockWriter(
   const noteRewritten = database.prepare<[number]>(
     'update block_rewrites set rewrites = rewrites + 1, is_due = 0 where block = ?',
   )
-  const hasPlaceBefore = one<[number, number]>(
+  const hasEarlierBlock = one<[number, number]>(
     'select 1 from block_places where aggregate = ? and sequence < ? limit 1',
   )
-  /** Returns the number that the aggregate has. */
+  /** Returns the aggregate's number. */
   const writeAggregate = one<[string, string, number, number]>(
     `insert into block_aggregates (aggregate_type, aggregate_id, number, last_sequence) values (?, ?, ?, ?)
      on conflict do update set last_sequence = excluded.last_sequence returning number`,
@@ -109,13 +110,13 @@ export function createBlockWriter(
   const removeAggregate = database.prepare<[string, string]>(
     'delete from block_aggregates where aggregate_type = ? and aggregate_id = ?',
   )
-  const insertPlace = database.prepare<[number, number, number]>(
+  const insertLocation = database.prepare<[number, number, number]>(
     'insert into block_places (aggregate, sequence, block) values (?, ?, ?)',
   )
-  const removePlace = database.prepare<[number, number]>(
+  const removeLocation = database.prepare<[number, number]>(
     'delete from block_places where aggregate = ? and sequence = ?',
   )
-  // Two commands of one block may have the same hash: one row leads to both.
+  // Two commands in one block may share a hash. One row then serves both.
   const insertCommand = database.prepare<[number, number]>(
     'insert or ignore into block_commands (hash, block) values (?, ?)',
   )
@@ -139,7 +140,7 @@ export function createBlockWriter(
      select ${rowId('partition', 'idx', 'offset')}, *
      from (select ${rowColumnNames.replaceAll(/\w+/g, '? as $&')})`,
   )
-  /** Numbers of aggregates are given in order. */
+  /** Aggregate numbers are assigned sequentially. */
   let lastAggregate = one<[]>('select max(aggregate) from block_places').get() ?? 0
 
   function one<Parameters extends unknown[]>(sql: string): Statement<Parameters, number> {
@@ -151,7 +152,7 @@ export function createBlockWriter(
       const { type, id } = aggregate
       const aggregateNumber = writeAggregate.get(type, id, lastAggregate + 1, last) ?? 0
       lastAggregate = Math.max(lastAggregate, aggregateNumber)
-      insertPlace.run(aggregateNumber, first, number)
+      insertLocation.run(aggregateNumber, first, number)
     }
     for (const hash of commandsIn(events, entries)) insertCommand.run(hash, number)
   }
@@ -164,10 +165,10 @@ export function createBlockWriter(
       const { type, id } = aggregate
       const known = readNumber.get(type, id)
       invariant(known !== undefined, () => `blocks: ${type}/${id} has no number`)
-      removePlace.run(known, first)
+      removeLocation.run(known, first)
       removeStreams.run(known, first)
-      // Sequences have no gaps: what was there before ends right before the first one here.
-      if (hasPlaceBefore.get(known, first) === undefined) removeAggregate.run(type, id)
+      // Sequences have no gaps, so the earlier blocks end right before `first`.
+      if (hasEarlierBlock.get(known, first) === undefined) removeAggregate.run(type, id)
       else writeAggregate.get(type, id, known, first - 1)
     }
     for (const hash of commandsIn(events, entries)) removeCommand.run(hash, number)
@@ -189,8 +190,8 @@ export function createBlockWriter(
     const { index, term, kind, hash, payload } = entry
     if (kind !== 'command') {
       const none = Array.from({ length: 7 }, () => null)
-      const memory = kind === 'removed' ? memoryIn(payload) : null
-      insertRow.run(partition, index, 0, term, kind, ...none, memory, null, hash, payload)
+      const digest = kind === 'removed' ? memoryIn(payload) : null
+      insertRow.run(partition, index, 0, term, kind, ...none, digest, null, hash, payload)
       return
     }
     const record = decodeRecord(payload)
@@ -203,7 +204,7 @@ export function createBlockWriter(
     }
   }
 
-  /** How many of its events are gone; null for a block that is damaged: nothing was done. */
+  /** Returns how many of the block's events were removed, or null if it is damaged and nothing was done. */
   function restore(partition: number, row: BlockRow): number | null {
     const { number, firstIndex, lastIndex } = row
     let entries: readonly Entry[]
@@ -222,7 +223,7 @@ export function createBlockWriter(
     return had - events.length
   }
 
-  /** `rowsBefore`: events that had rows. */
+  /** `rowsBefore` is the number of events that had rows. */
   function addBlock(checked: CheckedBlock, rowsBefore = checked.events.length): void {
     const { partition, block, entries, events } = checked
     const { firstIndex, lastIndex, terms, textBytes, linesBytes, text } = block
@@ -264,7 +265,7 @@ export function createBlockWriter(
       } = checked
       const range = [partition, firstIndex - 1, partition, lastIndex] as const
       const others = entries.filter(({ kind }) => kind !== 'command')
-      // Of an entry that is removed, the log may have any number of events.
+      // A removed entry may still have any number of event rows in the log.
       const before = entries.some(({ kind }) => kind === 'removed') ? countRows.get(...range) : undefined
       const isWhole = before === undefined || before.entries === entries.length
       addBlock(checked, before?.events)
@@ -286,9 +287,9 @@ export function createBlockWriter(
         if (first === stream.first) continue
         const known = readNumber.get(type, id)
         invariant(known !== undefined, () => `blocks: ${type}/${id} has no number`)
-        removePlace.run(known, stream.first)
-        if (first !== undefined) insertPlace.run(known, first, number)
-        else if (hasPlaceBefore.get(known, Number.MAX_SAFE_INTEGER) === undefined)
+        removeLocation.run(known, stream.first)
+        if (first !== undefined) insertLocation.run(known, first, number)
+        else if (hasEarlierBlock.get(known, Number.MAX_SAFE_INTEGER) === undefined)
           removeAggregate.run(type, id)
       }
       const { textBytes, linesBytes, text } = block
@@ -302,7 +303,7 @@ export function createBlockWriter(
         const goneOfBlock = restore(partition, row)
         gone += goneOfBlock ?? 0
         if (goneOfBlock === null) {
-          // A log that goes must not keep the node from working. While something of the block is left, who reads that is refused, as before.
+          // Discarding a damaged log must not stop the node. Reads of what remains of the block still fail, as before.
           if (firstIndex < from) {
             removeConfigurations.run(partition, from)
             shortenBlock.run(from - 1, number)
@@ -320,7 +321,7 @@ export function createBlockWriter(
   }
 }
 
-/** Without its text, the indexes are looked through from end to end. */
+/** Deletes a damaged block from the indexes. Without its content, they must be scanned in full. */
 const forgetBlock = [
   `delete from snapshots where (aggregate_type, aggregate_id) in (
      select aggregate_type, aggregate_id from block_places join block_aggregates on number = aggregate where block = :number)`,
@@ -343,7 +344,7 @@ interface Stream {
 
 const keyOf = ({ aggregate: { type, id } }: Stream): string => `${type}\u0000${id}`
 
-/** What each aggregate did in one block. */
+/** Returns each aggregate's range of sequences in one block. */
 export function streamsIn(events: readonly StoredEvent[]): Iterable<Stream> {
   const streams = new Map<string, Stream>()
   for (const { aggregateType: type, aggregateId: id, sequence } of events) {

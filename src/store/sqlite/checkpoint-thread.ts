@@ -8,12 +8,12 @@ import { createWal, type Wal } from './wal.ts'
 export interface CheckpointInit {
   readonly path: string
   readonly port: MessagePort
-  /** One number: 1 from when a checkpoint is asked for until it has ended. */
+  /** A flag that is 1 from the request of a checkpoint until its end. */
   readonly isUnderWay: Int32Array
 }
 
 export type ToCheckpoint = 'checkpoint' | 'close'
-/** What a checkpoint failed with. Those that succeed say nothing. */
+/** The error of a failed checkpoint. A successful one sends no message. */
 export type FromCheckpoint = ErrorMessage
 
 const { path, port, isUnderWay } = workerData as CheckpointInit
@@ -21,7 +21,7 @@ let connection: { readonly database: Database.Database; readonly wal: Wal } | un
 
 function open(): NonNullable<typeof connection> {
   const database = new Database(path, { fileMustExist: true })
-  // With less than this nothing would be synced before the WAL begins anew.
+  // With a lower setting, nothing would be synced before the WAL is reset.
   syncCommits(database)
   return { database, wal: createWal(database) }
 }
@@ -36,7 +36,7 @@ port.on('message', (message: ToCheckpoint) => {
     connection ??= open()
     connection.wal.checkpoint()
   } catch (error) {
-    // Locked by another program: the next one copies what this one did not.
+    // If another program holds a lock, the next checkpoint copies the remaining pages.
     if (!isLocked(error)) port.postMessage(toErrorMessage(toStoreError(error, path)) satisfies FromCheckpoint)
   }
   Atomics.store(isUnderWay, 0, 0)

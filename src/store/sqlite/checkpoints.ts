@@ -1,5 +1,5 @@
-// When the WAL is checkpointed, and by whom. A thread of its own copies nearly all of it while commits go on. The writer copies
-// the few pages that came meanwhile, between two commits: only when nothing is left can the WAL begin anew.
+// Schedules WAL checkpoints. A separate thread copies nearly all pages while commits continue. The writer copies the
+// last few between two commits, because the WAL can be reset only when none are left.
 import { once } from 'node:events'
 import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../core/entry-points.ts'
@@ -9,27 +9,35 @@ import { fromErrorMessage } from './sqlite-errors.ts'
 import type { Wal } from './wal.ts'
 
 /**
- * Pages of the WAL (64 MB) from which on it is checkpointed, some ten thousand commands. With less, more pages are written
- * more often; with more there would be more to read after a crash.
+ * The WAL size that triggers a checkpoint (64 MB, roughly ten thousand commands). A lower value rewrites pages more
+ * often, and a higher one slows crash recovery.
  */
 const pagesMin = 16_000
-/** With so many (128 MB) the writer waits for the thread: where the disk cannot keep up, commits have to. */
+/** At this size (128 MB) the writer waits for the thread, so that commits slow down if the disk cannot keep up. */
 const pagesMax = 32_000
-/** It grows no faster (4 GB per second), so its length is not asked for after each commit. */
+/** The WAL cannot grow faster than this (4 GB per second), so its size need not be checked after every commit. */
 const pagesPerMsMax = 1000
-/** So many the writer copies itself, in about the time of a commit. With 1000 it takes twice as long (measured). */
+/**
+ * The writer copies up to this many pages itself, in about the time of a commit. 1,000 pages were measured to take
+ * twice as long.
+ */
 const restMax = 300
-/** After so many passes of the thread it copies what is left in any case: another one would leave as much. */
+/**
+ * After this many passes of the thread, the writer copies the rest anyway, because another pass would leave as much.
+ */
 const passesMax = 3
-/** What a reader keeps from being copied is tried again when the WAL has grown by this: each time SQLite sorts all of its pages. */
+/**
+ * A checkpoint that a reader blocks is retried after the WAL has grown by this factor, because SQLite sorts all pages
+ * on each attempt.
+ */
 const retryGrowth = 1.05
-/** For a checkpoint at `pagesMax`. */
+/** The timeout for a checkpoint at `pagesMax`. */
 const waitTimeoutMs = 60_000
-/** From so many on (256 MB) people are told who reads. */
+/** From this size on (256 MB), the blocking reader is reported. */
 const pagesLong = 64_000
-const tellAgainGrowth = 1.1
-/** Readers come and go: one that is there after so many checkpoints stays. */
-const heldPassesMin = 3
+const reportAgainGrowth = 1.1
+/** A reader that blocks this many checkpoints in a row is considered long-running. */
+const blockedPassesMin = 3
 /** Commits are slower while an emptied WAL grows again, so it is emptied at most this often. */
 const purgeEveryMs = 10_000
 /** The node's own read transactions end within this time. */
@@ -37,28 +45,31 @@ const purgeWaitMs = 20
 /** Exponential backoff while another program keeps a read transaction open. */
 const purgeRetryMsMin = 250
 const purgeRetryMsMax = 60_000
-/** Of the WAL, with its header. */
+/** The size of a WAL frame: a page and its header. */
 const pageBytes = 4096 + 24
-/** The bytes of the file that stay when it begins anew. */
+/** The file size that is kept when the WAL is reset. */
 export const walBytesKept = pagesMax * pageBytes
 
 export interface Checkpoints {
-  /** To be called between two transactions. Throws what the last checkpoint failed with. */
+  /** Must be called between transactions. Throws the error of the last checkpoint, if it failed. */
   keepUp(): void
-  /** To be called now and then while there are no commits, until it returns true: the WAL is as short as it should be. */
+  /** Call this periodically while idle, until it returns true because the WAL is short enough. */
   shrink(): boolean
   /** The WAL holds old pages with removed events. Later calls of `keepUp` and `shrink` empty the file. */
   requestPurge(): void
-  /** Waits for the checkpoint under way. Rejects with what it failed with. */
+  /** Waits for the running checkpoint, and rejects if that failed. */
   close(): Promise<void>
 }
 
-/** The thread starts with the first checkpoint; `onCrash` hears when it ends by itself. `wal`: of the writer's connection. */
+/**
+ * The thread starts with the first checkpoint, and `onCrash` is called if it crashes. `wal` belongs to the writer's
+ * connection.
+ */
 export function createCheckpoints(components: {
   readonly path: string
   readonly wal: Wal
   readonly onCrash: (error: Error) => void
-  /** Somebody reads in one transaction while the WAL grows to so many bytes; null when that has ended. */
+  /** Reports the WAL's size while a long read transaction makes it grow, and null when that has ended. */
   readonly onLong: (bytes: number | null) => void
 }): Checkpoints {
   const { path, wal, onCrash, onLong } = components
@@ -66,40 +77,40 @@ export function createCheckpoints(components: {
   const { port1: port, port2 } = new MessageChannel()
   let worker: Worker | undefined
   let isAwaited = false
-  /** The length of the WAL when the thread was asked; 0 when it has begun anew since. */
-  let askedAt = 0
+  /** The WAL's length when the checkpoint was requested, or 0 if the WAL was reset since. */
+  let pagesAtRequest = 0
   let passes = 0
   /**
-   * Checkpoints in a row that could not copy what was there when they were asked for: a reader needs the database file as it is.
-   * Commits do not wait for readers, nor for the copying of all that has gathered when they leave.
+   * The number of consecutive checkpoints that a reader kept from copying all requested pages. Commits wait neither for
+   * readers nor for the backlog that they leave.
    */
-  let heldPasses = 0
-  let toldPages = 0
-  /** The WAL cannot be long before. */
-  let lookAtMs = 0
+  let blockedPasses = 0
+  let reportedPages = 0
+  /** The earliest time at which the WAL could need a checkpoint. */
+  let nextCheckAtMs = 0
   let isPurgeDue = false
   let purgeAtMs = 0
   let purgePasses = 0
   let purgeRetryMs = purgeRetryMsMin
 
-  const tell = (message: ToCheckpoint): void => port.postMessage(message)
+  const send = (message: ToCheckpoint): void => port.postMessage(message)
 
   function start(): Worker {
     const workerData: CheckpointInit = { path, port: port2, isUnderWay }
     const thread = entryPointUrl('store/sqlite/checkpoint-thread')
     const started = new Worker(thread, { workerData, transferList: [port2], name: 'glyn-checkpoint' })
     started.on('error', onCrash)
-    // It ends with the writer's thread, also where that has failed.
+    // The thread must exit with the writer thread, even if that has failed.
     started.unref()
     return started
   }
 
-  function ask(pages: number): void {
+  function requestCheckpoint(pages: number): void {
     worker ??= start()
-    askedAt = pages
+    pagesAtRequest = pages
     isAwaited = true
     Atomics.store(isUnderWay, 0, 1)
-    tell('checkpoint')
+    send('checkpoint')
   }
 
   function throwFailure(): void {
@@ -113,26 +124,26 @@ export function createCheckpoints(components: {
     throw new GlynError('EVENT_STORE_ERROR', `store ${path}: ${why}`)
   }
 
-  const isHeld = (): boolean => heldPasses >= heldPassesMin
+  const isBlocked = (): boolean => blockedPasses >= blockedPassesMin
 
-  function tellLength(pages: number): void {
-    if (pages < pagesLong || !isHeld()) {
-      if (toldPages > 0) onLong(null)
-      toldPages = 0
-    } else if (pages >= toldPages * tellAgainGrowth) {
-      toldPages = pages
+  function reportLength(pages: number): void {
+    if (pages < pagesLong || !isBlocked()) {
+      if (reportedPages > 0) onLong(null)
+      reportedPages = 0
+    } else if (pages >= reportedPages * reportAgainGrowth) {
+      reportedPages = pages
       onLong(pages * pageBytes)
     }
   }
 
-  /** False while the thread is at it. Throws what the checkpoint failed with. */
+  /** Returns false while the thread is working. Throws if the checkpoint failed. */
   function hasEnded(): boolean {
     if (!isAwaited) return true
     if (Atomics.load(isUnderWay, 0) === 1) return false
     isAwaited = false
     throwFailure()
     const { pages, left } = wal.state()
-    heldPasses = pages - left < askedAt ? heldPasses + 1 : 0
+    blockedPasses = pages - left < pagesAtRequest ? blockedPasses + 1 : 0
     return true
   }
 
@@ -142,7 +153,7 @@ export function createCheckpoints(components: {
     const { pages, left } = wal.state()
     if (left > restMax && purgePasses < passesMax) {
       purgePasses += 1
-      ask(pages)
+      requestCheckpoint(pages)
       return
     }
     purgePasses = 0
@@ -160,29 +171,29 @@ export function createCheckpoints(components: {
       purge()
       if (isAwaited) {
         if (Atomics.load(isUnderWay, 0) === 1) {
-          if (isHeld() || wal.state().pages < pagesMax) return
+          if (isBlocked() || wal.state().pages < pagesMax) return
           waitForEnd()
         }
         hasEnded()
         passes += 1
         const { pages, left } = wal.state()
-        tellLength(pages)
-        const isFull = pages >= pagesMax && !isHeld()
+        reportLength(pages)
+        const isFull = pages >= pagesMax && !isBlocked()
         if (left > restMax && passes < passesMax && !isFull) return
-        // After a long reader there may be gigabytes: they are for the thread.
+        // A long reader may leave gigabytes, which the thread must copy.
         if (left <= pagesMin) wal.checkpoint()
         passes = 0
         return
       }
       const now = performance.now()
-      if (now < lookAtMs) return
+      if (now < nextCheckAtMs) return
       const { pages } = wal.state()
       if (pages < pagesMin) {
-        lookAtMs = now + (pagesMin - pages) / pagesPerMsMax
-        askedAt = 0
-        heldPasses = 0
-        tellLength(pages)
-      } else if (askedAt === 0 || pages > askedAt * retryGrowth) ask(pages)
+        nextCheckAtMs = now + (pagesMin - pages) / pagesPerMsMax
+        pagesAtRequest = 0
+        blockedPasses = 0
+        reportLength(pages)
+      } else if (pagesAtRequest === 0 || pages > pagesAtRequest * retryGrowth) requestCheckpoint(pages)
     },
     shrink() {
       if (!hasEnded()) return false
@@ -190,11 +201,11 @@ export function createCheckpoints(components: {
       if (isAwaited) return false
       const { pages, left } = wal.state()
       if (pages < pagesLong) {
-        tellLength(pages)
+        reportLength(pages)
         return !isPurgeDue
       }
       if (left > restMax) {
-        ask(pages)
+        requestCheckpoint(pages)
         return false
       }
       wal.checkpoint()
@@ -205,7 +216,7 @@ export function createCheckpoints(components: {
       if (worker === undefined) return
       const ended = once(worker, 'exit')
       worker.ref()
-      tell('close')
+      send('close')
       await ended
       throwFailure()
     },

@@ -1,4 +1,4 @@
-// The tables of glyn.db that hold nothing of their own: caches, work lists and counts. A damaged one is replaced and filled again.
+// The derived tables of glyn.db: caches, work lists and counts. A damaged one is replaced and rebuilt.
 import type { Database } from 'better-sqlite3'
 import { recountEventKinds } from './recount-event-kinds.ts'
 import { isCorrupt } from './sqlite-errors.ts'
@@ -31,7 +31,7 @@ export function findDamagedTables(
   })
 }
 
-/** To be called in a transaction. The caches start empty, and fill as they are used. */
+/** Must be called in a transaction. The caches start empty and fill as they are used. */
 export function rebuildTables(database: Database, tables: readonly DerivedTable[]): void {
   for (const table of tables) {
     replaceWithEmpty(database, table)

@@ -1,4 +1,4 @@
-// What kinds of events the log holds, counted while rows are folded into it: at a start nobody scans the history to know.
+// Counts the kinds of events as rows are folded into the log, so that a start needs no scan of the history.
 import type { Database } from 'better-sqlite3'
 import type { StoredEvent } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
@@ -9,8 +9,9 @@ import { rowIndexMax, rowsBetween } from './row-id.ts'
 import { unlessCorrupt } from './sqlite-errors.ts'
 
 /**
- * Of each partition, as the log holds it; the tail is counted when it is read. Removed events count until they leave the blocks. Invariant: no entry of the
- * kind in its partition is before `first_idx`. A truncation takes the end of a partition away, so it changes only when nothing is left.
+ * The counts per partition, for the log. The tail is counted on reading. Removed events count until they leave the
+ * blocks. Invariant: no entry of a kind precedes its `first_idx`. Truncation removes only a partition's end, so
+ * `first_idx` changes only when no such event is left.
  */
 export const eventKindsTable = `
 create table event_kinds (
@@ -30,8 +31,8 @@ from log where kind = 'command' group by partition, aggregate_type, event_type, 
 `
 
 /**
- * Stands for events of unknown kinds: those of offloaded or damaged blocks at the time of a recount. Filtered reads skip no block of
- * such a partition. The event type makes whoever looks for removals assume that there are some.
+ * Represents events of unknown kinds, which were in offloaded or damaged blocks during a recount. Filtered reads skip
+ * no block of such a partition. The event type makes scans for removals assume that there are some.
  */
 export const uncountedKind = {
   aggregateType: 'glyn.uncounted',
@@ -42,27 +43,30 @@ export const uncountedKind = {
 export interface KindsOfLog {
   /** Records that some blocks of the partition are not counted. */
   markUncounted(partition: number): void
-  /** Inside the transaction that has written these entries to the log. */
+  /** Counts these entries, in the transaction that wrote them to the log. */
   folded(partition: number, range: { readonly after: number; readonly through: number }): void
-  /** Inside the transaction that has brought them into blocks, where they were not in the log before. In their order. */
+  /** Counts events, in log order, in the transaction that wrote them directly to blocks. */
   added(partition: number, events: readonly StoredEvent[]): void
-  /** Inside the transaction that replaces rows with a block of another replica, before it does: others of their events may be removed there. */
+  /**
+   * Call this in the transaction that replaces rows with another replica's block, before the replacement. That replica
+   * may have removed different events.
+   */
   replacing(
     partition: number,
     range: { readonly after: number; readonly through: number },
     events: readonly StoredEvent[],
   ): void
-  /** Some of these events, in their order, are removed from rows now, or from blocks. */
+  /** Subtracts those of the events, given in log order, that are now removed from rows or blocks. */
   removed(partition: number, events: readonly StoredEvent[], isRemoved: (event: StoredEvent) => boolean): void
-  /** Inside the transaction that removes the entries from `from` on from the log, before it does. */
+  /** Call this in the transaction that truncates the log at `from`, before the truncation. */
   truncating(partition: number, from: number): void
 }
 
-/** Of the rows of `log` or `tail`: as `beginnings`. An entry has its rows one after the other. */
+/** The SQL equivalent of `beginnings` for `log` or `tail`. It relies on an entry's rows having consecutive ids. */
 const countAggregates = (table: string): string =>
   `sum(sequence = 1 or (offset = 1 and
      (select before.event_type from ${table} as before where before.id = ${table}.id - 1) = '${removedEventType}'))`
-/** Of rows that are joined with `removals`. */
+/** A condition for rows that are joined with `removals`. */
 const isLeft = 'sequence > coalesce(through_sequence, 0)'
 
 export function createKindsOfLog(database: Database): KindsOfLog {
@@ -92,10 +96,10 @@ export function createKindsOfLog(database: Database): KindsOfLog {
      where partition = ? and aggregate_type = ? and event_type = ? and event_version = ?`,
   )
   const forget = database.prepare<[number]>('delete from event_kinds where partition = ? and events = 0')
-  /** Also what was counted of entries that are damaged now. */
+  /** Also drops the counts of entries that are now damaged. */
   const forgetAll = database.prepare<[number]>('delete from event_kinds where partition = ?')
 
-  /** By kind. */
+  /** Groups and counts events by kind. */
   function count(events: readonly StoredEvent[], isCounted = (_: StoredEvent): boolean => true) {
     const first = new Set(beginnings(events))
     const kinds = Map.groupBy(events.filter(isCounted), ({ aggregateType, type, version }) =>
@@ -141,8 +145,8 @@ export function createKindsOfLog(database: Database): KindsOfLog {
 }
 
 /**
- * Log and tail together, over all partitions; by aggregate type, event type and version. While the table is damaged, this
- * returns the last result and {@link uncountedKind}.
+ * Returns a function that lists the kinds in log and tail across all partitions, ordered by aggregate type, event type
+ * and version. While the table is damaged, it returns the last result and {@link uncountedKind}.
  */
 export function prepareEventKinds(database: Database, onDamage?: () => void): () => readonly EventKind[] {
   const unfolded = hasRemovals(database)
@@ -151,7 +155,7 @@ export function prepareEventKinds(database: Database, onDamage?: () => void): ()
         join: 'left join removals using (aggregate_type, aggregate_id)',
       }
     : { aggregates: 'sum(sequence = 1)', isLeft: 'true', join: '' }
-  // The bare columns are those of the row with the lowest partition: SQLite takes them from the row of min().
+  // SQLite takes the bare columns from the row that supplies min(), which is in the lowest partition.
   const read = database.prepare<[], KindRow>(
     `with unfolded as (
        select tail.partition as partition, aggregate_type, event_type, event_version, count(*) as events,

@@ -1,4 +1,4 @@
-// Marks the events of aggregates as removed, for the one connection that writes. What they leave in other tables goes with the mark.
+// Marks events as removed, on the writer connection, and deletes their derived data in the same transaction.
 import type { Database, Statement } from 'better-sqlite3'
 import type { Removal } from '../store.ts'
 import { showRemovals } from './block-tables.ts'
@@ -8,7 +8,7 @@ import { plannedOnce } from './sqlite-connection.ts'
 import { type EventRow, eventColumns, toEvents } from './sqlite-log-reader.ts'
 import { type LockWaiting, prepareTransaction } from './write-transaction.ts'
 
-/** One transaction for each aggregate. */
+/** Each aggregate gets its own transaction. */
 export function createEventRemover(components: {
   readonly database: Database
   readonly removals: Removals
@@ -36,7 +36,7 @@ export function createEventRemover(components: {
     `delete from block_streams where aggregate =
        (select number from block_aggregates where aggregate_type = ? and aggregate_id = ?)`,
   )
-  /** They come back without these events. */
+  /** Evicted blocks are fetched again without these events. */
   const removeFetched = database.prepare<[string, string, number]>(
     `delete from fetched_blocks where block in
        (select block from block_places join block_aggregates on block_aggregates.number = aggregate
@@ -58,7 +58,7 @@ export function createEventRemover(components: {
       if (through <= before) return
       showRemovals(database)
       const { type, id } = aggregate
-      // Those in blocks count until they leave them: nobody waits here until all of them are read.
+      // Events in blocks are counted until the blocks are rewritten, because reading them all here would be slow.
       kinds.removed(
         partition,
         toEvents(partition, readRows.all(type, id, before, through, partition)),

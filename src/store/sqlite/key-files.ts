@@ -1,5 +1,5 @@
-// Where the keys of a node rest: `keys.db` says which key is whose and where it lies, `keys.bin` holds the bytes. A key that
-// is destroyed is overwritten in its place: no journal, no WAL and no page of a B-tree ever had a copy of it.
+// The files of a node's keys. `keys.db` holds each key's owner and slot, and `keys.bin` holds the bytes. A destroyed
+// key is overwritten in place, and no journal, WAL or B-tree page ever has a copy of it.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 

@@ -1,18 +1,18 @@
-// The last sequence of each aggregate that was written lately: the tail has no index that would refuse one twice.
+// Tracks the last sequence of recently written aggregates, because the tail has no unique index to refuse duplicates.
 import type { Database } from 'better-sqlite3'
 import { invariant } from '../../core/assert.ts'
 import type { CommandRecord } from '../../core/record.ts'
 import { plannedOnce } from './sqlite-connection.ts'
 
-/** Aggregates that are remembered; past it, those that are not in the tail are forgotten. */
+/** Above this many aggregates, those that are not in the tail are evicted. */
 const rememberedMax = 100_000
 
 export interface LastSequences {
-  /** Throws an InvariantError for a record whose sequences exist. */
-  take(record: CommandRecord, place: { readonly partition: number; readonly index: number }): void
-  /** After rows were removed from the tail. */
+  /** Throws an InvariantError if a record's sequences already exist. */
+  take(record: CommandRecord, position: { readonly partition: number; readonly index: number }): void
+  /** Call this after rows were removed from the tail. */
   reload(): void
-  /** When few rows are in the tail. */
+  /** Call this when the tail is short. */
   maybeForget(): void
 }
 

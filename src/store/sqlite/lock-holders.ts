@@ -1,11 +1,11 @@
-// Who else uses a database of ours: a database browser with an edit that is not written yet, a BI tool in one long transaction.
-// SQLite's locks tell, where the system shows them.
+// Identifies other processes that use the database, such as a browser with an uncommitted edit or a BI tool in a long
+// transaction. It reads SQLite's locks, if the OS exposes them.
 import { readFileSync, statSync } from 'node:fs'
 import { basename } from 'node:path'
 
 /**
- * The other processes that hold a lock on this database, as `sqlite3 (process 4711)`: that for writing, or one that keeps
- * pages in the write-ahead log. Empty where the system does not tell: Linux does, of processes in the same container.
+ * Returns the other processes, formatted as `sqlite3 (process 4711)`, that hold the write lock or a read lock that pins
+ * WAL pages. The result is empty if the OS does not expose locks. Linux does, for processes in the same container.
  */
 export function lockHoldersOf(path: string, lock: 'write' | 'read'): readonly string[] {
   const wal = inodeOf(`${path}-shm`)
@@ -23,7 +23,7 @@ export function lockHoldersOf(path: string, lock: 'write' | 'read'): readonly st
   return [...pids].map(pid => `${nameOf(pid)} (process ${pid})`)
 }
 
-/** The processes that hold any lock on this file. Empty where the system does not tell. */
+/** Returns the processes that hold any lock on this file, if the OS exposes locks. */
 export function processesThatLock(path: string): ReadonlySet<number> {
   const file = inodeOf(path)
   return new Set(systemLocks().flatMap(({ inode, pid }) => (inode === file ? [pid] : [])))
@@ -44,7 +44,8 @@ function systemLocks(): readonly SystemLock[] {
     return []
   }
   return locks.split('\n').flatMap(line => {
-    // `3: POSIX  ADVISORY  WRITE 14350 fe:00:2147729 120 120`. The device is not always the one that stat() tells.
+    // A line looks like `3: POSIX ADVISORY WRITE 14350 fe:00:2147729 120 120`. The device may differ from the one that
+    // stat() reports.
     const found = /^\d+: \S+ +\S+ +(READ|WRITE) (\d+) [^:]+:[^:]+:(\d+) (\d+) (\d+|EOF)$/.exec(line)
     if (found === null) return []
     const [, kind, pid, inode = '', first, last] = found
@@ -59,17 +60,17 @@ function systemLocks(): readonly SystemLock[] {
   })
 }
 
-/** Bytes of the file `-shm` that connections lock in WAL mode, see sqlite.org/walformat.html. */
+/** The bytes of the `-shm` file that connections lock in WAL mode. See sqlite.org/walformat.html. */
 const walWriteLock = 120
 const walReadLocks = { from: 123, to: 127 }
-/** In the database file itself: whoever wants it for itself alone. */
+/** The byte of the database file that is locked for exclusive access. */
 const mainLock = 0x40000000
 
 function inodeOf(path: string): string | undefined {
   return statSync(path, { throwIfNoEntry: false })?.ino.toString()
 }
 
-/** Without its arguments: there may be secrets in them. */
+/** Omits the arguments, which may contain secrets. */
 function nameOf(pid: number): string {
   try {
     const [program = ''] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')

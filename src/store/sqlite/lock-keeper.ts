@@ -1,5 +1,6 @@
-// SQLite's locks belong to the process, and POSIX drops them as soon as any part of it closes the file: a query that looks into
-// glyn.db with another SQLite, a copy of the folder. So a small process of its own, where nobody closes anything, holds them, too.
+// SQLite's locks belong to the process, and POSIX releases them as soon as any code in it closes the file, such as a
+// query that opens glyn.db with another SQLite, or a copy of the directory. A small helper process that never closes
+// the files therefore holds the locks too.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -13,26 +14,26 @@ import type { StoreProblem } from '../store.ts'
 
 export interface LockKeeper {
   /**
-   * Resolves when the locks on this database, which is open here, are held twice; also when that cannot be had, which is a problem, but
-   * no reason not to start.
+   * Resolves when the helper also holds the locks of this open database. If that fails, it still resolves and reports a
+   * problem, so that the node can start.
    */
   keep(path: string): Promise<void>
   problems(): readonly StoreProblem[]
-  /** To be called when everything else here has closed the databases. */
+  /** Must be called after all other code in this process has closed the databases. */
   close(): Promise<void>
 }
 
-/** A database that it is to hold. */
+/** The path of a database to lock. */
 export type ToKeeper = string
 
 export type FromKeeper =
   | { readonly type: 'held'; readonly path: string }
-  /** The node has lost its own locks on it. */
+  /** The node has lost its own locks on the database. */
   | { readonly type: 'dropped'; readonly path: string }
   /** The last message. */
   | { readonly type: 'failed'; readonly why: string }
 
-/** For the process to start and to open a database, on a machine that is very busy. */
+/** Allows the helper to start and open a database on a very busy machine. */
 const answerMsMax = 20_000
 const restartMsMin = 100
 const restartMsMax = 60_000
@@ -40,8 +41,8 @@ const restartMsMax = 60_000
 const script = fileURLToPath(entryPointUrl('store/sqlite/lock-keeper-process'))
 
 /**
- * Starts the process. `directory` is for messages. `onAlone`: it has ended by itself, and until another one has started only
- * this process holds the locks, if it still does.
+ * Starts the helper. `directory` is used in messages. `onAlone` is called when the helper exits unexpectedly. Until it
+ * has restarted, only this process holds the locks, if it still does.
  */
 export function startLockKeeper(options: {
   readonly directory: string
@@ -49,7 +50,7 @@ export function startLockKeeper(options: {
   readonly onAlone: () => void
 }): LockKeeper {
   const { directory, log, onAlone } = options
-  /** What is to be held; resolved when it is, or when it has to do without. */
+  /** The databases to lock. Each promise resolves when the lock is held or the attempt has failed. */
   const wanted = new Map<string, PromiseWithResolvers<void>>()
   const held = new Set<string>()
   const dropped = new Set<string>()
@@ -60,16 +61,16 @@ export function startLockKeeper(options: {
   let isClosed = false
 
   function start(): void {
-    // What the process preloads, and what it was started with, is not for this one.
+    // The helper must not inherit the node's preloads and options.
     const { NODE_OPTIONS: _, ...env } = process.env
-    let said: string | undefined
+    let reportedFailure: string | undefined
     let started: ChildProcess
     try {
       started = spawn(process.execPath, [script, directory], {
-        // A folder that nobody wants to remove or unmount.
+        // This directory is never removed or unmounted.
         cwd: '/',
         env,
-        // Ctrl-C and Ctrl-Z of a terminal are for the node.
+        // Ctrl-C and Ctrl-Z in a terminal must reach only the node.
         detached: true,
         stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       })
@@ -81,21 +82,23 @@ export function startLockKeeper(options: {
     started.unref()
     started.channel?.unref()
     started.on('message', (message: FromKeeper) => {
-      if (message.type === 'failed') said = message.why
-      else heard(message)
+      if (message.type === 'failed') reportedFailure = message.why
+      else onMessage(message)
     })
-    const over = (why: string): void => {
+    const onExit = (why: string): void => {
       if (child === started) ended(why)
     }
-    started.on('error', error => over(error.message))
-    started.on('exit', (code, signal) => over(said ?? `it ended with ${signal ?? `code ${code}`}`))
-    for (const path of wanted.keys()) ask(path)
+    started.on('error', error => onExit(error.message))
+    started.on('exit', (code, signal) =>
+      onExit(reportedFailure ?? `it ended with ${signal ?? `code ${code}`}`),
+    )
+    for (const path of wanted.keys()) requestLock(path)
   }
 
-  /** What this one does not hear any more is told to the next. */
-  const ask = (path: ToKeeper): void => void child?.send(path, () => {})
+  /** Send errors are ignored, because the next helper receives all paths again. */
+  const requestLock = (path: ToKeeper): void => void child?.send(path, () => {})
 
-  function heard({ type, path }: Exclude<FromKeeper, { type: 'failed' }>): void {
+  function onMessage({ type, path }: Exclude<FromKeeper, { type: 'failed' }>): void {
     if (type === 'dropped') {
       dropped.add(path)
       log.warn({ path }, droppedText([path]))
@@ -114,7 +117,7 @@ export function startLockKeeper(options: {
     held.clear()
     for (const { resolve } of wanted.values()) resolve()
     if (isClosed) return
-    // Where none can be started at all, once is enough.
+    // Log a recurring failure only once.
     if (why !== whyAlone) log.warn({ directory }, aloneText(directory, why))
     whyAlone = why
     restart = setTimeout(start, restartMs).unref()
@@ -125,14 +128,14 @@ export function startLockKeeper(options: {
   if (process.platform === 'win32') return noLockKeeper
   start()
   return {
-    async keep(given) {
-      // The process is in another folder.
-      const path = resolve(given)
+    async keep(inputPath) {
+      // The helper has a different working directory.
+      const path = resolve(inputPath)
       const answer = Promise.withResolvers<void>()
       wanted.set(path, answer)
       if (child === null) return
-      ask(path)
-      // One that does not answer is as good as none.
+      requestLock(path)
+      // An unresponsive helper is killed and restarted.
       const cancel = startTimer(answerMsMax, () => child?.kill('SIGKILL'))
       await answer.promise
       cancel()
@@ -144,7 +147,7 @@ export function startLockKeeper(options: {
     async close() {
       isClosed = true
       clearTimeout(restart)
-      // Whoever is the last to close a database moves its write-ahead log into it. The other process only reads, so it must go first.
+      // The last connection to close checkpoints the WAL. The helper is read-only, so it must exit first.
       const last = [...wanted.keys()].filter(path => existsSync(path)).map(openForClosing)
       if (child !== null) {
         const gone = once(child, 'exit')
@@ -163,7 +166,7 @@ function openForClosing(path: string): Database.Database {
   return database
 }
 
-/** On Windows each handle has its own locks; and tools that run no code of others keep theirs. */
+/** For Windows, where each handle has its own locks, and for tools that run no user code. */
 export const noLockKeeper: LockKeeper = {
   async keep() {},
   problems: () => [],

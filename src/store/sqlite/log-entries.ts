@@ -1,4 +1,4 @@
-// Entries of consensus, made of the rows that they are stored as.
+// Rebuilds Raft entries from their stored rows.
 import { GlynError } from '../../core/errors.ts'
 import type { Entry, EntryKind } from '../../raft/entry.ts'
 import { entryBytes } from '../../raft/entry-bytes.ts'
@@ -22,23 +22,26 @@ export interface EntryRow {
   readonly payload: Buffer | null
 }
 
-/** Throws STORE_CORRUPT for rows that are no entry. */
-export function* entriesOfRows(rows: Iterable<EntryRow>, place: Place): Generator<Entry, void, void> {
+/** Throws STORE_CORRUPT if the rows do not form valid entries. */
+export function* entriesOfRows(rows: Iterable<EntryRow>, source: LogSource): Generator<Entry, void, void> {
   let ofOne: EntryRow[] = []
   for (const row of rows) {
     if (row.offset === 0 && ofOne.length > 0) {
-      yield toEntry(ofOne, place)
+      yield toEntry(ofOne, source)
       ofOne = []
     }
     ofOne.push(row)
   }
-  if (ofOne.length > 0) yield toEntry(ofOne, place)
+  if (ofOne.length > 0) yield toEntry(ofOne, source)
 }
 
-/** The first of them that follow `from` without a gap, one at least, of so many bytes. Throws STORE_CORRUPT where one is missing. */
+/**
+ * Returns consecutive entries starting at `from`, at least one and up to `bytesMax`. Throws STORE_CORRUPT if one is
+ * missing.
+ */
 export function takeEntries(
   entries: Iterable<Entry>,
-  range: Place & { readonly from: number; readonly bytesMax: number },
+  range: LogSource & { readonly from: number; readonly bytesMax: number },
 ): Entry[] {
   const { location, partition, from, bytesMax } = range
   const taken: Entry[] = []
@@ -55,21 +58,21 @@ export function takeEntries(
   return taken
 }
 
-interface Place {
+interface LogSource {
   readonly location: string
   readonly partition: number
 }
 
-function toEntry(rows: readonly EntryRow[], place: Place): Entry {
+function toEntry(rows: readonly EntryRow[], source: LogSource): Entry {
   const [first] = rows
   if (first === undefined || first.hash === null || first.hash.length !== 32) {
-    throw corrupt(place.location, `partition ${place.partition}, index ${first?.idx}: it has no hash`)
+    throw corrupt(source.location, `partition ${source.partition}, index ${first?.idx}: it has no hash`)
   }
   const { idx: index, term, kind, hash } = first
-  return { index, term, kind, payload: payloadOf(rows, place), hash: plainBytes(hash) }
+  return { index, term, kind, payload: payloadOf(rows, source), hash: plainBytes(hash) }
 }
 
-function payloadOf(rows: readonly EntryRow[], { location, partition }: Place): Uint8Array {
+function payloadOf(rows: readonly EntryRow[], { location, partition }: LogSource): Uint8Array {
   const [first] = rows
   if (first === undefined || first.kind !== 'command') return plainBytes(first?.payload ?? noBytes)
   if (first.payload !== null) return plainBytes(first.payload)
@@ -96,6 +99,6 @@ export const corrupt = (location: string, message: string): GlynError =>
 
 const noBytes = new Uint8Array(0)
 
-/** A Uint8Array over the same memory: a Buffer is one too, but compares and prints differently. */
+/** Returns a plain Uint8Array view of the same memory, because a Buffer compares and prints differently. */
 export const plainBytes = (bytes: Uint8Array): Uint8Array =>
   new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)

@@ -1,27 +1,30 @@
-// Whether the files that the writer has open still have their names. What goes into a file without a name is synced, and gone when
-// the process ends.
+// Detects whether the writer's open files were deleted or replaced. Writes to an unlinked file are synced successfully,
+// but vanish when the process exits.
 import { closeSync, existsSync, fstatSync, openSync, readlinkSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
 import type { Wal } from './wal.ts'
 
-/** The others are deleted by people alone. The log is looked at after each sync, because SQLite itself deletes it. */
+/**
+ * The check interval for the other files, which only users delete. The WAL is checked after every sync, because SQLite
+ * itself may delete it.
+ */
 const othersMs = 1000
-/** For readers to leave the log. */
+/** How long to wait for readers to leave the WAL. */
 const moveMsMax = 10_000
 const movePauseMs = 10
 
 export interface OpenFiles {
   /**
-   * To be called after each sync, before anybody is answered, and now and then. Null: all is as it was. An error: the log was
-   * deleted, and everything in it is in the database file now, so whoever waits can be answered; after that nothing may be written.
-   * Throws EVENT_STORE_ERROR when what was written last may be lost.
+   * Call this periodically, and after each sync before acknowledging. Returns null if all is well. Returns an error if
+   * the WAL was deleted but its content is now in the database file: pending writes may then be acknowledged, but
+   * nothing more may be written. Throws EVENT_STORE_ERROR if the last writes may be lost.
    */
   check(): GlynError | null
   close(): void
 }
 
-/** `path`: a database that is open here in WAL mode, and was written to. */
+/** `path` is a database that this process has opened in WAL mode and written to. */
 export function watchOpenFiles({ path, wal }: { readonly path: string; readonly wal: Wal }): OpenFiles {
   const log = `${path}-wal`
   const index = `${path}-shm`
@@ -42,7 +45,7 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
       const now = performance.now()
       if (now < othersAt && isLogKept()) return null
       othersAt = now + othersMs
-      folder?.look()
+      folder?.sample()
       const isWhole = isSame(log)
       if (!isSame(path))
         throw failure(path, 'was deleted, moved or replaced while the node runs', replacedAdvice)
@@ -59,9 +62,11 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
 }
 
 /**
- * Whether a file keeps its name, told without `stat`. After a `stat`, Linux (since 6.13) gives the next write a time of its own, and
- * the next sync has to write the inode: three writes to the disk for a commit instead of two. Undefined where `/proc` does not tell.
- * Not for a file with locks, which end when any descriptor of the process is closed; SQLite has none on the log.
+ * Checks that a file keeps its name, without `stat`. After a `stat`, Linux 6.13 and later gives the next write a
+ * fine-grained timestamp, so the next sync must write the inode: three disk writes per commit instead of two. Returns
+ * undefined without `/proc`.
+ *
+ * Do not use this for a file with locks, because closing any descriptor releases them. SQLite has none on the WAL.
  */
 function watchName(file: string): { isKept(): boolean; close(): void } | undefined {
   const descriptor = openSync(file, 'r')
@@ -74,29 +79,35 @@ function watchName(file: string): { isKept(): boolean; close(): void } | undefin
     return undefined
   }
   return {
-    // To look the file up makes a file system that others change, too, find out what they did.
+    // The lookup makes a shared file system notice changes by other machines.
     isKept: () => existsSync(file) && readlinkSync(link) === name,
     close: () => closeSync(descriptor),
   }
 }
 
-/** As `statfs` of Linux names ext4, XFS, Btrfs and ZFS: only this kernel changes them, and their times are exact to a second at least. */
+/**
+ * The Linux `statfs` types of ext4, XFS, Btrfs and ZFS. Only this kernel changes them, and their timestamps have at
+ * least one-second resolution.
+ */
 const localFileSystems: readonly number[] = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1]
 
 /**
- * Whether no name in a folder has come or gone since the last `look`, told by its time of change. That needs no path, and two paths looked up
- * after each sync make a single command 5 % slower (measured). Undefined where that time may be out of date.
+ * Uses a directory's ctime to check that no entry was added or removed since the last `sample`. This avoids two path
+ * lookups per sync, which were measured to slow a single command by 5%. Returns undefined where the ctime may be stale.
  */
-function watchFolder(folder: string): { isUnchanged(): boolean; look(): void; close(): void } | undefined {
+function watchFolder(folder: string): { isUnchanged(): boolean; sample(): void; close(): void } | undefined {
   if (process.platform !== 'linux' || !localFileSystems.includes(statfsSync(folder).type)) return undefined
   const descriptor = openSync(folder, 'r')
   const changedMs = (): number => fstatSync(descriptor).ctimeMs
   let seenMs: number | undefined
-  /** Two looks, which are a second apart, have seen this time: the next change gets another one, however coarse the clock is. */
+  /**
+   * True once two samples a second apart have seen this time. The next change then gets a different one, however coarse
+   * the clock.
+   */
   let isSettled = false
   return {
     isUnchanged: () => isSettled && changedMs() === seenMs,
-    look() {
+    sample() {
       const foundMs = changedMs()
       isSettled = foundMs === seenMs
       seenMs = foundMs
@@ -116,7 +127,7 @@ const replacedAdvice =
   'What was written since is not in the folder. Put the right file there and start the node again; or start it with an empty ' +
   'directory: other nodes have its history'
 
-/** True: nothing is left in the log that the database file lacks. */
+/** Returns true once the database file has everything in the WAL. */
 function moveAll(wal: Wal): boolean {
   for (const until = performance.now() + moveMsMax; ; ) {
     wal.checkpoint()

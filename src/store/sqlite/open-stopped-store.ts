@@ -1,4 +1,4 @@
-// A database that no node runs on, read and not changed.
+// Opens the database of a stopped node read-only.
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
@@ -16,11 +16,11 @@ export interface StoppedStore
 }
 
 /**
- * Holds the lock of its directory, so that no node starts meanwhile. Throws ALREADY_RUNNING, ENTITY_NOT_FOUND without a
- * database, STORE_FORMAT, STORE_CORRUPT, STORE_READ_ONLY, EVENT_STORE_ERROR.
+ * Locks the directory, so that no node can start meanwhile. Throws ENTITY_NOT_FOUND if there is no database, and
+ * ALREADY_RUNNING, STORE_FORMAT, STORE_CORRUPT, STORE_READ_ONLY or EVENT_STORE_ERROR.
  */
-export function openStoppedStore(given: string): StoppedStore {
-  const path = resolve(given)
+export function openStoppedStore(inputPath: string): StoppedStore {
+  const path = resolve(inputPath)
   if (!existsSync(path)) throw new GlynError('ENTITY_NOT_FOUND', `there is no database ${path}`)
   const lock = lockDirectory(dirname(path))
   try {

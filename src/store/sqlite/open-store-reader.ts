@@ -1,4 +1,4 @@
-// The history of a node as somebody from outside reads it, whether the node runs or not: read-only, without its lock.
+// Reads a node's history from outside, whether or not the node is running. It is read-only and takes no directory lock.
 import type { LocalStore } from '../store.ts'
 import { checkBlockIndexes } from './block-check.ts'
 import { openReadConnection } from './sqlite-connection.ts'
@@ -18,16 +18,16 @@ export type StoreReader = Pick<
   | 'eventKinds'
   | 'settings'
 > & {
-  /** What SQLite finds wrong with the file, a line each; empty when it is whole. Reads all of it. */
+  /** Runs SQLite's integrity check over the whole file, and returns one line per problem. */
   check(): readonly string[]
-  /** As {@link checkBlockIndexes}. */
+  /** See {@link checkBlockIndexes}. */
   checkBlocks(): ReturnType<typeof checkBlockIndexes>
-  /** Entries whose events rest in the archive only. */
+  /** Counts the offloaded entries. */
   archivedEntries(): number
   close(): void
 }
 
-/** Throws STORE_FORMAT, STORE_CORRUPT, STORE_READ_ONLY (it is not there), EVENT_STORE_ERROR. */
+/** Throws STORE_FORMAT, STORE_CORRUPT, EVENT_STORE_ERROR, or STORE_READ_ONLY if the file is missing. */
 export function openStoreReader(path: string): StoreReader {
   const guarded = <Result>(action: () => Result): Result => {
     try {

@@ -1,5 +1,5 @@
-// Moves old entries from the rows of `log` into blocks, in the pauses of the writer: the newest events stay in rows, where they are found
-// faster. Each node does this by itself; replicas of one partition may have other blocks.
+// Compresses old entries from `log` into blocks while the writer is idle. The newest events stay in rows, where lookups
+// are faster. Each node packs independently, so replicas may have different blocks.
 import { statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Database, Statement } from 'better-sqlite3'
@@ -20,41 +20,47 @@ import { rowColumnNames } from './sqlite-schema.ts'
 import { type LockWaiting, prepareTransaction, unsynced } from './write-transaction.ts'
 import type { WrittenPartition } from './written-partition.ts'
 
-/** A history that is small on every disk stays in rows. */
+/** A history of this size is small on any disk and stays in rows. */
 const newestEventsDefault = 1_000_000
-/** From so many times as many on, packing does not wait for pauses. */
+/** If the rows exceed `newestEvents` by this factor, packing also runs under load. */
 const backlogFactor = 2
-/** It then packs so many times what is appended. */
+/** Under load, this many events are packed per appended row. */
 const pace = 1.4
-/** Packing needs room for a while: less than this, or a share of a small disk, is left to commands. */
+/**
+ * Packing temporarily needs disk space. It pauses below this amount, or this share of a small disk, to leave the rest
+ * for commands.
+ */
 const freeBytesMin = 256 * 1024 ** 2
 const freeShareMin = 1 / 16
-/** A partition that filled no block is looked at again when it has grown by so many entries. */
+/** A partition that could not fill a block is checked again after it has grown by this many entries. */
 const growthMin = 32
 
 export interface PackingOptions {
-  /** Events that stay in rows, of all partitions together. */
+  /** The number of events that stay in rows, across all partitions. */
   readonly newestEvents?: number
-  /** Of the text of a block. */
+  /** The minimum size of a block's text. */
   readonly charactersMin?: number
-  /** Of blocks that came back from an archive. */
+  /** The size of the cache of blocks fetched from the archive. */
   readonly fetchedBytesMax?: number
 }
 
 export interface PackingFault {
   readonly partition: number
-  /** The first entry that is not in the block as it is in the log. */
+  /** The first entry that differs between the block and the log. */
   readonly index: number
 }
 
 export interface Packer {
-  /** Says that so many rows were appended to the history. */
+  /** Reports that rows were appended to the history. */
   appended(rows: number): void
-  /** To be called between commits: does something only where pauses are too few. */
+  /** Call this between commits. It packs only if idle time is not enough. */
   keepUp(isBusy: () => boolean): void
-  /** To be called in a pause: at most so many blocks in one transaction, which share the pages that they change. False: there was nothing to do. */
+  /**
+   * Call this while idle. It packs up to `blocksMax` blocks in one transaction, so that they share page writes. Returns
+   * false if there was nothing to do.
+   */
   packOn(blocksMax: number): boolean
-  /** What is known of the partition's oldest rows does not hold any more. */
+  /** Invalidates the cached information about a partition's oldest rows. */
   truncated(partition: number): void
 }
 
@@ -63,15 +69,15 @@ export function createPacker(components: {
   readonly partitions: ReadonlyMap<number, WrittenPartition>
   readonly reader: BlockReader
   readonly writer: BlockWriter
-  /** What is removed goes into no block. */
+  /** Removed events are not written to blocks. */
   readonly removals: Removals
   readonly waiting: LockWaiting
   readonly options: PackingOptions
-  /** Older releases that may still open this database cannot read blocks. */
+  /** False while older releases, which cannot read blocks, may still open this database. */
   readonly isAllowed: () => boolean
-  /** The last entry that may be packed: in the log, and committed. */
+  /** Returns the last entry that may be packed, which must be folded and committed. */
   readonly endOf: (written: WrittenPartition) => number
-  /** Nothing of the partition is packed any more, and nothing was deleted. */
+  /** Reports that packing has stopped for a partition. Nothing was deleted. */
   readonly onFault: (fault: PackingFault) => void
 }): Packer {
   const { database, partitions, reader, writer, removals, isAllowed, endOf, onFault } = components
@@ -84,11 +90,11 @@ export function createPacker(components: {
       `select time_ms from log where ${rowsBetween} and time_ms is not null order by id limit 1`,
     )
     .pluck() as Statement<[number, number, number, number], number>
-  /** When the oldest event in rows was made. */
+  /** The time of the oldest event in rows, by partition. */
   const oldest = new Map<number, number>()
-  /** Partitions that fill no block until their log ends at this index. */
+  /** The index that each partition's log must reach before packing is tried again. */
   const notBefore = new Map<number, number>()
-  /** Events in blocks. */
+  /** The number of events in blocks, by partition. */
   const packed = new Map<number, number>()
   let owedEvents = 0
 
@@ -105,7 +111,7 @@ export function createPacker(components: {
     return events
   }
 
-  /** The partition whose rows are the oldest. */
+  /** Returns the partition with the oldest rows. */
   function next(): number | undefined {
     let chosen: number | undefined
     let chosenMs = Number.POSITIVE_INFINITY
@@ -122,7 +128,7 @@ export function createPacker(components: {
           fail(partition, after + 1)
           continue
         }
-        // Nothing but entries without events: they wait for the next one.
+        // Entries without events wait until an event follows them.
         if (timeMs === undefined) notBefore.set(partition, end + growthMin)
         else oldest.set(partition, timeMs)
       }
@@ -133,7 +139,7 @@ export function createPacker(components: {
     return chosen
   }
 
-  /** The next block of the partition after the entry `after`, compared with its rows. Null when they fill none. */
+  /** Returns the next block after the entry `after`, verified against its rows, or null if they do not fill one. */
   function prepare(partition: number, after: number, previousHash: Uint8Array): CheckedBlock | null {
     const written = partitions.get(partition)
     if (written === undefined) return null
@@ -150,8 +156,8 @@ export function createPacker(components: {
     const end = endOf(written)
     try {
       const rows = readRows.iterate(partition, after, partition, end)
-      const place = { location: database.name, partition }
-      const block = encodeBlock(taken(entriesOfRows(rows, place)), charactersMin)
+      const source = { location: database.name, partition }
+      const block = encodeBlock(taken(entriesOfRows(rows, source)), charactersMin)
       if (block === null) {
         notBefore.set(partition, end + growthMin)
         return null
@@ -189,7 +195,9 @@ export function createPacker(components: {
     components.waiting,
   )
 
-  /** Looks at one partition. Returns how many events it has packed, or what took as long; 0 when there was nothing to do. */
+  /**
+   * Packs one partition. Returns the number of packed events, or an equivalent cost, or 0 if there was nothing to do.
+   */
   function pack(blocksMax: number): number {
     const partition = next()
     if (partition === undefined) return 0
@@ -203,12 +211,12 @@ export function createPacker(components: {
       after = block.block.lastIndex
       hash = block.entries.at(-1)?.hash ?? hash
     }
-    // Others may have enough. With a thousand partitions, commits would wait for seconds until all are looked at.
+    // Other partitions may have enough, but checking a thousand at once would block commits for seconds.
     if (blocks.length === 0) return owedMin
     try {
       unsynced(database, () => replaceRows(blocks))
     } catch (error) {
-      // It was rolled back: all rows are there.
+      // The transaction was rolled back, so all rows are intact.
       const isRefused =
         error instanceof InvariantError || sqliteCodeOf(error)?.startsWith('SQLITE_CONSTRAINT') === true
       if (isRefused || isDamage(error)) {
@@ -219,7 +227,7 @@ export function createPacker(components: {
     }
     oldest.delete(partition)
     packed.delete(partition)
-    // A block may have none: something was done all the same.
+    // A block without events still counts as work.
     return Math.max(
       1,
       blocks.reduce((sum, { events }) => sum + events.length, 0),
@@ -255,19 +263,19 @@ export function createPacker(components: {
 }
 
 /**
- * Rows that are no entry, or cannot be read. They may have been so for years, and commands do not need them: the node works on, which it would
- * not if this ended the writer.
+ * Detects invalid or unreadable rows. The damage may be years old and commands do not need those rows, so it must not
+ * stop the writer.
  */
 export const isDamage = (error: unknown): boolean =>
   hasCode(error, 'STORE_CORRUPT') ||
   hasCode(error, 'INVALID_ARGUMENT') ||
   /^SQLITE_(CORRUPT|IOERR_(SHORT_)?READ)/.test(sqliteCodeOf(error) ?? '')
 
-/** Events of about one block, and of so many that a commit waits for it. */
+/** `owedMin` is about one block of events. Above `owedMax`, commits wait for packing. */
 const owedMin = 256
 const owedMax = 8 * owedMin
 
-/** For what a node writes to be smaller or faster: the rest of a full disk is for commands. */
+/** Returns whether there is space for optional background writes. The last free space is reserved for commands. */
 export function hasRoom(database: Database): boolean {
   const { bavail, blocks, bsize } = statfsSync(dirname(database.name))
   return bavail * bsize >= Math.min(freeBytesMin, blocks * bsize * freeShareMin)

@@ -1,4 +1,4 @@
-// What the main thread asks SQLite: the statements of its reading connection, and the shapes of their rows.
+// The prepared statements of the main thread's read connection, and their row types.
 import type { Database, Statement } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { Snapshot } from '../store.ts'
@@ -7,7 +7,7 @@ import { rowsBetween } from './row-id.ts'
 import { type EventRow, eventColumns } from './sqlite-log-reader.ts'
 import { rowColumnNames } from './sqlite-schema.ts'
 
-/** Named, so that declarations can name it. */
+/** This type is explicit so that declaration files can refer to it. */
 export interface ReaderStatements {
   readonly readPartitions: Statement<[], PartitionRow>
   readonly readLastIndex: Statement<[number, number, number, number], number>
@@ -51,7 +51,7 @@ export interface ReaderStatements {
   >
 }
 
-/** Those of `createSqliteReader`. */
+/** Prepares the statements for `createSqliteReader`. */
 export function prepareReaderStatements(database: Database): ReaderStatements {
   const one = <Parameters extends unknown[], Value>(sql: string): Statement<Parameters, Value> =>
     database.prepare<Parameters, Value>(sql).pluck() as Statement<Parameters, Value>
@@ -125,7 +125,8 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
     ),
     readTailEvent: events(`select ${eventColumns} from tail where id = ? and kind = 'command'`),
     readTailAggregates: database.prepare<[{ readonly type: string | null }], AggregateRow>(
-      // What is in the log, too, may not be the last any more: blocks of another replica bring what follows.
+      // Skip rows that are also in the log. They may be outdated, because another replica's blocks can add later
+      // events.
       `select aggregate_type as type, aggregate_id as id, tail.partition as partition, idx, sequence
        from tail cross join partitions on partitions.partition = tail.partition
        where idx > last_idx and aggregate_type is not null and (:type is null or aggregate_type = :type)
@@ -184,13 +185,13 @@ export interface FindCommand extends AggregateKey {
   readonly partition: number
   readonly commandId: string
   readonly throughIndex: number
-  /** Rows that are looked at, from the oldest on. */
+  /** The number of rows to scan, oldest first. */
   readonly limit: number
 }
 
 export interface FoundCommand {
   readonly index: number | null
-  /** Fewer than `limit`: these were all. */
+  /** The number of rows scanned. If it is below `limit`, there are no more. */
   readonly looked: number
 }
 

@@ -8,7 +8,7 @@ import { createKindsOfLog } from './event-kinds.ts'
 import { isDamage } from './packer.ts'
 import { rowIndexMax } from './row-id.ts'
 
-/** To be called in a transaction. Reads every local block and row once. */
+/** Must be called in a transaction. It reads every local block and row once. */
 export function recountEventKinds(database: Database): void {
   const kinds = createKindsOfLog(database)
   const reader = createBlockReader(database, { location: database.name, openMax: 1 })
@@ -21,7 +21,7 @@ export function recountEventKinds(database: Database): void {
      from blocks left join archived_blocks on block = number where blocks.partition = ? order by blocks.last_idx`,
   )
 
-  /** Null if the block is damaged. */
+  /** Returns null if the block is damaged. */
   function eventsOf(partition: number, range: { readonly from: number; readonly to: number }) {
     try {
       return [...reader.entries(partition, range)].flatMap(({ kind, index, payload }) =>

@@ -1,5 +1,5 @@
-// Which events of aggregates are removed. Reads leave them out, all of an aggregate from one transaction on, wherever they still rest.
-// Everything here is called inside the read transaction that also reads the events.
+// Records which events are removed. Reads filter them out atomically per aggregate, wherever they are still stored.
+// Every method must be called in the read transaction that also reads the events.
 import type { Database, Statement } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { StoredEvent } from '../../core/record.ts'
@@ -19,26 +19,26 @@ create table if not exists removals (
 
 interface BlockState {
   readonly rewrites: number
-  /** 0: it has none. 2: it cannot be written without them, and stays as it is. */
+  /** 0: the block has no removed events. 1: it is due for a rewrite. 2: it cannot be rewritten and stays unchanged. */
   readonly isDue: number
 }
 
 const whole: BlockState = { rewrites: 0, isDue: 0 }
 
 export interface Removals {
-  /** The last sequence of the aggregate that is removed; 0 when nothing is. */
+  /** Returns the aggregate's last removed sequence, or 0. */
   through(aggregate: AggregateKey): number
-  /** Aggregates of this type of which any is. */
+  /** Counts the aggregates of this type that have removed events. */
   count(type: string): number
-  /** What is left of these events. */
+  /** Returns the events that are not removed. */
   left(events: readonly StoredEvent[]): readonly StoredEvent[]
-  /** How often this block was written without removed events, and whether it has some again. */
+  /** Returns how often the block was rewritten, and whether it has removed events now. */
   ofBlock(number: number): BlockState
-  /** The entries, with what stands in the place of those whose events are removed. */
+  /** Returns the entries, with `removed` entries in place of those whose events are removed. */
   entriesLeft(entries: Iterable<Entry>): Iterable<Entry>
 }
 
-/** False in a database that no node of this release has written. */
+/** Returns false for a database that only older releases have written. */
 export const hasRemovals = (database: Database): boolean =>
   database.prepare("select 1 from sqlite_schema where name = 'removals'").get() !== undefined
 
@@ -64,7 +64,7 @@ export function readRemovals(database: Database, onDamage?: () => void): Removal
   const readBlock = database.prepare<[number], BlockState>(
     'select rewrites, is_due as isDue from block_rewrites where block = ?',
   )
-  /** Most stores have none, and it stays so. No row ever goes. */
+  /** Most stores never have a removal. Rows are never deleted, so a true result can be cached. */
   let isAny = false
   const hasAny = (): boolean => {
     isAny ||= readAny.get() !== undefined

@@ -27,7 +27,7 @@ export function createRepairingWriter(
   /** Background work skips whatever is damaged, and does not throw. */
   let hasMetDamage = false
   let checkAtMs = 0
-  /** Of the current call. A rebuild makes them obsolete, because the new writer tries those partitions again. */
+  /** The faults of the current call. A rebuild makes them obsolete, because the new writer retries those partitions. */
   let faults: PackingFault[] = []
   const watching: LockWaiting = {
     ...waiting,

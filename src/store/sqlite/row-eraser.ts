@@ -46,7 +46,7 @@ export function createRowEraser(components: {
   readonly waiting: LockWaiting
   /** False while a release that cannot read `removed` rows may still open this database. */
   readonly isAllowed: () => boolean
-  /** Some aggregates are done. The write-ahead log may still hold old pages with their events. */
+  /** Called when some aggregates are done. The write-ahead log may still hold old pages with their events. */
   readonly onErased: () => void
   /** Damage made the eraser skip this aggregate, or the rest of the scan if it is null. The next start tries again. */
   readonly onDamage: (aggregate: AggregateKey | null, error: unknown) => void

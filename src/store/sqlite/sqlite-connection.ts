@@ -1,16 +1,17 @@
-// A connection that only reads, for the main thread and for query workers.
+// Read-only connections for the main thread and for query workers.
 import Database from 'better-sqlite3'
 
-/** So much of the database is kept in memory where it is read here and there. */
+/** The page cache size for random reads. */
 const cacheBytesDefault = 64 * 1024 * 1024
 
 /**
- * SQLite plans a statement anew for each call, where a bound value might change its plan: a limit, or what a column equals in rows that
- * are sorted. That takes several times as long as the call. It does not look behind a sign, which changes nothing else.
+ * SQLite replans a statement on every call if a bound value might affect the plan, such as a limit or an equality on a
+ * sorted column. That takes several times as long as the call. A unary plus hides the value from the planner and has no
+ * other effect.
  */
 export const plannedOnce = (sql: string): string => sql.replace(/(?<=[\s(,=<>])(\?|:[a-z]+)/gi, '+$1')
 
-/** For our own statements: see {@link plannedOnce}. Throws what SQLite throws. */
+/** Opens a connection for internal statements, to which it applies {@link plannedOnce}. Throws SQLite errors. */
 export function openReadConnection(path: string, cacheBytes = cacheBytesDefault): Database.Database {
   const database = new Database(path, { readonly: true, fileMustExist: true })
   try {
@@ -25,7 +26,7 @@ export function openReadConnection(path: string, cacheBytes = cacheBytesDefault)
   }
 }
 
-/** Every commit waits until the disk has it. macOS says so before that is true, unless it is asked with `fullfsync`; others ignore that. */
+/** Makes every commit durable. macOS needs `fullfsync` for that, and other systems ignore it. */
 export function syncCommits(database: Database.Database): void {
   database.pragma('synchronous = full')
   database.pragma('fullfsync = on')

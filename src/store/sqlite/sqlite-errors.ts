@@ -1,9 +1,9 @@
-// What SQLite says, in our words: one place that maps its codes to ours.
+// Maps SQLite errors to GlynErrors.
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
 import { lockHoldersOf } from './lock-holders.ts'
 
-/** The GlynError or InvariantError that `error` means. `location` is the path of the database. */
+/** Converts an error to a GlynError or InvariantError. `location` is the path of the database. */
 export function toStoreError(error: unknown, location: string): Error {
   if (isGlynError(error) || error instanceof InvariantError) return error
   const message = error instanceof Error ? error.message : String(error)
@@ -43,7 +43,7 @@ const explanations: readonly (readonly [prefix: string, code: ErrorCode, explana
   ['SQLITE_BUSY', 'EVENT_STORE_ERROR', 'another program holds the database locked'],
 ]
 
-/** `SQLITE_IOERR_FSYNC` and the like, of better-sqlite3's SqliteError; null for other errors. */
+/** Returns the code of a SqliteError, such as `SQLITE_IOERR_FSYNC`, or null for other errors. */
 export function sqliteCodeOf(error: unknown): string | null {
   const code = error instanceof Error ? (error as { code?: unknown }).code : undefined
   return typeof code === 'string' && code.startsWith('SQLITE_') ? code : null
@@ -66,7 +66,7 @@ export function unlessCorrupt<Result>(read: () => Result, otherwise: () => Resul
 /** Another connection held a lock for longer than the busy timeout. */
 export const isLocked = (error: unknown): boolean => sqliteCodeOf(error)?.startsWith('SQLITE_BUSY') === true
 
-/** An error between threads, where classes are lost. */
+/** An error in a form that can be sent between threads, which does not preserve classes. */
 export interface ErrorMessage {
   readonly code: ErrorCode | 'INVARIANT'
   readonly message: string

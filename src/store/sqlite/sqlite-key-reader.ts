@@ -1,4 +1,4 @@
-// Reads keys on any thread. Every look is at the file: nothing that was destroyed is remembered here.
+// Reads keys on any thread. Every lookup reads the file, so no destroyed key stays cached.
 import { closeSync, openSync, readSync } from 'node:fs'
 import Database from 'better-sqlite3'
 import type { KeyReader, KnownKeys, SubjectKey } from '../key-store.ts'
@@ -6,7 +6,7 @@ import { keyBytes } from '../sealing-key.ts'
 import { keyBytesPath, keyDatabasePath } from './key-files.ts'
 import { toStoreError } from './sqlite-errors.ts'
 
-/** The writer holds the file for the moment of a commit. */
+/** The writer locks the file briefly during a commit. */
 const busyMs = 5000
 
 export interface SqliteKeyReader extends KeyReader {
@@ -29,7 +29,7 @@ interface Row {
 
 const columns = 'id, subject, aggregate_type as type, aggregate_id as aggregateId, slot, destroyed'
 
-/** Throws STORE_READ_ONLY when the files are not there, STORE_CORRUPT, EVENT_STORE_ERROR. */
+/** Throws STORE_CORRUPT, EVENT_STORE_ERROR, or STORE_READ_ONLY if the files are missing. */
 export function openSqliteKeyReader(directory: string): SqliteKeyReader {
   const path = keyDatabasePath(directory)
   const safely = <Result>(action: () => Result): Result => {
@@ -46,7 +46,7 @@ export function openSqliteKeyReader(directory: string): SqliteKeyReader {
     const ofSubject = database.prepare<[string], Row>(
       `select ${columns} from keys where subject = ? order by id`,
     )
-    const untold = database.prepare<[], Row>(
+    const readUnrecorded = database.prepare<[], Row>(
       `select ${columns} from keys where destroyed = 1 and told = 0 order by id`,
     )
     const forgotten = database.prepare<[string]>('select 1 from forgotten where subject = ?').pluck()
@@ -59,7 +59,7 @@ export function openSqliteKeyReader(directory: string): SqliteKeyReader {
       )
       .pluck()
 
-    /** Null for one that was overwritten since the row was read. */
+    /** Returns null if the key was overwritten since its row was read. */
     function bytesOf(id: string, slot: number): Uint8Array | null {
       const key = new Uint8Array(keyBytes)
       const count = readSync(file, key, 0, keyBytes, slot * keyBytes)
@@ -81,7 +81,7 @@ export function openSqliteKeyReader(directory: string): SqliteKeyReader {
           return row === undefined ? undefined : toKey(row)
         }),
       keysOf: subject => safely(() => ofSubject.all(subject).map(toKey)),
-      untold: () => safely(() => untold.all().map(toKey)),
+      untold: () => safely(() => readUnrecorded.all().map(toKey)),
       isForgotten: subject => safely(() => forgotten.get(subject) !== undefined),
       between: (from, to, limit) =>
         safely(() => ({

@@ -1,4 +1,4 @@
-// The keys of a node on its disk, written by a thread of their own. Files and thread come with the first key.
+// Stores a node's keys on disk, with a separate writer thread. The files and the thread are created with the first key.
 import { resolve } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../core/entry-points.ts'
@@ -12,9 +12,9 @@ import type { FromKeyThread, ToKeyThread } from './sqlite-key-thread.ts'
 import type { KeyChanges } from './sqlite-key-writer.ts'
 
 export interface SqliteKeyStoreInit {
-  /** Exists, and is locked by the caller. */
+  /** The directory must exist and be locked by the caller. */
   readonly directory: string
-  /** The files were just made. Waited for before anything is written to them. */
+  /** Called after the files are created. No key is written until it resolves. */
   readonly onCreate?: () => Promise<void>
 }
 
@@ -58,7 +58,7 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
     if (closing !== undefined) {
       return Promise.reject(new GlynError('SHUTTING_DOWN', `keys ${directory}: they are closed`))
     }
-    // One that did not open is tried again with the next key.
+    // If opening fails, the next key tries again.
     opening ??= open(!hasKeyFiles(directory)).catch((error: unknown) => {
       opening = undefined
       throw error
@@ -113,14 +113,14 @@ interface KeyThread {
   close(): Promise<void>
 }
 
-/** `note` hears of every change, before whoever asked for it does. */
+/** `note` receives every change before the request that caused it resolves. */
 async function startKeyThread(directory: string, note: (changes: KeyChanges) => void): Promise<KeyThread> {
   const worker = new Worker(entryPointUrl('store/sqlite/sqlite-key-thread'), {
     workerData: { directory },
     execArgv: [],
     name: 'glyn-keys',
   })
-  /** In the order of their ids. */
+  /** The pending requests, in the order of their ids. */
   const waiting = new Map<number, { resolve(changes: KeyChanges): void; reject(error: Error): void }>()
   let lastId = 0
   let failure: Error | undefined

@@ -1,4 +1,4 @@
-// The thread that writes keys: what has gathered is one transaction.
+// The thread that writes keys. It groups queued messages into one transaction.
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { invariant } from '../../core/assert.ts'
 import type { KnownKeys } from '../key-store.ts'
@@ -19,18 +19,18 @@ export type ToKeyThread =
 export type FromKeyThread =
   | { readonly type: 'open' }
   | { readonly type: 'not-open'; readonly error: ErrorMessage }
-  /** Everything through this id is durable. */
+  /** All requests up to this id are durable. */
   | { readonly type: 'done'; readonly through: number; readonly changes: KeyChanges }
   | { readonly type: 'failed'; readonly through: number; readonly error: ErrorMessage }
   | { readonly type: 'closed' }
 
-/** One transaction takes no more than so many messages: bounds its time and its answer. */
+/** The limit on messages per transaction, which bounds its duration and its response. */
 const groupMax = 200
 
 invariant(parentPort !== null, 'sqlite-key-thread runs as a worker thread only')
 const port = parentPort
 const { directory } = workerData as { readonly directory: string }
-const tell = (message: FromKeyThread): void => port.postMessage(message)
+const send = (message: FromKeyThread): void => port.postMessage(message)
 const receive = (): ToKeyThread | undefined => receiveMessageOnPort(port)?.message as ToKeyThread | undefined
 
 function run(): void {
@@ -38,17 +38,17 @@ function run(): void {
   try {
     writer = openSqliteKeyWriter(directory)
   } catch (error) {
-    tell({ type: 'not-open', error: toErrorMessage(toStoreError(error, keyDatabasePath(directory))) })
+    send({ type: 'not-open', error: toErrorMessage(toStoreError(error, keyDatabasePath(directory))) })
     port.close()
     return
   }
-  tell({ type: 'open' })
+  send({ type: 'open' })
   port.on('message', (first: ToKeyThread) => {
     let next: ToKeyThread | undefined = first
     while (next !== undefined) {
       if (next.type === 'close') {
         writer.close()
-        tell({ type: 'closed' })
+        send({ type: 'closed' })
         port.close()
         return
       }
@@ -57,25 +57,28 @@ function run(): void {
   })
 }
 
-/** Returns the message that did not fit. A failure is that of all of them: nothing of it is known to be durable. */
+/**
+ * Writes a group and returns the message that did not fit. A failure applies to the whole group, none of which is known
+ * to be durable.
+ */
 function write(writer: SqliteKeyWriter, first: ToKeyThread): ToKeyThread | undefined {
   const known: KnownKeys[] = []
-  const told: string[] = []
+  const recorded: string[] = []
   let through = 0
   let next: ToKeyThread | undefined = first
   for (let taken = 0; next !== undefined && next.type !== 'close' && taken < groupMax; taken += 1) {
     if (next.type === 'join') known.push(next.known)
-    else told.push(...next.ids)
+    else recorded.push(...next.ids)
     through = next.id
     next = receive()
   }
   try {
-    // Last, because what it has done is told once.
-    if (told.length > 0) writer.markTold(told)
+    // `join` runs last, because it reports its changes only once.
+    if (recorded.length > 0) writer.markTold(recorded)
     const changes = known.length > 0 ? writer.join(known) : noKeyChanges
-    tell({ type: 'done', through, changes })
+    send({ type: 'done', through, changes })
   } catch (error) {
-    tell({ type: 'failed', through, error: toErrorMessage(toStoreError(error, keyDatabasePath(directory))) })
+    send({ type: 'failed', through, error: toErrorMessage(toStoreError(error, keyDatabasePath(directory))) })
   }
   return next
 }

@@ -1,4 +1,4 @@
-// Writes keys and overwrites them. Every step leaves something that the next start can finish.
+// Writes and overwrites keys. After a crash at any step, the next start can finish the work.
 import { closeSync, fdatasyncSync, fstatSync, openSync, readSync, writeSync } from 'node:fs'
 import Database from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
@@ -8,32 +8,32 @@ import { syncDirectory } from '../sync-directory.ts'
 import { keyApplicationId, keyBytesPath, keyDatabasePath, keyFormat, keySchema } from './key-files.ts'
 import { syncCommits } from './sqlite-connection.ts'
 
-/** What a batch changed, for those who keep count. */
+/** The changes of one batch, for updating fingerprints and counts. */
 export interface KeyChanges {
   readonly added: readonly { readonly id: string; readonly isDestroyed: boolean }[]
-  /** They were here until now. */
+  /** The keys that were live before this batch. */
   readonly destroyed: readonly SubjectKey[]
   readonly forgotten: readonly string[]
 }
 
-/** Slots that are read at once. */
+/** The number of slots per read. */
 const blockSlots = 4096
 
 export const noKeyChanges: KeyChanges = { added: [], destroyed: [], forgotten: [] }
 
 export interface SqliteKeyWriter {
-  /** Durable, and what is to be destroyed overwritten, when it returns. Throws what SQLite and the disk throw. */
+  /** When it returns, the keys are durable and destroyed ones are overwritten. Throws SQLite and file system errors. */
   join(known: readonly KnownKeys[]): KeyChanges
   markTold(ids: readonly string[]): void
   close(): void
 }
 
-/** Makes the files when they are missing, and finishes what a crash interrupted. Throws STORE_FORMAT. */
+/** Creates missing files and finishes work that a crash interrupted. Throws STORE_FORMAT. */
 export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
   const path = keyDatabasePath(directory)
   const database = new Database(path)
   const file = openSync(keyBytesPath(directory), 'a+', 0o600)
-  // Positions count only in a file that is not open for appending.
+  // Reopen the file, because positioned writes are ignored in append mode.
   closeSync(file)
   const bytes = openSync(keyBytesPath(directory), 'r+')
   syncDirectory(directory)
@@ -63,14 +63,16 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
     .prepare<[number], number>('select slot from keys where slot is not null and slot >= ?')
     .pluck()
   const forgetSlot = database.prepare<[string]>('update keys set slot = null where id = ?')
-  const tell = database.prepare<[string]>('update keys set told = 1 where id = ?')
+  const setRecorded = database.prepare<[string]>('update keys set told = 1 where id = ?')
 
-  /** Committed, but nobody was told: what they destroyed could not be overwritten. The next call does it, and tells. */
-  let unanswered = noKeyChanges
+  /**
+   * Changes that are committed but unreported, because overwriting failed. The next call overwrites and reports them.
+   */
+  let unreported = noKeyChanges
 
   const slotsOfFile = (): number => Math.ceil(fstatSync(bytes).size / keyBytes)
 
-  /** Bytes first: a row never points to a key that is not there. */
+  /** The bytes are written before the rows, so that no row refers to a missing key. */
   function writeBytes(keys: readonly Uint8Array[]): number {
     const firstSlot = slotsOfFile()
     if (keys.length === 0) return firstSlot
@@ -80,19 +82,19 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
   }
 
   /**
-   * Bytes that no row points to would outlive their key: what a crash, or a failed transaction, left of it. Throws
-   * STORE_CORRUPT when rows point beyond the file.
+   * Overwrites slots that no row refers to, left by a crash or a failed transaction. They would outlive their key's
+   * destruction. Throws STORE_CORRUPT if rows point beyond the file.
    */
   function wipeUnused(fromSlot: number): void {
     const { size } = fstatSync(bytes)
     const slots = slotsOfFile()
     // A bit for each slot: a Set holds at most 2^24 numbers, and takes hundreds of times the memory.
     const used = new Uint8Array(Math.ceil(Math.max(0, slots - fromSlot) / 8))
-    const isUsed = (place: number): boolean =>
-      ((used[(place - fromSlot) >>> 3] ?? 0) & (1 << ((place - fromSlot) & 7))) !== 0
-    for (const place of usedFrom.iterate(fromSlot)) {
-      if ((place + 1) * keyBytes > size) throw bytesMissing(directory)
-      const offset = place - fromSlot
+    const isUsed = (slot: number): boolean =>
+      ((used[(slot - fromSlot) >>> 3] ?? 0) & (1 << ((slot - fromSlot) & 7))) !== 0
+    for (const slot of usedFrom.iterate(fromSlot)) {
+      if ((slot + 1) * keyBytes > size) throw bytesMissing(directory)
+      const offset = slot - fromSlot
       used[offset >>> 3] = (used[offset >>> 3] ?? 0) | (1 << (offset & 7))
     }
     const zeros = Buffer.alloc(keyBytes)
@@ -101,18 +103,18 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
     for (let first = fromSlot; first < slots; first += blockSlots) {
       block.fill(0)
       readSync(bytes, block, 0, block.length, first * keyBytes)
-      for (let place = first; place < Math.min(slots, first + blockSlots); place += 1) {
-        if (isUsed(place)) continue
-        const start = (place - first) * keyBytes
+      for (let slot = first; slot < Math.min(slots, first + blockSlots); slot += 1) {
+        if (isUsed(slot)) continue
+        const start = (slot - first) * keyBytes
         if (block.compare(zeros, 0, keyBytes, start, start + keyBytes) === 0) continue
-        writeAll(bytes, zeros, place * keyBytes)
+        writeAll(bytes, zeros, slot * keyBytes)
         hasWiped = true
       }
     }
     if (hasWiped) fdatasyncSync(bytes)
   }
 
-  /** A row that says `destroyed` first: after a crash the next start overwrites what is left. */
+  /** Rows are marked `destroyed` before this runs, so that the next start can finish overwriting after a crash. */
   function wipe(): void {
     const rows = toWipe.all()
     if (rows.length === 0) return
@@ -154,9 +156,9 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
     live,
   }: {
     readonly forgotten: readonly string[]
-    /** Destroyed elsewhere. */
+    /** The keys that other nodes have destroyed. */
     readonly gone: readonly SubjectKey[]
-    /** Not known here. */
+    /** The keys that are new to this node. */
     readonly fresh: ReadonlyMap<string, SubjectKey>
     readonly live: readonly SubjectKey[]
   }): KeyChanges {
@@ -173,7 +175,7 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
           insertForgotten.run(subject)
           for (const row of liveOf.all(subject)) destroyKey(row, subject)
         }
-        // Still here, so it was another subject's: it was declared lost.
+        // A key that is still live here belongs to another subject, which means that it was declared lost.
         for (const { id, subject } of gone) {
           const row = liveWithId.get(id)
           if (row !== undefined) destroyKey(row, subject)
@@ -187,13 +189,13 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
       })
       .immediate()
     const changes = {
-      added: [...unanswered.added, ...added],
-      destroyed: [...unanswered.destroyed, ...destroyed],
-      forgotten: [...unanswered.forgotten, ...forgotten],
+      added: [...unreported.added, ...added],
+      destroyed: [...unreported.destroyed, ...destroyed],
+      forgotten: [...unreported.forgotten, ...forgotten],
     }
-    unanswered = changes
+    unreported = changes
     wipe()
-    unanswered = noKeyChanges
+    unreported = noKeyChanges
     return changes
   }
 
@@ -203,7 +205,7 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
     join,
     markTold(ids) {
       database.transaction(() => {
-        for (const id of ids) tell.run(id)
+        for (const id of ids) setRecorded.run(id)
       })()
     },
     close() {

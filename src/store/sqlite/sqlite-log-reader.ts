@@ -1,4 +1,4 @@
-// Reads committed history from a log that another thread writes: for query workers.
+// Lets query workers read committed history from a log that another thread writes.
 import type { Database, Statement } from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
 import { type EventFilter, passesStored } from '../../core/event-filter.ts'
@@ -22,17 +22,20 @@ export interface PartitionRange {
 }
 
 export interface SqliteLogReader {
-  /** As `LocalStore.readPartition`. Throws STORE_CORRUPT, EVENT_STORE_ERROR. */
+  /** See `LocalStore.readPartition`. Throws STORE_CORRUPT or EVENT_STORE_ERROR. */
   readPartition(partition: number, range: PartitionRange): EventPage
   close(): void
 }
 
-/** A partition is read from its beginning to its end, each page once. There are as many of these readers as queries. */
+/** The cache is small because partitions are scanned once, in order, and each query has its own reader. */
 const cacheBytes = 512 * 1024
-/** For a page that ends within a block. */
+/** One cached block serves a page that ends within a block. */
 const openBlocksMax = 1
 
-/** Opens `path` read-only. Throws STORE_FORMAT, STORE_CORRUPT, STORE_READ_ONLY (it is not there), EVENT_STORE_ERROR. */
+/**
+ * Opens `path` read-only. Throws STORE_FORMAT, STORE_CORRUPT, EVENT_STORE_ERROR, or STORE_READ_ONLY if the file is
+ * missing.
+ */
 export function openSqliteLogReader(path: string): SqliteLogReader {
   try {
     const database = openReadConnection(path, cacheBytes)
@@ -58,7 +61,7 @@ export function openSqliteLogReader(path: string): SqliteLogReader {
   }
 }
 
-/** Throws STORE_FORMAT unless it is a database of ours, of a format and a level that this release works with. */
+/** Throws STORE_FORMAT unless this is a glyn-node database with a supported format and level. */
 export function checkFormat(database: Database, path: string): void {
   const found = Number(database.pragma('user_version', { simple: true }))
   const { oldest, newest } = formatsOf(migrations)
@@ -74,15 +77,15 @@ export function checkFormat(database: Database, path: string): void {
   )
 }
 
-/** Where history is, beside the rows of `log`. */
+/** The parts of the history other than the rows of `log`. */
 interface HistoryParts {
   readonly blocks: BlockReader
   readonly tail: TailPlaces
-  /** What was removed from it. */
+  /** The events to filter out. */
   readonly removals: Removals
 }
 
-/** `readPartition` over a connection. Throws what SQLite throws. */
+/** Implements `readPartition` on a connection. It throws SQLite errors. */
 export function preparePartitionReader(
   database: Database,
   { blocks, tail, removals }: HistoryParts = {
@@ -145,7 +148,7 @@ export function preparePartitionReader(
     return readChosen.all(partition, after, partition, throughIndex, JSON.stringify(kinds), limit)
   }
 
-  /** What blocks have of the range. Null: nothing; it begins in the rows. */
+  /** Reads the part of the range that is in blocks. Returns null if the range starts in the rows. */
   function readBlocks(partition: number, range: PartitionRange): ReturnType<BlockReader['readPartition']> {
     const { filter } = range
     const end = range.afterIndex < range.throughIndex ? blocks.lastIndex(partition) : 0
@@ -164,7 +167,7 @@ export function preparePartitionReader(
     const throughIndex = boundedIndex(range.throughIndex)
     const rows = readFolded(partition, range)
     if (rows.length === limit) return rows
-    // What the log has of the range it has from its beginning on: the tail goes on after it.
+    // The log holds a prefix of the range, and the tail continues after it.
     tail.catchUp()
     const after = Math.max(afterIndex, rows.at(-1)?.[0] ?? 0)
     const rest = tail.idsBetween(partition, {
@@ -190,7 +193,7 @@ export function preparePartitionReader(
       const events = toEvents(partition, rows)
       return { events, throughIndex: readLastIndex(partition, { ...range, read: rows.at(-1)?.[0] }) }
     }
-    // One row too many: the last entry may be cut, so it is left for the next time, unless it is the only one.
+    // The limit is exceeded. The last entry may be incomplete, so leave it for the next page unless it is the only one.
     const isWhole = (row: EventRow): boolean => row[0] !== last
     const whole = rows.findLastIndex(isWhole) + 1
     if (whole > 0) return { events: toEvents(partition, rows.slice(0, whole)), throughIndex: last - 1 }
@@ -221,7 +224,10 @@ export function preparePartitionReader(
   })
 }
 
-/** How far a range that was read to its end goes: to its end, or to that of the log. `read`: the index of the last event in it. */
+/**
+ * Returns a function that computes where a fully read range ends: at its own end or the log's. `read` is the index of
+ * the last event read.
+ */
 export function prepareLastIndex(
   database: Database,
   { blocks, tail }: Omit<HistoryParts, 'removals'>,
@@ -239,12 +245,12 @@ export function prepareLastIndex(
     )
     .pluck()
   return (partition, { afterIndex, throughIndex, read }) => {
-    // Mostly it is the last one that is committed.
+    // The last event read is usually the last committed entry.
     if (read === throughIndex) return read
     tail.catchUp()
     const [after, through] = [boundedIndex(afterIndex), boundedIndex(throughIndex)]
     const inRows = tail.lastIndex(partition, through) ?? readLast.get(partition, after, partition, through)
-    // Blocks of another replica may go further than rows that wait to leave the tail.
+    // Another replica's blocks may extend beyond rows that are still in the tail.
     return Math.max(afterIndex, inRows ?? 0, Math.min(throughIndex, blocks.lastIndex(partition)))
   }
 }
@@ -269,11 +275,11 @@ export type EventRow = [
   timeMs: number,
 ]
 
-/** In the order of {@link EventRow}. */
+/** The columns in the order of {@link EventRow}. */
 export const eventColumns =
   'idx, offset, aggregate_type, aggregate_id, sequence, event_type, event_version, data, metadata, command_id, time_ms'
 
-/** Where {@link EventRow} has the sequence. */
+/** The index of the sequence in an {@link EventRow}. */
 export const sequenceColumn = 4
 
 export function toEvents(partition: number, rows: readonly EventRow[]): StoredEvent[] {

@@ -1,4 +1,4 @@
-// Everything the main thread reads: prepared statements on a read-only connection, synchronous.
+// All reads of the main thread. They run synchronously, as prepared statements on a read-only connection.
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { GlynError } from '../../core/errors.ts'
@@ -50,7 +50,7 @@ export type SqliteReader = Pick<
     entriesLeft(entries: readonly Entry[]): readonly Entry[]
   }
 
-/** Throws what SQLite throws, and STORE_CORRUPT for rows that do not fit together. */
+/** The reader throws SQLite errors, and STORE_CORRUPT for inconsistent rows. */
 export function createSqliteReader(
   database: Database,
   location: string,
@@ -68,11 +68,11 @@ export function createSqliteReader(
     onDamage,
     ...(commandBits === undefined ? {} : { commandBits }),
   })
-  const places = createTailPlaces(database)
+  const tailIndex = createTailPlaces(database)
   const streams = createTailAggregates(database)
   const removals = readRemovals(database)
-  const readAllOf = preparePartitionReader(database, { blocks, tail: places, removals })
-  const readLastIndex = prepareLastIndex(database, { blocks, tail: places })
+  const readAllOf = preparePartitionReader(database, { blocks, tail: tailIndex, removals })
+  const readLastIndex = prepareLastIndex(database, { blocks, tail: tailIndex })
 
   const corrupt = (message: string): GlynError => corruptStore(location, message)
 
@@ -80,7 +80,7 @@ export function createSqliteReader(
   const readCache = <Row>(read: () => Row): Row | undefined =>
     unlessCorrupt<Row | undefined>(read, () => void onDamage?.())
 
-  /** The rows of entries from..to: what the log has, then what the tail has beyond it. */
+  /** Yields the rows of the entries from..to, first from the log and then from the tail. */
   function* entryRows(partition: number, from: number, to: number): Iterable<EntryRow> {
     const throughIndex = boundedIndex(to)
     let afterIndex = boundedIndex(from - 1)
@@ -89,9 +89,9 @@ export function createSqliteReader(
       yield row
     }
     if (afterIndex >= throughIndex) return
-    places.catchUp()
+    tailIndex.catchUp()
     const limit = Number.MAX_SAFE_INTEGER
-    for (const id of places.idsBetween(partition, { afterIndex, throughIndex, limit })) {
+    for (const id of tailIndex.idsBetween(partition, { afterIndex, throughIndex, limit })) {
       const row = statements.readTailEntry.get(id)
       if (row !== undefined) yield row
     }
@@ -107,7 +107,7 @@ export function createSqliteReader(
     yield* removals.entriesLeft(entriesOfRows(entryRows(partition, next, to), { location, partition }))
   }
 
-  /** The first row of one entry that is in no block. */
+  /** Returns the first row of an entry that is not in a block. */
   function readFirstRow(partition: number, index: number): EntryRow | undefined {
     for (const row of entryRows(partition, index, index)) return row
     return undefined
@@ -162,40 +162,43 @@ export function createSqliteReader(
       }
     }
     const found = [...old, ...toEvents(partition, rows)]
-    // After an index, the events say where the aggregate goes on.
+    // When reading after an index, the first event found sets the expected sequence.
     const expected = afterIndex === 0 ? Math.max(1, fromSequence) : (found[0]?.sequence ?? first)
     const events = fromRemoval(found, expected)
-    // What is missing may have been removed, which a later event says. And more may follow that one.
+    // The missing events may have been removed. The tombstone would come later, and more events may follow it.
     if (found.length >= limit && !isWhole(found, expected))
       return readStream({ type, id }, { ...range, limit: Number.MAX_SAFE_INTEGER }).slice(0, limit)
     checkSequences({ partition, type, id }, events === found ? expected : (events[0]?.sequence ?? 0), events)
     return events
   }
 
-  /** A state without one of its events would decide what the aggregate never allowed. */
+  /** Throws on a gap, because a state with a missing event could accept commands that the aggregate must reject. */
   function checkSequences(
     { partition, type, id }: AggregateKey & { readonly partition: number },
     first: number,
     events: readonly StoredEvent[],
   ): void {
-    for (let place = 0; place < events.length; place += 1) {
-      const sequence = events[place]?.sequence
-      if (sequence === first + place) continue
+    for (let offset = 0; offset < events.length; offset += 1) {
+      const sequence = events[offset]?.sequence
+      if (sequence === first + offset) continue
       throw corrupt(
-        `partition ${partition}: event ${first + place} of ${type}/${id} is missing, ${sequence} follows. ${wholeElsewhere}`,
+        `partition ${partition}: event ${first + offset} of ${type}/${id} is missing, ${sequence} follows. ${replaceAdvice}`,
       )
     }
   }
 
-  /** What the log has of the aggregate before this sequence is not after the index. Both only grow, and sequences have an index. */
+  /**
+   * Returns the aggregate's first sequence in the log after an index. It searches by sequence, which is indexed and
+   * increases with the log index.
+   */
   function firstSequenceAfter({ type, id }: AggregateKey, afterIndex: number): number {
     if (afterIndex <= 0) return 1
     let low = 1
     let high = (statements.readPlaceAt.get(type, id, Number.MAX_SAFE_INTEGER)?.sequence ?? 0) + 1
     while (low < high) {
       const middle = Math.floor((low + high) / 2)
-      const place = statements.readPlaceAt.get(type, id, middle)
-      if (place !== undefined && place.idx > afterIndex) high = middle
+      const position = statements.readPlaceAt.get(type, id, middle)
+      if (position !== undefined && position.idx > afterIndex) high = middle
       else low = middle + 1
     }
     return low
@@ -203,7 +206,7 @@ export function createSqliteReader(
 
   const readAggregate: LocalStore['readAggregate'] = readTransaction(database, readStream)
 
-  /** Whole entries of one aggregate, along its own index. */
+  /** Reads whole entries of one aggregate through the aggregate index. */
   const readOneOf = readTransaction(
     database,
     (
@@ -233,11 +236,12 @@ export function createSqliteReader(
   }
 
   /**
-   * The index of the first entry of that command in the log. People give many aggregates the same id, such as `open`, and so does an import
-   * of old records; others have long histories. So both ways are tried, a little further each time: the shorter one counts.
+   * Returns the index of a command's first entry in the log. Many aggregates may share a command id such as `open`,
+   * also after an import, and others have long histories. Both indexes are therefore searched in turn with a growing
+   * limit, until one search finishes.
    */
   function findCommand(command: Omit<FindCommand, 'limit'>): number | null {
-    for (let limit = firstCommandsLooked; ; limit *= 4) {
+    for (let limit = firstScanLimit; ; limit *= 4) {
       for (const find of [statements.findCommandById, statements.findCommandInStream]) {
         const { index, looked } = find.get({ ...command, limit }) ?? { index: null, looked: 0 }
         if (index !== null || looked < limit) return index
@@ -260,23 +264,26 @@ export function createSqliteReader(
     streams.catchUp()
     const index = streams.indexOfCommand({ partition, type, id }, commandId)
     if (index === undefined || index > throughIndex) return []
-    places.catchUp()
+    tailIndex.catchUp()
     const one = { afterIndex: index - 1, throughIndex: index, limit: Number.MAX_SAFE_INTEGER }
-    const rows = places.idsBetween(partition, one).map(rowid => statements.readTailEvent.get(rowid))
+    const rows = tailIndex.idsBetween(partition, one).map(rowid => statements.readTailEvent.get(rowid))
     return toEvents(
       partition,
       rows.filter(row => row !== undefined),
     )
   }
 
-  /** The events of this command were removed, and then what had them: maybe by another replica, before this one has heard of it. */
+  /**
+   * Returns true if a `removed` entry identifies this command. Another replica may have removed it before this one
+   * processed the removal.
+   */
   function isRemembered(aggregate: AggregateKey, command: Parameters<LocalStore['readCommand']>[1]): boolean {
     const { partition, commandId } = command
-    const memory = memoryIn(memoryOf(aggregate, commandId))
+    const digest = memoryIn(memoryOf(aggregate, commandId))
     return (
       blocks.remembers(aggregate, command) ||
-      statements.findRemoved.get(partition, memory) !== undefined ||
-      streams.hasMemory(partition, memory)
+      statements.findRemoved.get(partition, digest) !== undefined ||
+      streams.hasMemory(partition, digest)
     )
   }
 
@@ -296,7 +303,7 @@ export function createSqliteReader(
     },
   )
 
-  /** The ends of the partitions in the tail: the log's end, where the tail has nothing of it. */
+  /** Returns the last index and commit index of each partition that has unfolded entries in the tail. */
   function readTailEnds(): ReadonlyMap<number, { readonly lastIndex: number; readonly commit: number }> {
     const ends = new Map<number, { lastIndex: number; commit: number }>()
     for (const { partition, logEnd, index, commit } of statements.readTailEntries.iterate()) {
@@ -344,7 +351,7 @@ export function createSqliteReader(
   const storedCommits = (): ReadonlyMap<number, number> =>
     new Map(statements.readCommits.all().map(({ partition, commit }) => [partition, commit]))
 
-  /** The last committed sequence of one aggregate; null when nothing of it is committed. */
+  /** Returns an aggregate's last committed sequence, or null if there is none. */
   function committedSequence(
     key: AggregateKey,
     inTail: readonly AggregateRow[],
@@ -357,7 +364,7 @@ export function createSqliteReader(
     return blocks.committedSequence(key, committed)
   }
 
-  /** By type and id: what the tail has of each aggregate, the last event first. */
+  /** Yields each aggregate's rows in the tail, newest first. Aggregates are ordered by type and id. */
   function* tailAggregates(type: string | undefined): Generator<readonly AggregateRow[], undefined> {
     let rows: AggregateRow[] = []
     for (const row of statements.readTailAggregates.all({ type: type ?? null })) {
@@ -405,7 +412,7 @@ export function createSqliteReader(
   )
 
   return {
-    // One transaction: a commit between the statements would look like a log that does not end where it should.
+    // Without one transaction, a concurrent commit would make the log appear to end at the wrong index.
     recover: readTransaction(database, recover),
     log: logOf,
     readBlocks: readTransaction(database, blocks.readBlocks),
@@ -449,7 +456,7 @@ function isJson(text: string): boolean {
   }
 }
 
-/** Nothing comes after everything. By the bytes of UTF-8, as SQLite orders texts. */
+/** Compares UTF-8 bytes, as SQLite does. Undefined sorts last. */
 function compareKeys(a: AggregateKey | undefined, b: AggregateKey | undefined): number {
   if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined)
   return (
@@ -458,11 +465,11 @@ function compareKeys(a: AggregateKey | undefined, b: AggregateKey | undefined): 
   )
 }
 
-/** Old aggregates are read from many blocks, a page of a partition from a few. */
+/** Old aggregates span many blocks, while a page of a partition spans only a few. */
 const openBlocksMax = 16
 
-/** Most ids are those of one command. */
-const firstCommandsLooked = 4
+/** Most ids belong to a single command. */
+const firstScanLimit = 4
 
-const wholeElsewhere =
+const replaceAdvice =
   'Other replicas have it: start this node again with an empty data directory, or restore a backup if it is the only one'

@@ -1,4 +1,4 @@
-// The tables of glyn.db, as an ordered list of steps from one format to the next.
+// The schema of glyn.db, as an ordered list of migrations.
 import type { Database } from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
 import { firstLevel, thisRelease } from '../../core/level.ts'
@@ -7,24 +7,24 @@ import { eventKindsTable } from './event-kinds.ts'
 import { rowId } from './row-id.ts'
 
 export interface Migration {
-  /** The format after this step: `PRAGMA user_version`. Ascending, from 1. */
+  /** The format after this migration, stored in `PRAGMA user_version`. Versions ascend from 1. */
   readonly version: number
-  /** Empty: the tables stay as they are, and the new number only keeps older releases out. */
+  /** If empty, the tables stay unchanged and the new version only locks out older releases. */
   readonly sql: string
   /**
-   * Runs only when the cluster has reached this level, because releases below it refuse the new format. Until then this release works
-   * with the old one, too. Left out for formats that every release reads.
+   * The cluster level that the migration waits for, because releases below it refuse the new format. Until then, this
+   * release also works with the old format. Omit it for formats that every release reads.
    */
   readonly level?: number
 }
 
-/** `PRAGMA application_id`: 'glyn' in ASCII. Tells our files from other SQLite databases. */
+/** `PRAGMA application_id`: 'glyn' in ASCII. It distinguishes these files from other SQLite databases. */
 export const applicationId = 0x676c796e
 
 /**
- * One row per event, and one for an entry without events; the first row of an entry (offset 0) has the entry's hash.
- * `payload` holds the bytes of a noop or config entry, and those of a command entry only where encoding the row's
- * columns would give other bytes (a field of a newer version, say).
+ * There is one row per event, and one for each entry without events. An entry's first row (offset 0) has its hash.
+ * `payload` holds the bytes of a noop or config entry. For a command, it is set only if encoding the columns would give
+ * different bytes, for example because of a field from a newer version.
  */
 const firstFormat = `
 create table settings (
@@ -113,7 +113,7 @@ export const rowColumnNames =
   'partition, idx, offset, term, kind, aggregate_type, aggregate_id, sequence, event_type, event_version, data, ' +
   'metadata, command_id, time_ms, hash, payload'
 
-/** For people: what is committed, of log and tail. */
+/** The SQL of the view for users: the committed events in log and tail. */
 export const eventsInRows = `
 with known as (
   select partition, max(commit_idx) as commit_idx
@@ -135,15 +135,17 @@ from tail join partitions on partitions.partition = tail.partition join known on
 where kind = 'command' and idx > partitions.last_idx and idx <= known.commit_idx`
 
 /**
- * History in two tables. A commit appends to `tail`, in the order of writing and without an index, so that it writes few
- * pages. Folds move the rows, sorted, into `log`, where a partition's entries lie together and are found by aggregate
- * and by command.
+ * Splits the history into two tables. A commit appends to `tail`, in write order and without an index, so it touches
+ * few pages. Folding moves the rows, sorted, into `log`, where a partition's entries are contiguous and indexed by
+ * aggregate and command.
  *
- * Invariants, true at every commit. Of each partition `log` holds the entries 1 to `partitions.last_idx`; `tail` holds
- * all that follow, without gaps. A row of `tail` up to `last_idx` is a copy of one in `log`, which the end of the fold
- * removes. Commit indexes are the larger of `partitions.commit_idx` and what the rows of `tail` say: the one that was
- * known when the row was written. Ids in `tail` only grow. The rows up to `tail_state.folded_through` have left it after a
- * fold; `tail_state.epoch` grows when a truncation removes others.
+ * Invariants at every commit:
+ * - `log` holds each partition's entries 1 to `partitions.last_idx`, and `tail` holds all later ones, without gaps.
+ * - A `tail` row up to `last_idx` is a copy of a `log` row, and is deleted at the end of the fold.
+ * - The commit index is the larger of `partitions.commit_idx` and the values in `tail`, each of which was current when
+ *   its row was written.
+ * - Ids in `tail` only increase. Rows up to `tail_state.folded_through` were deleted after a fold. `tail_state.epoch`
+ *   increases when a truncation deletes others.
  */
 const secondFormat = `
 create table tail (
@@ -187,11 +189,11 @@ export const migrations: readonly Migration[] = [
   { version: 1, sql: firstFormat },
   { version: 2, sql: secondFormat },
   { version: 3, sql: eventKindsTable },
-  // The first release, 0.1.0, knows of no levels, but refuses a format that it does not know. Later ones read the level.
+  // Release 0.1.0 predates levels but refuses unknown formats. Later releases read the level.
   { version: 4, sql: '', level: 2 },
 ]
 
-/** The oldest format that this release works with, and the newest. What lies between waits for the level of the cluster. */
+/** Returns the oldest and newest supported formats. The migrations between them wait for the cluster level. */
 export const formatsOf = (
   steps: readonly Migration[],
 ): { readonly oldest: number; readonly newest: number } => ({
@@ -199,7 +201,10 @@ export const formatsOf = (
   newest: steps.at(-1)?.version ?? 0,
 })
 
-/** The level of the cluster, as the node of this database heard of it last. Throws STORE_FORMAT when it is above this release. */
+/**
+ * Returns the last cluster level known to this database's node. Throws STORE_FORMAT if this release does not understand
+ * it.
+ */
 export function readLevel(database: Database, location: string): number {
   const hasSettings =
     database.prepare("select 1 from sqlite_schema where name = 'settings'").get() !== undefined
@@ -217,8 +222,8 @@ export function readLevel(database: Database, location: string): number {
 }
 
 /**
- * To be called in the transaction that writes the level. Steps without SQL do not wait for the next start: from now on the log may
- * hold what older releases pass over without a word.
+ * Must be called in the transaction that writes the level. It applies migrations without SQL immediately, because the
+ * log may now hold data that older releases would silently skip.
  */
 export function keepOlderReleasesOut(database: Database, level: number): void {
   const found = Number(database.pragma('user_version', { simple: true }))
@@ -229,15 +234,15 @@ export function keepOlderReleasesOut(database: Database, level: number): void {
 }
 
 /**
- * Brings the database to the newest format that the level of its cluster allows, each step in a transaction of its own. Throws
- * STORE_FORMAT for a newer format or level, and for a database that is not ours.
+ * Migrates to the newest format that the cluster level allows, with one transaction per step. Throws STORE_FORMAT for a
+ * newer format or level, and for another program's database.
  */
 export function migrate(
   database: Database,
   options: {
     readonly location: string
     readonly migrations: readonly Migration[]
-    /** Told before a database that holds something is changed. */
+    /** Called before a non-empty database is migrated. */
     readonly onMigrating?: (formats: { readonly from: number; readonly to: number }) => void
   },
 ): void {

@@ -1,4 +1,4 @@
-// The store of a node: SQLite, written by a thread of its own with group commit, read on the calling thread.
+// A node's SQLite store. A separate thread writes with group commit, and reads run on the calling thread.
 import { dirname, resolve } from 'node:path'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { HistoryElsewhere } from '../../core/history-elsewhere.ts'
@@ -15,23 +15,26 @@ import { createSqliteReader } from './sqlite-reader.ts'
 import { startWriterClient } from './writer-client.ts'
 
 export interface SqliteStoreOptions {
-  /** Of the database file; made when it is missing, with its directory. */
+  /** The database file. It is created with its directory if missing. */
   readonly path: string
   readonly log?: Log
   /**
-   * The lock on the directory of `path`, where the caller holds it already and releases it after `close`. When left
-   * out, the store takes it (`<directory>/lock`) and releases it.
+   * The lock on the directory of `path`, if the caller holds it and releases it after `close`. If omitted, the store
+   * takes and releases `<directory>/lock` itself.
    */
   readonly lock?: DirectoryLock
-  /** Old entries move into compressed blocks. Left out: they stay in rows; blocks that are there are read in any case. */
+  /**
+   * Enables compression of old entries into blocks. If omitted, entries stay in rows, but existing blocks are still
+   * read.
+   */
   readonly packing?: PackingOptions | undefined
 }
 
-/** `doctor --deep` finds the rest. */
+/** The limit on reported damage. `doctor --deep` finds the rest. */
 const damageMax = 5
 
 /**
- * Opens or makes the database. Throws ALREADY_RUNNING, STORE_FORMAT, STORE_READ_ONLY, STORE_FULL, STORE_CORRUPT,
+ * Opens or creates the database. Throws ALREADY_RUNNING, STORE_FORMAT, STORE_READ_ONLY, STORE_FULL, STORE_CORRUPT or
  * EVENT_STORE_ERROR.
  */
 export async function openSqliteStore(options: SqliteStoreOptions): Promise<LocalStore> {
@@ -74,7 +77,7 @@ function createStore(components: {
       ),
   })
   let closing: Promise<void> | null = null
-  /** What reads have found missing or damaged. It stays so. */
+  /** The damage that reads have found. Entries are never cleared. */
   const damage = new Set<string>()
 
   function noteDamage({ message }: Error): void {

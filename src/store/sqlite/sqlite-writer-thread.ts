@@ -1,5 +1,5 @@
-// The writer thread: takes what has gathered, commits it with one fsync, says how far it is durable, goes round again.
-// Between the commits, and when there are none, it moves what was written from the tail into the log.
+// The writer thread. It commits all queued writes with one fsync, reports them as durable, and repeats. Between commits
+// and while idle, it folds rows from the tail into the log.
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { invariant } from '../../core/assert.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -22,25 +22,28 @@ import type {
   WriterInit,
 } from './writer-messages.ts'
 
-/** A transaction takes no more once it has this much: bounds its latency and memory. */
+/** A transaction accepts no more writes above this size, which bounds its latency and memory. */
 const groupBytesMax = 4 * 1024 * 1024
 /**
- * After so long without a commit, what is in the tail moves into the log. Until then the next one is waited for outside the event loop, whose way
- * there and back costs as much as its rows. So does every wait that ends for nothing.
+ * The tail is folded after this long without a commit. Until then the thread blocks outside the event loop, because a
+ * trip through the loop costs as much as a commit's rows, and so does every wait that times out.
  */
 const idleMs = 100
-/** So often the event loop gets a turn all the same: there the end of the checkpoint thread is heard. */
+/** The event loop still gets a turn at this interval, so that the exit of the checkpoint thread is noticed. */
 const turnMs = 100
-/** Fewer stay where they are: readers mind them little, and every move costs some pages. */
+/** Fewer rows stay in the tail. They barely slow readers, and every fold writes several pages. */
 const idleRowsMin = 256
-/** Blocks of old entries that are made at once: a commit that comes meanwhile waits for them, so only where none is likely to come. */
+/**
+ * After this much quiet, several blocks are packed at once. A commit would have to wait for them, so this happens only
+ * when none is likely.
+ */
 const quietMs = 1000
 const quietBlocks = 4
-/** A write-ahead log that a long reader made grow is looked at again after so long, until it is short. */
+/** The interval for rechecking a WAL that a long reader made grow, until it is short again. */
 const shrinkMs = 1000
-/** So often the files are looked at while there are no commits. */
-const lookMs = 1000
-/** A store that is being opened, or closed, waits no longer for another program that has it locked. */
+/** The interval for checking the files while there are no commits. */
+const fileCheckIntervalMs = 1000
+/** How long opening and closing wait for another program's lock. */
 const openLockedMsMax = 60_000
 const closeLockedMsMax = 1000
 /** A store that is being closed erases removed events for this long. The next start does the rest. */
@@ -52,7 +55,7 @@ const { path, isClosing, sent, packing } = workerData as WriterInit
 
 let hasFailed = false
 
-const tell = (message: FromWriter): void => port.postMessage(message)
+const send = (message: FromWriter): void => port.postMessage(message)
 const receive = (): ToWriter | undefined => receiveMessageOnPort(port)?.message as ToWriter | undefined
 
 function receiveWithin(waitMs: number): ToWriter | undefined {
@@ -63,8 +66,8 @@ function receiveWithin(waitMs: number): ToWriter | undefined {
 }
 
 /**
- * Another program has the database locked. That is no failure: nothing was begun, and nothing is acknowledged until it lets go.
- * Gives up once the store is being closed, and after `msMax`.
+ * Waits while another program holds the write lock. That is not a failure, because nothing has started and nothing is
+ * acknowledged meanwhile. Gives up after `msMax`, or when the store is closing.
  */
 function createLockWaiting(msMax: number): LockWaiting {
   let since: number | undefined
@@ -72,14 +75,14 @@ function createLockWaiting(msMax: number): LockWaiting {
   return {
     onLocked(error) {
       const now = performance.now()
-      // What it has waited before SQLite gave up is not known: at least the busy timeout.
+      // The exact wait so far is unknown, but it is at least the busy timeout.
       since ??= now - busyMs
       if (Atomics.load(isClosing, 0) === 1) closingSince ??= now
       if (now - since >= msMax || now - (closingSince ?? now) >= closeLockedMsMax) throw error
-      tell({ type: 'locked', forMs: now - since, by: lockHoldersOf(path, 'write') })
+      send({ type: 'locked', forMs: now - since, by: lockHoldersOf(path, 'write') })
     },
     onUnlocked() {
-      tell({ type: 'unlocked', forMs: performance.now() - (since ?? performance.now()) })
+      send({ type: 'unlocked', forMs: performance.now() - (since ?? performance.now()) })
       since = undefined
     },
   }
@@ -90,16 +93,16 @@ function open(onErased: () => void): SqliteWriter {
   for (let hasWaited = false; ; hasWaited = true) {
     try {
       const writer = openSqliteWriter(path, {
-        onMigrating: formats => tell({ type: 'migrating', ...formats }),
+        onMigrating: formats => send({ type: 'migrating', ...formats }),
         waiting: createLockWaiting(Number.POSITIVE_INFINITY),
         packing,
-        onPackingFault: fault => tell({ type: 'not-packed', ...fault }),
-        onNotDeleted: partition => tell({ type: 'not-deleted', partition }),
-        onRebuilding: tables => tell({ type: 'rebuilding', tables }),
-        onRebuilt: tables => tell({ type: 'rebuilt', tables }),
+        onPackingFault: fault => send({ type: 'not-packed', ...fault }),
+        onNotDeleted: partition => send({ type: 'not-deleted', partition }),
+        onRebuilding: tables => send({ type: 'rebuilding', tables }),
+        onRebuilt: tables => send({ type: 'rebuilt', tables }),
         onErased,
         onNotErased: (aggregate, error) =>
-          tell({ type: 'not-erased', aggregate, error: toErrorMessage(toStoreError(error, path)) }),
+          send({ type: 'not-erased', aggregate, error: toErrorMessage(toStoreError(error, path)) }),
       })
       if (hasWaited) opening.onUnlocked()
       return writer
@@ -123,19 +126,19 @@ function run(): void {
     wal: writer.wal,
     onCrash: fail,
     onLong(bytes) {
-      if (bytes === null) tell({ type: 'wal-released' })
-      else tell({ type: 'wal-grows', bytes, by: lockHoldersOf(path, 'read') })
+      if (bytes === null) send({ type: 'wal-released' })
+      else send({ type: 'wal-grows', bytes, by: lockHoldersOf(path, 'read') })
     },
   })
   const files = watchOpenFiles({ path, wal: writer.wal })
   let commits = 0
   let committedAtMs = performance.now()
-  tell({ type: 'open', storageId: writer.storageId })
+  send({ type: 'open', storageId: writer.storageId })
 
-  /** Aggregates whose events are to be put together. Who asks bounds them. */
+  /** The aggregates whose events should be consolidated. The sender bounds this queue. */
   const scattered: AggregateKey[] = []
   let idle: NodeJS.Timeout | undefined
-  const look = setInterval(lookAtFiles, lookMs).unref()
+  const fileCheckTimer = setInterval(checkFiles, fileCheckIntervalMs).unref()
 
   port.on('message', (first: ToWriter) => {
     if (hasFailed) return
@@ -206,11 +209,11 @@ function run(): void {
       const end = writer.takeBlocks(partition, blocks)
       const lost = files.check()
       if (lost !== null) throw lost
-      tell({ type: 'did', number, end })
+      send({ type: 'did', number, end })
       checkpoints.keepUp()
     } catch (error) {
       if (!hasCode(error, 'STORE_CORRUPT')) throw error
-      tell({ type: 'not-taken', number, error: toErrorMessage(error) })
+      send({ type: 'not-taken', number, error: toErrorMessage(error) })
     }
   }
 
@@ -218,24 +221,24 @@ function run(): void {
     writer.removeEvents(partition, removals)
     const lost = files.check()
     if (lost !== null) throw lost
-    tell({ type: 'did', number, end: null })
+    send({ type: 'did', number, end: null })
     checkpoints.keepUp()
   }
 
-  /** A page that is damaged there is no reason to take no more commands. */
+  /** A damaged page here must not stop the node from accepting commands. */
   function moveArchived({ number, leaving, fetched }: Extract<ToWriter, { type: 'archived' }>): void {
     try {
       if (fetched.length > 0) writer.keepFetched(fetched)
       if (leaving.length > 0) writer.leaveBlocks(leaving)
-      tell({ type: 'did', number, end: null })
+      send({ type: 'did', number, end: null })
     } catch (error) {
       if (!isDamage(error)) throw error
-      tell({ type: 'not-taken', number, error: toErrorMessage(toStoreError(error, path)) })
+      send({ type: 'not-taken', number, error: toErrorMessage(toStoreError(error, path)) })
     }
     checkpoints.keepUp()
   }
 
-  function lookAtFiles(): void {
+  function checkFiles(): void {
     if (hasFailed) return
     try {
       const lost = files.check()
@@ -246,34 +249,34 @@ function run(): void {
   }
 
   async function close(): Promise<void> {
-    clearInterval(look)
+    clearInterval(fileCheckTimer)
     files.close()
     while (writer.foldOn(1));
     const erasedByMs = performance.now() + closeEraseMsMax
     while (performance.now() < erasedByMs && writer.eraseOn());
     await checkpoints.close()
-    // Whoever closes the database last has little left to do.
+    // This leaves little work for the last connection to close.
     writer.wal.checkpoint()
     writer.close()
-    tell({ type: 'closed' })
+    send({ type: 'closed' })
     port.close()
   }
 
-  const packOn = (): boolean => writer.packOn(performance.now() - committedAtMs > quietMs ? quietBlocks : 1)
+  const packStep = (): boolean => writer.packOn(performance.now() - committedAtMs > quietMs ? quietBlocks : 1)
 
-  /** False: nothing is left to be put together. */
-  function gatherOn(): boolean {
+  /** Returns false if no aggregate is waiting for consolidation. */
+  function consolidateStep(): boolean {
     const [aggregate] = scattered
     if (aggregate === undefined) return false
     if (!writer.gatherOn(aggregate)) scattered.shift()
     return true
   }
 
-  /** Until there is something to commit. */
+  /** Does background work until a message arrives. */
   function foldWhileIdle(): void {
     idle = undefined
     try {
-      while (writer.foldOn(idleRowsMin) || writer.eraseOn() || gatherOn() || packOn()) {
+      while (writer.foldOn(idleRowsMin) || writer.eraseOn() || consolidateStep() || packStep()) {
         checkpoints.keepUp()
         const next = receive()
         if (next === undefined) continue
@@ -286,7 +289,7 @@ function run(): void {
     }
   }
 
-  /** Commits this message and what waits behind it. Returns the message that did not fit. */
+  /** Commits this message and the writes queued behind it. Returns the message that did not fit. */
   function commitGroup(first: WriteMessage): ToWriter | undefined {
     const writes: PartitionWrite[] = []
     const snapshots: Snapshot[] = []
@@ -306,19 +309,19 @@ function run(): void {
     const lost = files.check()
     committedAtMs = performance.now()
     commits += 1
-    tell({ type: 'durable', through, commits, syncMs })
+    send({ type: 'durable', through, commits, syncMs })
     if (lost !== null) throw lost
     return next
   }
 }
 
 /**
- * Nothing is written after a failure: what a failed fsync left behind is unknown, and the writer's memory is ahead of the
- * disk. A closed port still delivers what was in its queue.
+ * Nothing is written after a failure, because the effect of a failed fsync is unknown and the writer's memory is ahead
+ * of the disk. A closed port still delivers its queued messages.
  */
 function fail(error: unknown): void {
   hasFailed = true
-  tell({ type: 'failed', error: toErrorMessage(toStoreError(error, path)) })
+  send({ type: 'failed', error: toErrorMessage(toStoreError(error, path)) })
   port.close()
 }
 

@@ -1,4 +1,4 @@
-// The one connection that writes. Lives in the writer thread; knows nothing of threads.
+// The only connection that writes. It runs in the writer thread but does not depend on that.
 import { randomUUID } from 'node:crypto'
 import Database from 'better-sqlite3'
 import { invariant } from '../../core/assert.ts'
@@ -35,15 +35,17 @@ import type { SqliteWriter, SqliteWriterOptions, WriteGroup } from './writer-int
 import { prepareWriterStatements, type TailRow } from './writer-statements.ts'
 import { newPartition, type WrittenPartition } from './written-partition.ts'
 
-/** Measured best of 2, 4, 8 and 16 KiB for rows of some hundred bytes. Only new databases take it. */
+/**
+ * The best of 2, 4, 8 and 16 KiB in measurements with rows of a few hundred bytes. It applies only to new databases.
+ */
 const pageBytes = 4096
 const cacheBytes = 64 * 1024 * 1024
-/** Until a transaction that finds the database locked says so, and tries again. */
+/** After this long, a transaction reports that the database is locked and tries again. */
 export const busyMs = 1000
 
 export type { SqliteWriter, SqliteWriterOptions, WriteGroup }
 
-/** Opens, makes or migrates the database. Throws what SQLite throws, STORE_FORMAT, and InvariantErrors. */
+/** Opens, creates or migrates the database. Throws SQLite errors, STORE_FORMAT and InvariantErrors. */
 export function openSqliteWriter(path: string, options: SqliteWriterOptions = {}): SqliteWriter {
   const database = new Database(path, { timeout: busyMs })
   try {
@@ -51,9 +53,9 @@ export function openSqliteWriter(path: string, options: SqliteWriterOptions = {}
     const mode = database.pragma('journal_mode = wal', { simple: true })
     invariant(mode === 'wal', `store ${path}: journal_mode is ${mode}, not wal`)
     syncCommits(database)
-    // SQLite's own checkpoint would hold up a commit, and keeps its errors to itself.
+    // SQLite's automatic checkpoint would delay a commit and hide its errors.
     database.pragma('wal_autocheckpoint = 0')
-    // What a long reader made it grow to is given back when it begins anew.
+    // If a long reader made the WAL grow, the file shrinks at the next reset.
     database.pragma(`journal_size_limit = ${walBytesKept}`)
     database.pragma(`cache_size = ${-cacheBytes / 1024}`)
     database.pragma('cell_size_check = on')
@@ -66,7 +68,8 @@ export function openSqliteWriter(path: string, options: SqliteWriterOptions = {}
       ...(onMigrating === undefined ? {} : { onMigrating }),
     })
     database.transaction(() => database.exec(blockTables + archivedBlocksTables)).immediate()
-    // The journals of statements stay in memory. A migration sorts whole histories: that is for the disk.
+    // Keep statement journals in memory. This is set after migrating, because a migration sorts whole histories and
+    // needs the disk.
     database.pragma('temp_store = memory')
     const storageId = readStorageId(database)
     // Compiled with SQLITE_DEFAULT_WAL_SYNCHRONOUS=1, SQLite may fall back to NORMAL at the first write.
@@ -81,7 +84,7 @@ export function openSqliteWriter(path: string, options: SqliteWriterOptions = {}
   }
 }
 
-/** Writes in any case, so that what can only fail at a write fails when the store is opened. */
+/** Always writes, so that write errors surface when the store is opened. */
 function readStorageId(database: Database.Database): string {
   database
     .prepare(
@@ -94,7 +97,7 @@ function readStorageId(database: Database.Database): string {
     .get(storageIdSetting) as string
 }
 
-/** Between two blocks it pauses for so many times as long as one takes. */
+/** Between two rewrites, the writer pauses for this multiple of a rewrite's duration. */
 const rewriteShare = 20
 /** How often a busy writer checks whether there is something to erase. */
 const eraseCheckMs = 250
@@ -103,9 +106,9 @@ const undone = new Error('undone')
 
 function createWriter(
   database: Database.Database,
-  facts: SqliteWriterOptions & { readonly storageId: string; readonly path: string },
+  options: SqliteWriterOptions & { readonly storageId: string; readonly path: string },
 ): PlainWriter {
-  const { storageId, path, waiting = waitNoLonger, packing, commandBits, packsAll = false } = facts
+  const { storageId, path, waiting = waitNoLonger, packing, commandBits, packsAll = false } = options
   const statements = prepareWriterStatements(database)
   const partitions = new Map<number, WrittenPartition>()
   for (const { partition, term, vote, commit, lastIndex, events } of statements.readPartitions.all()) {
@@ -119,9 +122,9 @@ function createWriter(
     })
   }
   let lastId = Number(statements.readLastId.get() ?? 0)
-  /** Of the transaction under way: partitions whose row has to be written. */
+  /** The partitions whose row the current transaction must write. */
   const changed = new Map<number, WrittenPartition>()
-  /** When the last transaction had nothing more to do than to end. */
+  /** The time at which the last transaction had only its commit left to do. */
   let writtenAtMs = 0
   const lastSequences = createLastSequences(database)
   const removals = readRemovals(database)
@@ -143,10 +146,10 @@ function createWriter(
   })
   function rewriteBlock(): boolean {
     if (!rewriteNextBlock()) return false
-    facts.onErased?.()
+    options.onErased?.()
     return true
   }
-  /** A node that is never idle spends a share of its time on it. */
+  /** A node that is never idle spends a fixed share of its time on rewrites. */
   let rewriteAtMs = 0
   let eraseAtMs = 0
   const eraser = createRowEraser({
@@ -158,8 +161,8 @@ function createWriter(
     writePartition,
     waiting,
     isAllowed,
-    onErased: () => facts.onErased?.(),
-    onDamage: (aggregate, error) => facts.onNotErased?.(aggregate, error),
+    onErased: () => options.onErased?.(),
+    onDamage: (aggregate, error) => options.onNotErased?.(aggregate, error),
   })
   /** Runs even when a commit is waiting: a node that is never idle must erase deleted data, too. */
   function eraseUnderLoad(): void {
@@ -181,7 +184,7 @@ function createWriter(
           endOf: ({ hardState, foldedIndex }) =>
             packsAll ? foldedIndex : Math.min(hardState.commit, foldedIndex),
           isAllowed,
-          onFault: fault => facts.onPackingFault?.(fault),
+          onFault: fault => options.onPackingFault?.(fault),
         })
   for (const row of statements.readTail.all()) recoverEntry(row)
 
@@ -211,13 +214,13 @@ function createWriter(
     if (truncateFrom !== null && truncateFrom <= written.lastIndex) {
       packer?.truncated(partition)
       written.foldedEvents -= blockWriter.restoreRows(partition, truncateFrom)
-      if (isGivenUp) giveUpCommitted(partition, truncateFrom)
+      if (isGivenUp) discardCommitted(partition, truncateFrom)
       truncate(partition, written, truncateFrom)
       changed.set(partition, written)
     }
     for (const entry of entries) insertEntry(partition, written, { entry, commit: hardState.commit })
     written.hardState = hardState
-    // A commit index goes with the rows; alone it needs the partition's own.
+    // The commit index is stored with new rows. Without any, it needs an update of the partition's row.
     const isVote = hardState.term !== before.term || hardState.vote !== before.vote
     const isCommitAlone = hardState.commit !== before.commit && entries.length === 0
     if (known === undefined || isVote || isCommitAlone) changed.set(partition, written)
@@ -232,15 +235,15 @@ function createWriter(
       statements.truncateLog.run(...range)
       written.foldedIndex = from - 1
     }
-    // Also copies of what the log had. Readers remember the places of rows in the tail, not in the log.
+    // This also deletes copies of log rows. Readers cache the ids of tail rows, so a new epoch must invalidate them.
     if (statements.truncateTail.run(partition, from).changes > 0) statements.nextEpoch.run()
     written.tail = written.tail.filter(({ index }) => index < from)
     written.lastIndex = from - 1
     lastSequences.reload()
   }
 
-  /** Before a truncation: what else says that these entries are committed. */
-  function giveUpCommitted(partition: number, from: number): void {
+  /** Before a truncation, clears the other records that mark these entries as committed. */
+  function discardCommitted(partition: number, from: number): void {
     statements.removeSnapshotsOfLog.run(from, partition, from - 1, partition, rowIndexMax)
     statements.removeSnapshotsOfTail.run(from, partition, from)
     statements.lowerCommitInTail.run(from - 1, partition, from - 1)
@@ -276,7 +279,7 @@ function createWriter(
     packer?.appended(rows)
   }
 
-  /** Returns how many events it holds. */
+  /** Returns the number of events in the entry. */
   function insertEvents(partition: number, entry: Entry, commit: number): number {
     const { index, term, payload, hash } = entry
     const record = decodeRecord(payload)
@@ -355,12 +358,12 @@ function createWriter(
   )
 
   /**
-   * To give a log up only makes room, and must not end the writer. SQLite cannot delete pages that it cannot follow, and then fails all that
-   * stands in the same transaction: so this is tried before, and undone.
+   * Discarding a log only frees space and must not stop the writer. SQLite cannot delete damaged pages and would fail
+   * the whole transaction, so the deletion is first tried and rolled back.
    */
   function canDo({ partition, truncateFrom, isGivenUp = false }: PartitionWrite): boolean {
     if (!isGivenUp || truncateFrom === null || truncateFrom > blocks.lastIndex(partition)) return true
-    // Without their texts, their places in the indexes would be looked for from end to end. They take little room.
+    // Removing offloaded blocks from the indexes would need full scans, and they take little space anyway.
     if (truncateFrom <= (archivedBlocks.last(partition)?.lastIndex ?? 0)) return false
     try {
       tryToRestore({ partition, from: truncateFrom })
@@ -368,7 +371,7 @@ function createWriter(
       if (error === undone) return true
       if (!isDamage(error)) throw error
     }
-    facts.onNotDeleted?.(partition)
+    options.onNotDeleted?.(partition)
     return false
   }
 
@@ -443,7 +446,7 @@ function createWriter(
         unsynced(database, () => gather(aggregate))
         return hasMore
       } catch (error) {
-        // Whoever reads these blocks is told, and there is no copy.
+        // No copy is made. Readers of these blocks get the error.
         if (isDamage(error) || error instanceof HistoryElsewhere) return false
         throw error
       }

@@ -1,5 +1,5 @@
-// Problems that other programs cause by using the database of a node, for the log and for `status`. The writer thread notices
-// them; only people can end them.
+// Tracks store problems for the log and for `status`, such as those that other programs cause by using a node's
+// database. The writer thread detects them, but only an operator can fix them.
 import type { Log } from '../../core/log.ts'
 import type { StoreProblem } from '../store.ts'
 import type { PackingFault } from './packer.ts'
@@ -11,16 +11,16 @@ export type StoreTrouble =
   /** A long read transaction keeps the write-ahead log (WAL) from being reused. Repeated while it grows. */
   | { readonly type: 'wal-grows'; readonly bytes: number; readonly by: readonly string[] }
   | { readonly type: 'wal-released' }
-  /** What was read back from a block was not what the log holds: nothing of the partition is packed until the next start. */
+  /** A block did not match the log when it was read back. The partition is not packed until the next start. */
   | ({ readonly type: 'not-packed' } & PackingFault)
-  /** The log of a replica that moved away stays: SQLite cannot delete what it cannot follow. */
+  /** The log of a replica that moved away is kept, because SQLite cannot delete damaged pages. */
   | { readonly type: 'not-deleted'; readonly partition: number }
   /** Derived tables were damaged. Commits wait from the first of these messages to the second. */
   | { readonly type: 'rebuilding' | 'rebuilt'; readonly tables: readonly string[] }
 
 export interface StoreProblems {
   heard(trouble: StoreTrouble): void
-  /** What lasts. */
+  /** Returns the current problems. */
   list(): readonly StoreProblem[]
 }
 
@@ -33,10 +33,10 @@ export function createStoreProblems({
 }): StoreProblems {
   let lock: Extract<StoreTrouble, { type: 'locked' }> | undefined
   let wal: Extract<StoreTrouble, { type: 'wal-grows' }> | undefined
-  /** The log tells it again when it has lasted for twice as long, or grown to twice the size. */
-  let toldMs = 0
-  let toldBytes = 0
-  /** By partition: after a truncation it is tried again. */
+  /** A problem is logged again when its duration or size has doubled. */
+  let loggedMs = 0
+  let loggedBytes = 0
+  /** Keyed by partition, because packing is retried after a truncation. */
   const faults = new Map<number, PackingFault>()
   const notDeleted = new Set<number>()
   let rebuilding: readonly string[] = []
@@ -46,8 +46,8 @@ export function createStoreProblems({
       switch (trouble.type) {
         case 'locked':
           lock = trouble
-          if (trouble.forMs < 2 * toldMs) return
-          toldMs = trouble.forMs
+          if (trouble.forMs < 2 * loggedMs) return
+          loggedMs = trouble.forMs
           log.warn(
             { store: path, forMs: Math.round(trouble.forMs), by: trouble.by },
             lockedText(path, trouble),
@@ -55,18 +55,18 @@ export function createStoreProblems({
           return
         case 'unlocked':
           lock = undefined
-          toldMs = 0
+          loggedMs = 0
           log.info({ store: path, forMs: Math.round(trouble.forMs) }, 'the store can be written again')
           return
         case 'wal-grows':
           wal = trouble
-          if (trouble.bytes < 2 * toldBytes) return
-          toldBytes = trouble.bytes
+          if (trouble.bytes < 2 * loggedBytes) return
+          loggedBytes = trouble.bytes
           log.warn({ store: path, bytes: trouble.bytes, by: trouble.by }, walText(path, trouble))
           return
         case 'wal-released':
           wal = undefined
-          toldBytes = 0
+          loggedBytes = 0
           log.info(
             { store: path },
             'no long read transaction keeps the write-ahead log of the store any more',

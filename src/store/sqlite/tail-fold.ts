@@ -1,6 +1,6 @@
-// Moves rows from the tail into the log: partition after partition, in slices that are small enough to stand between two
-// commits. A round takes what the tail has at its beginning; when all of that is in the log, it leaves the tail, some rows
-// at a time too.
+// Folds rows from the tail into the log, one partition after another, in slices that fit between two commits. A round
+// covers the rows that the tail has at its start. Once they are all in the log, they are deleted from the tail, also in
+// small steps.
 import type { Database } from 'better-sqlite3'
 import { invariant } from '../../core/assert.ts'
 import type { KindsOfLog } from './event-kinds.ts'
@@ -9,40 +9,49 @@ import { rowColumnNames } from './sqlite-schema.ts'
 import { type LockWaiting, prepareTransaction, unsynced } from './write-transaction.ts'
 import type { TailEntry, WrittenPartition } from './written-partition.ts'
 
-/** A round begins with this much in the tail: more shares more pages between rows, less is faster to read and recover. */
+/**
+ * The tail size that starts a round. A larger tail shares more page writes, and a smaller one is faster to read and
+ * recover.
+ */
 const roundRowsMin = 8192
 const roundBytesMin = 8 * 1024 * 1024
-/** A round folds so much more than is appended meanwhile; at the same pace each round would be longer than the last. */
+/** The rows folded per appended row. At a pace of 1, each round would be longer than the last. */
 const pace = 1.4
 /**
- * A slice is one transaction, and a commit may have to wait for it. With more rows in a slice, and more in a round, each
- * page is written once for more of them; from here on there is little to gain (measured with 256 to 2048 of 4096 to 16,384).
+ * A slice is one transaction, for which a commit may have to wait. Larger slices and rounds write each page for more
+ * rows, but gain little beyond this size (measured with slices of 256 to 2,048 rows and rounds of 4,096 to 16,384).
  */
 const sliceRowsMax = 512
 const sliceBytesMax = 512 * 1024
-/** In a gap between two commits slices are shorter, because the next commit comes while one is written: it waits a third less. */
+/** Slices between commits are shorter, which cuts the wait of a commit that arrives meanwhile by a third. */
 const gapRowsMax = 128
-/** Unless commits are of so many rows: who sends that much waits for that, and a row costs a third less in a full slice. */
+/**
+ * Full slices are used if commits have this many rows. Such clients wait longer anyway, and a full slice costs a third
+ * less per row.
+ */
 const fullCommitRows = 32
-/** How much of what it was the usual size of a commit is after one more. */
+/** The decay per commit of the moving average of commit sizes. */
 const commitRowsDecay = 0.9
-/** So many leave the tail in one transaction. */
+/** The number of rows deleted from the tail per transaction. */
 const purgeRowsMax = 2048
-/** What it costs, as a share of what folding them costs. */
+/** The cost of deleting a row, relative to folding it. */
 const purgeShare = 1 / 8
-/** So many a commit that waits already does not wait for. */
-const rowsPutOffMax = 4 * sliceRowsMax
+/** A pending commit takes priority until this many rows are owed. */
+const rowsDeferredMax = 4 * sliceRowsMax
 
 export interface TailFold {
-  /** Says that these were appended. */
+  /** Reports rows that were appended to the tail. */
   appended(amount: { readonly rows: number; readonly bytes: number }): void
   /**
-   * Once a round is due, folds a little more than what was appended since the last call, so that the tail is at most
-   * about two rounds long. Without a round it costs nothing. While a commit waits, some slices are put off: `isBusy` is asked
-   * before each.
+   * During a round, folds slightly more than was appended since the last call, which limits the tail to about two
+   * rounds. Outside a round it costs nothing. `isBusy` is checked before each slice, and some slices are deferred while
+   * a commit waits.
    */
   keepUp(isBusy: () => boolean): void
-  /** One slice of the round under way, or of a new one where that many rows wait. False: there was nothing to do. */
+  /**
+   * Folds one slice of the current round, or starts a round if `rowsMin` rows are waiting. Returns false if there was
+   * nothing to do.
+   */
   foldOn(rowsMin: number): boolean
 }
 
@@ -56,7 +65,7 @@ export function createTailFold(components: {
   readonly waiting: LockWaiting
 }): TailFold {
   const { database, partitions, lastId, writePartition, kinds, onPurged } = components
-  // One statement for a slice: SQLite keeps a journal for each, which costs more than a row.
+  // Each slice uses one statement, because SQLite's statement journal costs more than a row.
   const copyRows = database.prepare<[string]>(
     `insert into log (id, ${rowColumnNames})
      select ${rowId('partition', 'idx', 'offset')}, ${rowColumnNames}
@@ -65,15 +74,18 @@ export function createTailFold(components: {
   const readFirstId = database.prepare<[], number | null>('select min(id) from tail').pluck()
   const purgeRows = database.prepare<[number]>('delete from tail where id <= ?')
   const writeThrough = database.prepare<[number]>('update tail_state set folded_through = ?')
-  /** The rows up to id `through`, of the partitions that have some left; with none left, they leave the tail. */
+  /**
+   * The current round covers the rows up to the id `through`. When no partitions are left, those rows are deleted from
+   * the tail.
+   */
   let round: { readonly through: number; readonly partitions: number[] } | null = null
-  /** In the tail since the last round began. */
+  /** The amount appended since the last round started. */
   let rows = 0
   let bytes = 0
-  /** To be folded because it was appended since the round began. */
+  /** The folding work owed for appends during this round. */
   let owedRows = 0
   let owedBytes = 0
-  /** Of the commit that was just made, and as a rule. */
+  /** The rows of the last commit, and their moving average. */
   let commitRows = 0
   let usualCommitRows = 0
 
@@ -114,7 +126,7 @@ export function createTailFold(components: {
     components.waiting,
   )
 
-  /** One transaction of the round. */
+  /** Runs one transaction of the round. */
   function step({ through, partitions: left }: NonNullable<typeof round>, rowsMax: number): void {
     const slice = takeSlice(left, through, rowsMax)
     if (slice.length === 0) {
@@ -137,7 +149,10 @@ export function createTailFold(components: {
     }
   }
 
-  /** Whole entries, at least one if there is any, of as many partitions as it takes. Those without any are `left` no more. */
+  /**
+   * Takes whole entries from as many partitions as needed, at least one if there is any. Exhausted partitions are
+   * removed from `left`.
+   */
   function takeSlice(left: number[], through: number, rowsMax: number): readonly Share[] {
     const slice: Share[] = []
     let rows = 0
@@ -179,7 +194,7 @@ export function createTailFold(components: {
       unsynced(database, () => {
         while (round !== null) {
           const isWaitedFor = isBusy()
-          if (!isDue(isWaitedFor ? rowsPutOffMax : inGap)) return
+          if (!isDue(isWaitedFor ? rowsDeferredMax : inGap)) return
           step(round, isWaitedFor ? sliceRowsMax : inGap)
         }
       })
@@ -202,7 +217,7 @@ function idsOf(entries: readonly TailEntry[]): number[] {
   return ids
 }
 
-/** What one partition gives to a slice: the first entries of its tail. */
+/** One partition's part of a slice: the first entries of its tail. */
 interface Share {
   readonly partition: number
   readonly written: WrittenPartition

@@ -1,11 +1,11 @@
-// What a reading connection knows of the rows in `tail`: kept in memory, caught up when something is read, forgotten when
-// rows have left it. Bounded by the tail, which folds keep short. Everything here is called inside a read transaction.
+// A read connection's in-memory indexes of `tail`. They catch up on each read and drop rows that have left the tail, so
+// folding keeps them small. Every method must be called in a read transaction.
 import type { Database, Statement } from 'better-sqlite3'
 import { InvariantError } from '../../core/assert.ts'
 
 /**
- * Calls `add` once for each row of the tail, in order; `forget` when the rows up to an id are in the log only; `reset`
- * before it starts over, after a truncation. Returns how to catch up.
+ * Returns a function that catches up with the tail. It calls `add` once per row in order, `forget` when the rows up to
+ * an id are only in the log, and `reset` before starting over after a truncation.
  */
 export function followTail<Row extends [id: number, ...rest: unknown[]]>(
   database: Database,
@@ -41,7 +41,7 @@ export function followTail<Row extends [id: number, ...rest: unknown[]]>(
   }
 }
 
-/** Where the entries of each partition are in the tail. Some may be in the log already: ask for what comes after. */
+/** Indexes the tail by partition. Some rows may already be in the log, so ask only for those after the log's end. */
 export interface TailPlaces {
   catchUp(): void
   /** Ids of the rows with `afterIndex` < index <= `throughIndex`, in order, at most `limit`. */
@@ -49,17 +49,17 @@ export interface TailPlaces {
     partition: number,
     range: { readonly afterIndex: number; readonly throughIndex: number; readonly limit: number },
   ): readonly number[]
-  /** The last index up to this one, if any of the partition is in the tail. */
+  /** Returns the partition's last index in the tail up to `throughIndex`, if any. */
   lastIndex(partition: number, throughIndex: number): number | undefined
 }
 
-interface Places {
+interface PartitionRows {
   readonly ids: number[]
   readonly indexes: number[]
 }
 
 export function createTailPlaces(database: Database): TailPlaces {
-  const partitions = new Map<number, Places>()
+  const partitions = new Map<number, PartitionRows>()
   return {
     catchUp: followTail<[id: number, partition: number, index: number]>(database, {
       columns: 'partition, idx',
@@ -73,20 +73,20 @@ export function createTailPlaces(database: Database): TailPlaces {
         }
       },
       add([id, partition, index]) {
-        const places = partitions.get(partition)
-        if (places === undefined) partitions.set(partition, { ids: [id], indexes: [index] })
+        const rows = partitions.get(partition)
+        if (rows === undefined) partitions.set(partition, { ids: [id], indexes: [index] })
         else {
-          places.ids.push(id)
-          places.indexes.push(index)
+          rows.ids.push(id)
+          rows.indexes.push(index)
         }
       },
     }),
     idsBetween(partition, { afterIndex, throughIndex, limit }) {
-      const places = partitions.get(partition)
-      if (places === undefined) return []
-      const from = firstAbove(places.indexes, afterIndex)
-      const to = firstAbove(places.indexes, throughIndex)
-      return places.ids.slice(from, Math.min(to, from + limit))
+      const rows = partitions.get(partition)
+      if (rows === undefined) return []
+      const from = firstAbove(rows.indexes, afterIndex)
+      const to = firstAbove(rows.indexes, throughIndex)
+      return rows.ids.slice(from, Math.min(to, from + limit))
     },
     lastIndex(partition, throughIndex) {
       const indexes = partitions.get(partition)?.indexes ?? []
@@ -95,12 +95,12 @@ export function createTailPlaces(database: Database): TailPlaces {
   }
 }
 
-/** What the aggregates did in the tail. */
+/** Indexes the tail by aggregate. */
 export interface TailAggregates {
   catchUp(): void
   /** Ids of the rows with sequence >= `fromSequence` and `afterIndex` < index <= `throughIndex`, in order, at most `limit`. */
   idsFrom(
-    place: AggregatePlace,
+    aggregate: AggregatePlace,
     range: {
       readonly fromSequence: number
       readonly afterIndex: number
@@ -108,10 +108,10 @@ export interface TailAggregates {
       readonly limit: number
     },
   ): readonly number[]
-  /** The index of the first entry of that command. */
-  indexOfCommand(place: AggregatePlace, commandId: string): number | undefined
-  /** Whether an entry whose events are removed remembers this. */
-  hasMemory(partition: number, memory: string): boolean
+  /** Returns the index of the command's first entry. */
+  indexOfCommand(aggregate: AggregatePlace, commandId: string): number | undefined
+  /** Returns whether a removed entry has this command digest. */
+  hasMemory(partition: number, digest: string): boolean
 }
 
 export interface AggregatePlace {
@@ -137,7 +137,7 @@ type StreamRow = [
   commandId: string | null,
 ]
 
-/** In place of an aggregate: nobody knows which one removed entries were of. */
+/** The pseudo-aggregate for removed entries, whose real aggregate is unknown. */
 const removed = { type: '', id: '' }
 
 export function createTailAggregates(database: Database): TailAggregates {
@@ -167,8 +167,8 @@ export function createTailAggregates(database: Database): TailAggregates {
         if (!stream.commands.has(commandId)) stream.commands.set(commandId, index)
       },
     }),
-    idsFrom(place, { fromSequence, afterIndex, throughIndex, limit }) {
-      const stream = streams.get(keyOf(place))
+    idsFrom(aggregate, { fromSequence, afterIndex, throughIndex, limit }) {
+      const stream = streams.get(keyOf(aggregate))
       if (stream === undefined) return []
       const from = Math.max(
         firstAbove(stream.sequences, fromSequence - 1),
@@ -177,13 +177,16 @@ export function createTailAggregates(database: Database): TailAggregates {
       const to = firstAbove(stream.indexes, throughIndex)
       return stream.ids.slice(from, Math.max(from, Math.min(to, from + limit)))
     },
-    indexOfCommand: (place, commandId) => streams.get(keyOf(place))?.commands.get(commandId),
-    hasMemory: (partition, memory) =>
-      streams.get(keyOf({ partition, ...removed }))?.commands.has(memory) ?? false,
+    indexOfCommand: (aggregate, commandId) => streams.get(keyOf(aggregate))?.commands.get(commandId),
+    hasMemory: (partition, digest) =>
+      streams.get(keyOf({ partition, ...removed }))?.commands.has(digest) ?? false,
   }
 }
 
-/** The oldest `count` events. Whole entries: a command id that comes again later is found in the log first. */
+/**
+ * Drops the oldest `count` events, which form whole entries. If a command id recurs later, lookups find it in the log
+ * first.
+ */
 function forgetEvents({ ids, sequences, indexes, commands }: Stream, count: number): void {
   if (count === 0) return
   const through = indexes[count - 1] ?? 0
@@ -196,7 +199,7 @@ function forgetEvents({ ids, sequences, indexes, commands }: Stream, count: numb
   }
 }
 
-/** The place of the first number that is larger, in a list that never falls. */
+/** Returns the index of the first larger number in a sorted list. */
 function firstAbove(numbers: readonly number[], value: number): number {
   let low = 0
   let high = numbers.length

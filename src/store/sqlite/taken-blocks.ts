@@ -1,5 +1,5 @@
-// Takes blocks that another replica has made: they follow the last one here, and the rows that they cover go. Invariant as always: blocks hold the
-// beginning, `log` what follows. Called by the one connection that writes.
+// Adopts another replica's blocks, on the writer connection. They follow the last local block and replace the rows that
+// they cover, so blocks still hold the start of the log and `log` the rest.
 import type { Database, Statement } from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
 import { decodeConfiguration } from '../../raft/configuration.ts'
@@ -16,13 +16,16 @@ import { type LockWaiting, prepareTransaction } from './write-transaction.ts'
 import { newPartition, type WrittenPartition } from './written-partition.ts'
 
 interface Checked extends CheckedBlock {
-  /** The log has all of it as rows: nothing is new. */
+  /** True if the log already has all of the block's entries as rows. */
   readonly isHere: boolean
 }
 
 export type TakeBlocks = (partition: number, blocks: readonly SentBlock[]) => CommittedEnd
 
-/** What it returns throws STORE_CORRUPT, with nothing written, for blocks that do not fit; after anything else the writer must not be used again. */
+/**
+ * The returned function throws STORE_CORRUPT without writing if the blocks do not match. After any other error, the
+ * writer must not be used again.
+ */
 export function createTakeBlocks(components: {
   readonly database: Database
   readonly partitions: Map<number, WrittenPartition>
@@ -30,10 +33,10 @@ export function createTakeBlocks(components: {
   readonly writer: BlockWriter
   readonly kinds: KindsOfLog
   readonly waiting: LockWaiting
-  /** Of the log and the tail; what is committed, too. */
+  /** Truncates the log and the tail, including committed entries. */
   readonly truncate: (partition: number, written: WrittenPartition, from: number) => void
   readonly writePartition: (partition: number, written: WrittenPartition) => void
-  /** Until all rows of the partition are in the log. */
+  /** Folds until all of the partition's rows are in the log. */
   readonly foldAll: (written: WrittenPartition) => void
 }): TakeBlocks {
   const { database, partitions, reader, writer, kinds } = components
@@ -41,29 +44,32 @@ export function createTakeBlocks(components: {
     .prepare<[number, number], Buffer | null>(`select hash from log where id = ${rowId('?', '?', '0')}`)
     .pluck() as Statement<[number, number], Buffer | null>
 
-  const hashHere = (partition: number, index: number): Uint8Array | undefined =>
+  const localHash = (partition: number, index: number): Uint8Array | undefined =>
     index === 0 ? genesisHash : (reader.hash(partition, index) ?? readHash.get(partition, index) ?? undefined)
 
   const isSame = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
     a !== undefined && b !== undefined && Buffer.compare(a, b) === 0
 
-  /** Of entries that the log here has, too: whether the last one differs. Of removed ones, nobody may know it. */
-  function isOther(partition: number, entries: readonly Entry[]): boolean {
+  /**
+   * Returns whether the last entry with a known hash differs from the local one. Hashes of removed entries may be
+   * unknown.
+   */
+  function hasDiverged(partition: number, entries: readonly Entry[]): boolean {
     for (const { index, hash } of [...entries].reverse()) {
-      const here = isKnownHash(hash) ? hashHere(partition, index) : undefined
+      const here = isKnownHash(hash) ? localHash(partition, index) : undefined
       if (here !== undefined && isKnownHash(here)) return !isSame(here, hash)
     }
     return false
   }
 
-  /** Before anything is changed. */
+  /** Verifies the blocks before anything changes. */
   function check(
     partition: number,
     written: WrittenPartition,
     blocks: readonly SentBlock[],
   ): readonly Checked[] {
     let after = reader.lastIndex(partition)
-    let previousHash = hashHere(partition, after)
+    let previousHash = localHash(partition, after)
     const refuse = (why: string): never => {
       throw new GlynError(
         'STORE_CORRUPT',
@@ -75,10 +81,10 @@ export function createTakeBlocks(components: {
         return refuse(`${block.firstIndex} does not follow ${after}`)
       const { opened, entries } = openSentBlock(partition, block, previousHash)
       const known = Math.min(written.hardState.commit, block.lastIndex)
-      if (isOther(partition, entries.slice(0, Math.max(0, known - after))))
+      if (hasDiverged(partition, entries.slice(0, Math.max(0, known - after))))
         return refuse(`entry ${known} is committed here, and another one`)
       const isHere =
-        block.lastIndex <= written.lastIndex && isSame(hashHere(partition, block.lastIndex), block.hash)
+        block.lastIndex <= written.lastIndex && isSame(localHash(partition, block.lastIndex), block.hash)
       after = block.lastIndex
       previousHash = block.hash
       const events = opened.events({ partition, afterIndex: 0, throughIndex: after })

@@ -2,12 +2,12 @@
 import type { Database } from 'better-sqlite3'
 
 export interface Wal {
-  /** Pages in it, and how many of them the database file lacks. */
+  /** Returns the number of pages in the WAL, and how many are not in the database file yet. */
   state(): { readonly pages: number; readonly left: number }
   /**
-   * Copies into the database file what no reader keeps it from, and syncs both files. Waits for nobody, and does nothing while
-   * another connection is at it. When nothing is left and nobody reads in the WAL, the next commit begins it anew. Throws
-   * what SQLite throws.
+   * Copies all pages that no reader blocks into the database file, and syncs both files. It never waits, and does
+   * nothing during another connection's checkpoint. If no pages and no readers are left, the next commit resets the
+   * WAL. Throws SQLite errors.
    */
   checkpoint(): void
   /** Empties the file. Waits up to `waitMs` for readers to leave it, and returns false if they do not. */
@@ -17,7 +17,8 @@ export interface Wal {
 type WalRow = readonly [busy: number, log: number, checkpointed: number]
 
 export function createWal(database: Database): Wal {
-  // Asked after each commit, and planned anew each time: objects would need a new function for that, too.
+  // This runs after each commit and is replanned each time. Raw rows avoid also rebuilding the function that creates
+  // row objects.
   const readState = database.prepare<[], WalRow>('pragma wal_checkpoint(noop)').raw()
   const copy = database.prepare('pragma wal_checkpoint(passive)')
   return {

@@ -1,5 +1,5 @@
-// Partition writes as one block of bytes, handed from the main thread to the writer thread without a copy:
-// the main thread pays for one memcpy per entry, not for a structured clone.
+// Packs partition writes into one buffer, which is transferred to the writer thread without a copy. The main thread
+// pays one memcpy per entry instead of a structured clone.
 import { invariant } from '../../core/assert.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { HardState } from '../../raft/raft.ts'
@@ -18,7 +18,7 @@ export class WritePacker {
     return this.#position
   }
 
-  /** After it threw, the block must not be used. */
+  /** If this throws, the block must not be used. */
   add(write: PartitionWrite): void {
     const { partition, hardState, truncateFrom, entries, isGivenUp = false } = write
     this.#reserve(headerBytes)
@@ -30,7 +30,7 @@ export class WritePacker {
     for (const entry of entries) this.#entry(entry)
   }
 
-  /** The block so far; the packer starts anew. */
+  /** Returns the block so far and resets the packer. */
   take(): ArrayBuffer {
     const block = this.#bytes.buffer.slice(0, this.#position)
     this.#position = 0
@@ -50,7 +50,7 @@ export class WritePacker {
     this.#put(text)
   }
 
-  /** Most votes of a node are for itself. */
+  /** Caches the last encoding, because most of a node's votes are for itself. */
   #encodedVote(vote: string): Uint8Array {
     if (vote !== this.#lastVote) {
       this.#lastVote = vote
@@ -104,7 +104,7 @@ export class WritePacker {
   }
 }
 
-/** The writes of a block, in order. Payloads and hashes are views of it. */
+/** Returns a block's writes in order. Payloads and hashes are views of the block. */
 export function unpackWrites(block: ArrayBuffer): PartitionWrite[] {
   const view = new DataView(block)
   const writes: PartitionWrite[] = []
@@ -146,15 +146,18 @@ export function unpackWrites(block: ArrayBuffer): PartitionWrite[] {
   return writes
 }
 
-/** partition, number of entries, truncateFrom, hard state: 0 none, 1 without a vote, 2 with one; and whether it is given up. */
+/**
+ * The header holds the partition, the entry count, `truncateFrom` and flags. The flags are 0 without a hard state, 1
+ * for one without a vote and 2 for one with a vote, plus `givenUpFlag`.
+ */
 const headerBytes = 4 + 4 + 8 + 1
 const givenUpFlag = 4
-/** index, term, kind, hash, length of the payload. */
+/** An entry's header holds its index, term, kind, hash and payload length. */
 const hashBytes = 32
 const entryHeaderBytes = 8 + 8 + 1 + hashBytes + 4
 
 const firstBytes = 64 * 1024
-/** A block that grew beyond is given back after it was sent. */
+/** A buffer that grew beyond this size is released after sending. */
 const keptBytesMax = 4 * 1024 * 1024
 const noBytes = new Uint8Array(0)
 const encoder = new TextEncoder()

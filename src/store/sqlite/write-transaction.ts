@@ -1,20 +1,20 @@
-// SQLite lets one connection write at a time. Another program may hold that lock for minutes: our transactions wait for it, as
-// long as whoever runs them wants to.
+// SQLite allows one writer at a time, and another program may hold the lock for minutes. These transactions wait for it
+// as long as the caller allows.
 import type { Database } from 'better-sqlite3'
 import { isLocked } from './sqlite-errors.ts'
 
 export interface LockWaiting {
-  /** Called after each busy timeout that the lock was not free. Throws to give up. */
+  /** Called after each busy timeout. Throw to give up. */
   onLocked(error: unknown): void
-  /** It was free again, and the transaction has begun. */
+  /** Called when the lock was acquired after a wait. */
   onUnlocked(): void
   /** The transaction was rolled back, and this error is about to be thrown. */
   onFailed?(error: unknown): void
 }
 
 /**
- * A transaction that waits for the write lock as long as `waiting` lets it. Whatever fails after it has begun is thrown: `work`
- * runs at most once.
+ * Returns a transaction that waits for the write lock as long as `waiting` allows. Any failure after it has begun is
+ * thrown, so `work` runs at most once.
  */
 export function prepareTransaction<Parameter>(
   database: Database,
@@ -48,8 +48,8 @@ export function prepareTransaction<Parameter>(
 }
 
 /**
- * Not synced: until a later commit is, a crash loses the last of these transactions whole, and the rows are where they were before. The
- * frames of the WAL count in their order, so a commit that is synced takes those before it along.
+ * Runs transactions without fsync. A crash may lose the last of them entirely, which leaves the rows where they were.
+ * WAL frames are ordered, so the next synced commit makes them durable too.
  */
 export function unsynced(database: Database, action: () => void): void {
   database.exec('pragma synchronous = normal')
@@ -60,7 +60,7 @@ export function unsynced(database: Database, action: () => void): void {
   }
 }
 
-/** For those who do not wait longer than the busy timeout. */
+/** Gives up after the busy timeout. */
 export const waitNoLonger: LockWaiting = {
   onLocked(error) {
     throw error

@@ -1,4 +1,5 @@
-// The main thread's end of the writer thread: hands over what one run of microtasks gathered, and answers callers.
+// The main thread's side of the writer thread. It sends the writes of one run of microtasks together and settles the
+// callers' promises.
 
 import { Worker } from 'node:worker_threads'
 import type { AggregateKey } from '../../core/command.ts'
@@ -19,49 +20,51 @@ import type { FromWriter, ToWriter, WriterInit } from './writer-messages.ts'
 
 const writerThread = entryPointUrl('store/sqlite/sqlite-writer-thread')
 
-/** Batches that are not durable yet. Far above one per partition, which is what consensus has under way. */
+/**
+ * The limit on batches that are not durable yet. It is far above the one batch per partition that Raft has in flight.
+ */
 const waitingBatchesMax = 16_384
-/** Bytes of entries and snapshots that are not durable yet: some seconds of a slow disk. */
+/** The limit on bytes of entries and snapshots that are not durable yet. It amounts to a few seconds of a slow disk. */
 const waitingBytesMax = 256 * 1024 * 1024
-/** What was committed last is written after this long, if nothing else is. */
+/** The latest commit indexes are written after this delay if no other write carries them. */
 const committedMs = 1000
-/** Aggregates that the thread was told of, until they may be named again. */
+/** The number of reported aggregates to remember before any can be reported again. */
 const scatteredNamesMax = 10_000
-/** Aggregates whose events are removed between two commits: an old one takes some ten milliseconds. */
+/** The number of aggregates to remove between two commits. An old one takes tens of milliseconds. */
 const removalsAtOnce = 4
 /** Every read may meet the same damage. The thread is notified at most this often. */
 const repairEveryMs = 1000
-/** To open and replay the WAL. */
+/** The time to open the database and replay the WAL. */
 const openTimeoutMs = 120_000
-/** To rewrite a large database in a newer format. */
+/** The time to rewrite a large database in a newer format. */
 const migrateTimeoutMs = 3_600_000
-/** To commit what waits, and to checkpoint. */
+/** The time to commit pending writes and checkpoint. */
 const closeTimeoutMs = 60_000
 
 export interface WriterClient {
   readonly storageId: string
   write(batch: StoreBatch): Promise<void>
-  /** As `LocalStore.committed`. */
+  /** See `LocalStore.committed`. */
   committed(partition: number, index: number): void
-  /** As `LocalStore.takeBlocks`. */
+  /** See `LocalStore.takeBlocks`. */
   takeBlocks(partition: number, blocks: readonly SentBlock[]): Promise<CommittedEnd | null>
-  /** As `LocalStore.removeEvents`. */
+  /** See `LocalStore.removeEvents`. */
   removeEvents(partition: number, removals: readonly Removal[]): Promise<void>
-  /** Blocks that rest in the archive only from now on, and what was fetched from there. */
+  /** Offloads the `leaving` blocks and caches the `fetched` ones. */
   archived(blocks: {
     readonly leaving?: readonly LeavingBlock[]
     readonly fetched?: readonly FetchedBlock[]
   }): Promise<void>
-  /** The aggregate was read from many blocks: its events are put together in a pause. */
+  /** Reports that an aggregate was read from many blocks. Its events are consolidated when the writer is idle. */
   scattered(aggregate: AggregateKey): void
-  /** A reader has met damage in a derived table, which the thread then rebuilds. */
+  /** Reports damage in a derived table, which the thread then rebuilds. */
   repair(): void
-  /** Transactions so far. */
+  /** Returns the number of transactions so far. */
   commits(): number
   syncs(): SyncTimes
-  /** As `LocalStore.problems`. */
+  /** See `LocalStore.problems`. */
   problems(): readonly StoreProblem[]
-  /** Waits for what is under way. Rejects with TIMEOUT. Idempotent. */
+  /** Waits for pending writes, or rejects with TIMEOUT. It is idempotent. */
   close(): Promise<void>
 }
 
@@ -72,12 +75,12 @@ interface Waiting {
   readonly reject: (error: Error) => void
 }
 
-/** Starts the thread and waits until the database is open. Rejects with what kept it from that. */
+/** Starts the thread and waits until the database is open. Rejects if opening fails. */
 export async function startWriterClient(options: {
   readonly path: string
   readonly log: Log
   readonly packing?: PackingOptions | undefined
-  /** The module that runs in the thread. For tests of a thread that fails. */
+  /** The thread's module, which tests replace to simulate failures. */
   readonly thread?: URL
 }): Promise<WriterClient> {
   const { path, log, packing, thread = writerThread } = options
@@ -86,12 +89,12 @@ export async function startWriterClient(options: {
   const init: WriterInit = { path, isClosing, sent, packing }
   const problems = createStoreProblems({ path, log })
   const worker = new Worker(thread, { workerData: init, name: 'glyn-store' })
-  /** What the thread said first: a migration is given more time. */
+  /** The thread's first message. A migration gets a longer timeout. */
   const begun = Promise.withResolvers<'migrating' | 'open'>()
   const opened = Promise.withResolvers<string>()
   const closed = Promise.withResolvers<void>()
   const packer = new WritePacker()
-  /** Oldest first. */
+  /** The pending batches, oldest first. */
   let waiting: Waiting[] = []
   let waitingBytes = 0
   let lastNumber = 0
@@ -102,15 +105,15 @@ export async function startWriterClient(options: {
   let failure: Error | null = null
   let commits = 0
   const syncs = createSyncCounter()
-  /** Since when the thread is at what waits now. */
+  /** The time at which the thread started on the pending batches. */
   let beganMs = 0
-  /** What is asked of the thread beside writes, by their numbers. */
+  /** The pending requests other than writes, by number. */
   const tasks = new Map<number, PromiseWithResolvers<CommittedEnd | null>>()
   let closing: Promise<void> | null = null
   let isThreadDone = false
   let repairAtMs = 0
 
-  function tell(message: ToWriter, transfer: ArrayBuffer[] = []): void {
+  function send(message: ToWriter, transfer: ArrayBuffer[] = []): void {
     worker.postMessage(message, transfer)
     Atomics.add(sent, 0, 1)
     Atomics.notify(sent, 0)
@@ -120,28 +123,28 @@ export async function startWriterClient(options: {
     isFlushDue = false
     if (failure !== null) return
     const block = packer.take()
-    tell({ type: 'write', through: lastNumber, block, snapshots, settings }, [block])
+    send({ type: 'write', through: lastNumber, block, snapshots, settings }, [block])
     snapshots = []
     settings = []
   }
 
-  /** Each once, or a busy writer would hear of one that is read all the time again and again. */
-  const toldScattered = new Set<string>()
+  /** Each aggregate is reported once, so that a frequently read one does not flood a busy writer. */
+  const reportedScattered = new Set<string>()
 
-  /** In the order of the writes: a partition that was given up and comes again begins anew. */
+  /** The latest reported index wins, even if it is lower, because a discarded partition that returns starts over. */
   const committed = new Map<number, number>()
   let committedTimer: NodeJS.Timeout | undefined
 
-  function tellCommitted(): void {
+  function sendCommitted(): void {
     clearTimeout(committedTimer)
     committedTimer = undefined
-    if (failure === null && committed.size > 0) tell({ type: 'committed', indexes: [...committed] })
+    if (failure === null && committed.size > 0) send({ type: 'committed', indexes: [...committed] })
     committed.clear()
   }
 
-  function answer(through: number): void {
+  function resolveThrough(through: number): void {
     const end = waiting.findIndex(({ number }) => number > through)
-    // They leave at once: on a busy node there may never be a moment at which nothing waits.
+    // Remove them immediately, because the queue of a busy node may never be empty.
     for (const { bytes, resolve } of waiting.splice(0, end === -1 ? waiting.length : end)) {
       waitingBytes -= bytes
       resolve()
@@ -183,7 +186,7 @@ export async function startWriterClient(options: {
         commits = message.commits
         syncs.took(message.syncMs)
         beganMs = performance.now()
-        answer(message.through)
+        resolveThrough(message.through)
         break
       case 'did':
         tasks.get(message.number)?.resolve(message.end)
@@ -222,24 +225,25 @@ export async function startWriterClient(options: {
     closed.resolve()
   })
 
-  function ask(messageOf: (number: number) => ToWriter): Promise<CommittedEnd | null> {
+  function request(messageOf: (number: number) => ToWriter): Promise<CommittedEnd | null> {
     if (failure !== null) return Promise.reject(failure)
     if (closing !== null) return Promise.reject(new GlynError('SHUTTING_DOWN', `store ${path}: it is closed`))
-    // What was written before comes before.
+    // Earlier writes must be sent first.
     if (isFlushDue) flush()
     lastTask += 1
     const done = Promise.withResolvers<CommittedEnd | null>()
     tasks.set(lastTask, done)
-    tell(messageOf(lastTask))
+    send(messageOf(lastTask))
     return done.promise
   }
 
   async function close(): Promise<void> {
     if (isFlushDue) flush()
-    tellCommitted()
+    sendCommitted()
     Atomics.store(isClosing, 0, 1)
-    // Also after a failure: it may be of this side, with the thread alive. A thread that ended does not mind.
-    tell({ type: 'close' })
+    // Send this even after a failure, which may be on this side while the thread is alive. It is harmless if the thread
+    // has exited.
+    send({ type: 'close' })
     await inTime(closed.promise, closeTimeoutMs, `store ${path}: closing`)
   }
 
@@ -252,36 +256,36 @@ export async function startWriterClient(options: {
       storageId,
       commits: () => commits,
       syncs() {
-        // Another program that has the database locked is no slow disk.
+        // Waiting for another program's lock does not count as a slow disk.
         const isAtWork = waiting.length > 0 && !problems.list().some(({ stopsWrites }) => stopsWrites)
         return syncs.times(isAtWork ? performance.now() - beganMs : 0)
       },
       committed(partition, index) {
         if (closing !== null) return
         committed.set(partition, index)
-        committedTimer ??= setTimeout(tellCommitted, committedMs).unref()
+        committedTimer ??= setTimeout(sendCommitted, committedMs).unref()
       },
-      takeBlocks: (partition, blocks) => ask(number => ({ type: 'take', number, partition, blocks })),
+      takeBlocks: (partition, blocks) => request(number => ({ type: 'take', number, partition, blocks })),
       async removeEvents(partition, removals) {
         for (let from = 0; from < removals.length; from += removalsAtOnce) {
           const some = removals.slice(from, from + removalsAtOnce)
-          await ask(number => ({ type: 'remove', number, partition, removals: some }))
+          await request(number => ({ type: 'remove', number, partition, removals: some }))
         }
       },
       async archived({ leaving = [], fetched = [] }) {
-        await ask(number => ({ type: 'archived', number, leaving, fetched }))
+        await request(number => ({ type: 'archived', number, leaving, fetched }))
       },
       scattered(aggregate) {
         const name = `${aggregate.type}/${aggregate.id}`
-        if (failure !== null || closing !== null || toldScattered.has(name)) return
-        if (toldScattered.size >= scatteredNamesMax) toldScattered.clear()
-        toldScattered.add(name)
-        tell({ type: 'scattered', aggregate: { type: aggregate.type, id: aggregate.id } })
+        if (failure !== null || closing !== null || reportedScattered.has(name)) return
+        if (reportedScattered.size >= scatteredNamesMax) reportedScattered.clear()
+        reportedScattered.add(name)
+        send({ type: 'scattered', aggregate: { type: aggregate.type, id: aggregate.id } })
       },
       repair() {
         if (failure !== null || closing !== null || performance.now() < repairAtMs) return
         repairAtMs = performance.now() + repairEveryMs
-        tell({ type: 'repair' })
+        send({ type: 'repair' })
       },
       problems: problems.list,
       write(batch) {

@@ -15,45 +15,59 @@ export interface WriteGroup {
   readonly settings: readonly (readonly [name: string, value: string | null])[]
 }
 
-/** After one of these threw, the writer must not be used again. */
+/** After any method has thrown, the writer must not be used again. */
 export interface SqliteWriter {
   readonly storageId: string
-  /** One transaction, one fsync. Returns how many milliseconds the disk took to make it durable, without what was done before. */
+  /**
+   * Commits one transaction with one fsync. Returns the milliseconds spent making it durable, excluding the preceding
+   * work.
+   */
   commit(group: WriteGroup): number
-  /** Partitions and how far they are committed. Writes nothing where the database says so already. */
+  /** Stores the commit indexes of partitions, unless the database already has them. */
   committed(indexes: readonly (readonly [partition: number, index: number])[]): void
-  /** To be called between commits: moves rows from the tail into the log, as many as lately came. `isBusy`: the next commit waits. */
+  /**
+   * Call this between commits. It folds about as many rows as were recently appended. `isBusy` returns true if a commit
+   * is waiting.
+   */
   keepUp(isBusy: () => boolean): void
-  /** To be called when there is nothing to commit: moves some rows, if at least so many wait. False: it did nothing. */
+  /**
+   * Call this while idle. It folds some rows if at least `rowsMin` are waiting, and returns false if it did nothing.
+   */
   foldOn(rowsMin: number): boolean
-  /** The same for old rows of the log, which move into blocks, and for removed events, which leave them. */
+  /**
+   * Call this while idle. It packs old rows into blocks or rewrites a block without removed events, and returns false
+   * if it did nothing.
+   */
   packOn(blocksMax?: number): boolean
-  /** One step of erasing removed events from rows. False: there is nothing to do now. */
+  /** Erases some removed events from rows. Returns false if there is nothing to do now. */
   eraseOn(): boolean
-  /** The events of an aggregate that was read from many blocks are put together. False: none are left for that. */
+  /** Consolidates some events of an aggregate that was read from many blocks. Returns false if none are left. */
   gatherOn(aggregate: AggregateKey): boolean
-  /** As `LocalStore.takeBlocks`. STORE_CORRUPT leaves the writer as it was. */
+  /** See `LocalStore.takeBlocks`. The writer stays usable after STORE_CORRUPT. */
   takeBlocks(partition: number, blocks: readonly SentBlock[]): CommittedEnd | null
-  /** As `LocalStore.removeEvents`. */
+  /** See `LocalStore.removeEvents`. */
   removeEvents(partition: number, removals: readonly Removal[]): void
-  /** These rest in the archive only from now on. A damaged page leaves the writer as it was, also in the next one. */
+  /** Offloads these blocks. Here and in `keepFetched`, the writer stays usable after a damaged page. */
   leaveBlocks(blocks: readonly LeavingBlock[]): void
-  /** What was fetched from there, for a while. */
+  /** Caches blocks fetched from the archive. */
   keepFetched(blocks: readonly FetchedBlock[]): void
-  /** Checks the derived tables and rebuilds the damaged ones. For damage that a reader has met: the writer handles its own. */
+  /**
+   * Checks the derived tables and rebuilds damaged ones. Call it for damage that a reader found; the writer handles its
+   * own.
+   */
   repair(): void
-  /** Grows until it is checkpointed, which is not done here. */
+  /** The WAL grows until the caller checkpoints it. */
   readonly wal: Wal
   close(): void
 }
 
 export interface SqliteWriterOptions extends Pick<Parameters<typeof migrate>[1], 'onMigrating'> {
-  /** Once the database is open: how long transactions wait for another program that writes. */
+  /** Decides how long transactions wait for another program's write lock, once the database is open. */
   readonly waiting?: LockWaiting
-  /** Left out: all entries that are in rows stay there. */
+  /** If omitted, entries stay in rows. */
   readonly packing?: PackingOptions | undefined
   readonly onPackingFault?: (fault: PackingFault) => void
-  /** The log of this partition was to be given up, and stays as it is: SQLite cannot follow the pages of a block. */
+  /** Called if a partition's log could not be discarded, because a block's pages are damaged. */
   readonly onNotDeleted?: (partition: number) => void
   /** Removed events have left rows or blocks. The write-ahead log still holds the old pages. */
   readonly onErased?: () => void
@@ -62,8 +76,8 @@ export interface SqliteWriterOptions extends Pick<Parameters<typeof migrate>[1],
   /** Called before and after damaged tables are rebuilt. Nothing is committed in between. */
   readonly onRebuilding?: (tables: readonly DerivedTable[]) => void
   readonly onRebuilt?: (tables: readonly DerivedTable[]) => void
-  /** For tests: of the hashes that lead to commands; with few, many have the same. */
+  /** For tests: the bits of the command hash. Few bits cause many collisions. */
   readonly commandBits?: number | undefined
-  /** For tests of readers: what is not committed goes into blocks, too. */
+  /** For tests of readers: also packs uncommitted entries. */
   readonly packsAll?: boolean | undefined
 }

@@ -1,4 +1,4 @@
-// What the main thread and the writer thread say to each other.
+// The messages between the main thread and the writer thread.
 import type { AggregateKey } from '../../core/command.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import type { FetchedBlock, LeavingBlock } from '../archivable.ts'
@@ -9,26 +9,26 @@ import type { StoreTrouble } from './store-problems.ts'
 
 export interface WriterInit {
   readonly path: string
-  /** One number: 1 once the store is to close. A thread that waits for a lock hears no message. */
+  /** A flag that is 1 once the store is closing. A thread that waits for a lock cannot receive messages. */
   readonly isClosing: Int32Array
-  /** One number: the messages that were sent to the thread. It waits on this for the next one. */
+  /** A counter of the messages sent to the thread, which waits on it for the next one. */
   readonly sent: Int32Array
-  /** Left out: nothing is packed into blocks. */
+  /** If omitted, nothing is packed into blocks. */
   readonly packing?: PackingOptions | undefined
 }
 
-/** Some batches, in order. */
+/** One or more batches, in order. */
 export interface WriteMessage {
   readonly type: 'write'
-  /** The number of the last batch in it: 1, 2, 3 … */
+  /** The number of the last batch in the message. Batches are numbered from 1. */
   readonly through: number
-  /** Of `WritePacker`. */
+  /** The output of `WritePacker`. */
   readonly block: ArrayBuffer
   readonly snapshots: readonly Snapshot[]
   readonly settings: readonly (readonly [name: string, value: string | null])[]
 }
 
-/** How far partitions are committed. It goes with the next write, too; this is for the last one before a pause. */
+/** The commit indexes of partitions. Writes carry them too, so this message matters only before a pause. */
 export interface CommittedMessage {
   readonly type: 'committed'
   readonly indexes: readonly (readonly [partition: number, index: number])[]
@@ -40,28 +40,28 @@ export interface ScatteredMessage {
   readonly aggregate: AggregateKey
 }
 
-/** As `LocalStore.takeBlocks`. */
+/** See `LocalStore.takeBlocks`. */
 export interface TakeMessage {
   readonly type: 'take'
-  /** Names the answer. */
+  /** The request number, which the response repeats. */
   readonly number: number
   readonly partition: number
   readonly blocks: readonly SentBlock[]
 }
 
-/** As `LocalStore.removeEvents`. */
+/** See `LocalStore.removeEvents`. */
 export interface RemoveMessage {
   readonly type: 'remove'
-  /** Names the answer. */
+  /** The request number, which the response repeats. */
   readonly number: number
   readonly partition: number
   readonly removals: readonly Removal[]
 }
 
-/** Blocks that rest in the archive only from now on, and what was fetched from there. */
+/** Blocks to offload, and fetched blocks to cache. */
 export interface ArchivedMessage {
   readonly type: 'archived'
-  /** Names the answer. */
+  /** The request number, which the response repeats. */
   readonly number: number
   readonly leaving: readonly LeavingBlock[]
   readonly fetched: readonly FetchedBlock[]
@@ -79,19 +79,19 @@ export type ToWriter =
   | { readonly type: 'close' }
 
 export type FromWriter =
-  /** The database has an older format: rewriting all of it may take minutes. */
+  /** The database has an older format. Rewriting it may take minutes. */
   | { readonly type: 'migrating'; readonly from: number; readonly to: number }
   | { readonly type: 'open'; readonly storageId: string }
-  /** Every batch up to this number is durable. `syncMs`: how long the disk took for it. */
+  /** Every batch up to this number is durable. `syncMs` is the duration of the fsync. */
   | {
       readonly type: 'durable'
       readonly through: number
       readonly commits: number
       readonly syncMs: number
     }
-  /** Blocks were taken; or something else was done: then `end` is null. */
+  /** A request succeeded. `end` is null unless blocks were adopted. */
   | { readonly type: 'did'; readonly number: number; readonly end: CommittedEnd | null }
-  /** Nothing was written, and the writer works on. */
+  /** A request failed without writing anything. The writer continues. */
   | { readonly type: 'not-taken'; readonly number: number; readonly error: ErrorMessage }
   /** Damage keeps the text of removed events in the file. Null: it is not known which aggregates that affects. */
   | { readonly type: 'not-erased'; readonly aggregate: AggregateKey | null; readonly error: ErrorMessage }

@@ -1,4 +1,4 @@
-// What the writer asks of SQLite: the statements of its connection, and the shapes of their rows.
+// The prepared statements of the writer connection, and their row types.
 import type { Database, Statement } from 'better-sqlite3'
 import type { HardState } from '../../raft/raft.ts'
 import { rowsBetween } from './row-id.ts'
@@ -12,7 +12,7 @@ type PartitionRow = HardState & {
 
 export type TailRow = TailEntry & { readonly partition: number; readonly commit: number }
 
-/** Named, so that declarations can name it. */
+/** This type is explicit so that declaration files can refer to it. */
 export interface WriterStatements {
   readonly readPartitions: Statement<[], PartitionRow>
   readonly readLastId: Statement<[], number>

@@ -1,11 +1,11 @@
-// What the writer knows of one partition: what is durable, and how much of it is in the log already.
+// The writer's view of one partition: what is durable, and how much of it is folded into the log.
 import { emptyHardState, type StoredPartition } from '../check-write.ts'
 
 export interface WrittenPartition extends StoredPartition {
-  /** The log holds the entries up to here, with so many events; they are what the partition's row says. */
+  /** The last index in the log and the number of events up to it, as stored in the partition's row. */
   foldedIndex: number
   foldedEvents: number
-  /** The entries after it, oldest first. Their rows are `firstId`, `firstId + 1`, … of the tail. */
+  /** The entries after `foldedIndex`, oldest first. Each has consecutive tail ids from `firstId` on. */
   tail: TailEntry[]
 }
 

@@ -1,4 +1,4 @@
-// What a shared SQLite store and its thread say to each other.
+// The messages between a shared SQLite store and its thread.
 import type { ErrorMessage } from '../sqlite-errors.ts'
 import type { AppendCall, SharedFile } from './shared-file.ts'
 
@@ -6,7 +6,7 @@ export interface SharedFileInit {
   readonly path: string
 }
 
-/** A function of the file that reads, or writes something by itself. */
+/** A method of the file that is called individually, without batching. */
 export type PlainMethod = Exclude<keyof SharedFile, 'append' | 'close'>
 
 export type ToSharedFile =

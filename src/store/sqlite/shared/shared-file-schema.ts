@@ -1,13 +1,16 @@
-// The tables of a SQLite file that several nodes share, and who may open it.
+// The schema and format check of a SQLite file that several nodes share.
 import type { Database } from 'better-sqlite3'
 import { GlynError } from '../../../core/errors.ts'
 
-/** `PRAGMA application_id`: 'glys' in ASCII. Tells these files from those of single nodes, and from other databases. */
+/**
+ * `PRAGMA application_id`: 'glys' in ASCII. It distinguishes shared files from those of single nodes and from other
+ * databases.
+ */
 const applicationId = 0x676c7973
 /** `PRAGMA user_version`. */
 const format = 1
 
-/** `streams` and `heads` say what could be computed from `events`, which would take a walk through all of them. */
+/** `streams` and `heads` could be computed from `events`, but only with a full scan. */
 const tables = `
 create table store (
   id integer primary key check (id = 1),
@@ -59,8 +62,8 @@ create table snapshots (
 `
 
 /**
- * Makes the tables of an empty file. Several processes may do so at once. Throws STORE_FORMAT for a newer format, and for a
- * database that is none of these.
+ * Creates the tables in an empty file. Several processes may do so concurrently. Throws STORE_FORMAT for a newer format
+ * or another kind of database.
  */
 export function prepareSharedFile(database: Database, location: string): void {
   const pragma = (name: string): number => Number(database.pragma(name, { simple: true }))

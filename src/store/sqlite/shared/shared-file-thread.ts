@@ -1,4 +1,4 @@
-// The thread of a shared SQLite store: takes the appends that have gathered into one transaction, and the rest one by one.
+// The thread of a shared SQLite store. It groups queued appends into one transaction and runs other calls individually.
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { invariant } from '../../../core/assert.ts'
 import { GlynError, isGlynError } from '../../../core/errors.ts'
@@ -6,7 +6,7 @@ import { sqliteCodeOf, toErrorMessage, toStoreError } from '../sqlite-errors.ts'
 import { openSharedFile, type SharedFile } from './shared-file.ts'
 import type { FromSharedFile, SharedFileInit, ToSharedFile } from './shared-file-messages.ts'
 
-/** A transaction takes no more calls than this: others, in this process and outside, wait for it. */
+/** The limit on appends per transaction, for which other calls and processes must wait. */
 const groupAppendsMax = 2000
 
 type AppendMessage = Extract<ToSharedFile, { readonly type: 'append' }>
@@ -16,10 +16,10 @@ const port = parentPort
 const { path } = workerData as SharedFileInit
 
 let file: SharedFile | null = null
-/** After a failure of the disk nothing is certain any more, and nothing more is done. */
+/** After a disk failure the file's state is unknown, so all further calls fail. */
 let failure: Error | null = null
 
-const tell = (message: FromSharedFile): void => port.postMessage(message)
+const send = (message: FromSharedFile): void => port.postMessage(message)
 const receive = (): ToSharedFile | undefined =>
   receiveMessageOnPort(port)?.message as ToSharedFile | undefined
 
@@ -29,7 +29,7 @@ function opened(): SharedFile {
   return file
 }
 
-/** What the caller is told. Keeps in mind what nobody should carry on from. */
+/** Returns the error for the caller, and records it if it is fatal. */
 function explain(error: unknown): Error {
   if (sqliteCodeOf(error)?.startsWith('SQLITE_BUSY')) {
     return new GlynError(
@@ -49,9 +49,9 @@ function explain(error: unknown): Error {
 }
 
 const fail = (number: number, error: unknown): void =>
-  tell({ type: 'failed', number, error: toErrorMessage(explain(error)) })
+  send({ type: 'failed', number, error: toErrorMessage(explain(error)) })
 
-/** Returns the message behind them that is no append, or did not fit. */
+/** Commits a group of appends. Returns the next message, which is not an append or did not fit. */
 function append(first: AppendMessage): ToSharedFile | undefined {
   const group = [first]
   let appends = first.call.appends.length
@@ -63,10 +63,10 @@ function append(first: AppendMessage): ToSharedFile | undefined {
   }
   try {
     const results = opened().append(group.map(({ call }) => call))
-    for (const [place, { number }] of group.entries()) {
-      const result = results[place]
+    for (const [at, { number }] of group.entries()) {
+      const result = results[at]
       if (result instanceof GlynError) fail(number, result)
-      else tell({ type: 'done', number, value: result })
+      else send({ type: 'done', number, value: result })
     }
   } catch (error) {
     for (const { number } of group) fail(number, error)
@@ -78,7 +78,7 @@ function call(message: Extract<ToSharedFile, { readonly type: 'call' }>): void {
   const { number, method } = message
   try {
     const run = opened()[method] as (...values: readonly unknown[]) => unknown
-    tell({ type: 'done', number, value: run(...message.arguments) })
+    send({ type: 'done', number, value: run(...message.arguments) })
   } catch (error) {
     fail(number, error)
   }
@@ -89,7 +89,7 @@ port.on('message', (first: ToSharedFile) => {
   while (next !== undefined) {
     if (next.type === 'close') {
       file?.close()
-      tell({ type: 'closed' })
+      send({ type: 'closed' })
       port.close()
       return
     }

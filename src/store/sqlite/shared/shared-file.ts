@@ -1,4 +1,4 @@
-// A SQLite file that several nodes share: what it does, one call after the other. Lives in a thread; knows nothing of threads.
+// The synchronous operations on a SQLite file that several nodes share. They run in a thread but do not depend on that.
 import Database from 'better-sqlite3'
 import { invariant } from '../../../core/assert.ts'
 import type { AggregateKey } from '../../../core/command.ts'
@@ -27,11 +27,11 @@ export interface AppendCall {
   readonly isAtomic: boolean
 }
 
-/** As the functions of a `SharedStore` of these names, without waiting. Throw what SQLite throws, and GlynErrors. */
+/** Synchronous versions of the `SharedStore` methods. They throw SQLite errors and GlynErrors. */
 export interface SharedFile {
   bind(binding: StoreBinding): void
   cluster(claim: string | null): string | null
-  /** All in one transaction, with one fsync. The answer to an atomic call that was refused is why. */
+  /** Runs all calls in one transaction with one fsync. The result of a refused atomic call is its error. */
   append(calls: readonly AppendCall[]): readonly (readonly AppendResult[] | GlynError)[]
   readStream(
     aggregate: AggregateKey,
@@ -59,7 +59,7 @@ export interface SharedFile {
   close(): void
 }
 
-/** Opens or makes the file. Throws what SQLite throws, and STORE_FORMAT. */
+/** Opens or creates the file. Throws SQLite errors and STORE_FORMAT. */
 export function openSharedFile(path: string): SharedFile {
   const database = new Database(path, { timeout: busyTimeoutMs })
   try {
@@ -86,7 +86,7 @@ function createSharedFile(database: Database.Database, path: string): SharedFile
     statements.readCommand.all(type, id, commandId)
   const sequenceOf = ({ type, id }: AggregateKey): number => statements.readSequence.get(type, id) ?? 0
 
-  function judge(append: Append): AppendResult | null {
+  function refusalOf(append: Append): AppendResult | null {
     const events = eventsOf(append.aggregate, append.commandId)
     if (events.length > 0) return { type: 'duplicate', events }
     const sequence = sequenceOf(append.aggregate)
@@ -98,9 +98,9 @@ function createSharedFile(database: Database.Database, path: string): SharedFile
     const { type, id } = aggregate
     const index = (statements.readHead.get(partition) ?? 0) + 1
     for (const [offset, event] of events.entries()) {
-      const place = [partition, index, offset, type, id, expectedSequence + 1 + offset] as const
+      const keyColumns = [partition, index, offset, type, id, expectedSequence + 1 + offset] as const
       const { type: eventType, version, data } = event
-      statements.insertEvent.run(...place, eventType, version, data, metadata, commandId, timeMs)
+      statements.insertEvent.run(...keyColumns, eventType, version, data, metadata, commandId, timeMs)
     }
     statements.writeHead.run(partition, index)
     statements.writeSequence.run(type, id, expectedSequence + events.length)
@@ -109,14 +109,14 @@ function createSharedFile(database: Database.Database, path: string): SharedFile
 
   function appendOne({ appends, isAtomic }: AppendCall): readonly AppendResult[] {
     return appends.map((append, number) => {
-      const refused = judge(append)
+      const refused = refusalOf(append)
       if (refused === null) return write(append)
       if (isAtomic) throw rolledBack(path, { number, append, result: refused })
       return refused
     })
   }
 
-  /** Within a transaction, this is a savepoint: what it wrote is undone when it throws. */
+  /** Inside a transaction this is a savepoint, which is rolled back if it throws. */
   const appendWhole = database.transaction(appendOne)
 
   const appendAll = database.transaction((calls: readonly AppendCall[]) =>
@@ -222,7 +222,7 @@ function prepareStatements(database: Database.Database) {
     insertEvent: database.prepare<(string | number)[]>(
       'insert into events values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
     ),
-    // Through the first row of the command: an index of one row for each command finds it.
+    // The index has one row per command, which leads to the command's first event.
     readCommand: database.prepare<[string, string, string], StoredEvent>(
       `select ${eventColumns} from events where (partition, idx) = (
          select partition, idx from events

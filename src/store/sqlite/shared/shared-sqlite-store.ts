@@ -1,4 +1,4 @@
-// A SQLite file that the nodes of one machine share: the main thread's end, which hands calls to a thread and answers.
+// The main thread's side of a SQLite file that the nodes of one machine share. It forwards calls to a thread.
 import { dirname, resolve } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../../core/entry-points.ts'
@@ -14,9 +14,9 @@ import type { FromSharedFile, PlainMethod, SharedFileInit, ToSharedFile } from '
 
 const fileThread = entryPointUrl('store/sqlite/shared/shared-file-thread')
 
-/** More calls than this wait for their answers: the disk does not keep up, and callers are turned away. */
+/** With this many pending calls the disk is not keeping up, and further calls are refused. */
 const waitingCallsMax = 16_384
-/** To finish what is under way, with what other processes may hold it up. */
+/** The time to finish pending calls, including waits for other processes. */
 const closeTimeoutMs = 60_000
 
 interface Waiting {
@@ -25,12 +25,12 @@ interface Waiting {
 }
 
 /**
- * A history in one SQLite file that the nodes of one machine share, in one process or in several, each with a store object
- * of its own. It is as durable as the disk, and one process writes at a time: for more machines take `postgresStore`, or
- * no shared store at all. Not for network file systems.
+ * Creates a shared store in one SQLite file, for the nodes of one machine. They may run in one process or several, each
+ * with its own store object. The store is as durable as the disk, and one process writes at a time. Do not use it on a
+ * network file system. For several machines, use `postgresStore` or no shared store.
  *
- * `path`: the file, which is made together with its folder when it is not there. Throws INVALID_ARGUMENT for an empty one.
- * Beside what every shared store throws: OVERLOADED (retryable) when 16 384 calls wait.
+ * The file at `path` and its directory are created if missing. Throws INVALID_ARGUMENT for an empty path. In addition
+ * to the errors of every shared store, calls throw the retryable OVERLOADED when 16,384 are pending.
  */
 export function sharedSqliteStore(options: { readonly path: string }): SharedStore {
   const { path } = options
@@ -64,7 +64,7 @@ export function sharedSqliteStore(options: { readonly path: string }): SharedSto
       else waits?.reject(fromErrorMessage(message.error))
     })
     const failAll = (why: string, cause?: unknown): void => {
-      // What was under way may have been written: the same code as for a database whose answer was lost.
+      // Pending appends may have been written, so use the same code as for a lost database connection.
       crash ??= new GlynError('UNAVAILABLE', `store ${path}: its thread ${why}; open a new store object`, {
         cause,
       })
