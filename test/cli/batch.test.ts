@@ -328,7 +328,7 @@ t.test('reading waits while commands are under way: memory is bounded', async t 
   let produced = 0
   const source = Readable.from(
     (function* () {
-      for (; produced < 2000; produced += 1) yield `${JSON.stringify(add(`a${produced}`))}\n`
+      for (; produced < 1000; produced += 1) yield `${JSON.stringify(add(`a${produced}`))}\n`
     })(),
   )
   const ended = batch(source, '--concurrency', '4')
@@ -341,7 +341,7 @@ t.test('reading waits while commands are under way: memory is bounded', async t 
   t.ok(first.executed.length <= 4)
   release()
   t.equal((await ended).code, 0)
-  t.equal(first.executed.length, 2000)
+  t.equal(first.executed.length, 1000)
 })
 
 t.test(

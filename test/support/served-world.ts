@@ -13,11 +13,11 @@ import { createVirtualWorld } from '../../src/testing/cluster/virtual-world.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { openPackedStore } from '../store/packed-store.ts'
 import { createFolder, type Ran, runCli } from './memory-io.ts'
+import { seed } from './seed.ts'
 import { createVirtualBucket } from './virtual-bucket.ts'
 
 export async function createServedWorld(t: Test) {
   const cwd = await createFolder(t)
-  const seed = Number(process.env['SEED'] ?? 1)
   const bucket = createVirtualBucket('s3://archive')
   const world = createVirtualWorld({
     seed,
