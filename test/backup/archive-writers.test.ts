@@ -22,7 +22,9 @@ t.test('a part that comes back after it was joined hides nothing', async t => {
   place.objects.set(nameOf(1), first)
   place.objects.delete(nameOf(9))
   const newest = await restored(place)
-  t.match(await restored(place, { atMs: Date.now() }), { token: newest.token })
+  // Restore points within one millisecond get increasing times, so the newest one can be ahead of the clock.
+  const atMs = Date.parse(archiver.state().restorePoint ?? '')
+  t.match(await restored(place, { atMs }), { token: newest.token })
 })
 
 t.test('objects that are joined while they are listed', async t => {
