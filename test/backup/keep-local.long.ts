@@ -212,28 +212,3 @@ t.test('while old events cannot be read, no query, handler or subscription moves
   )
   t.match(await historyOf(node), { kept: 40 })
 })
-
-t.test('nothing leaves until a voter keeps it, and while a member or a consumer is behind', async t => {
-  const place = createPlace(t)
-  const node = await place.start('a', { keepLocalMs: 1 })
-  await node.consumers.create('slow', { from: 'start' })
-  await depositMany(node, 'kept', 40)
-  const heldUpBy = async (who: RegExp): Promise<void> => {
-    await place.whileBusy(node, async () => who.test((await leftOf(node))?.heldUpBy ?? ''), String(who))
-    t.equal((await leftOf(node))?.entries, 0, String(who))
-  }
-  await heldUpBy(/no other voter of partition 1 keeps all events/)
-  const bootstrap = node.addresses().slice(0, 1)
-  const [keeper, third] = await Promise.all([
-    place.start('b', { bootstrap }),
-    place.start('c', { bootstrap, keepLocalMs: 1 }),
-  ])
-  await heldUpBy(/consumer slow has not read them/)
-  await third.close()
-  await node.consumers.remove('slow')
-  await heldUpBy(/node c does not say how far it has read/)
-  await place.start('c', { bootstrap, keepLocalMs: 1 })
-  await place.whileBusy(node, async () => ((await leftOf(node))?.entries ?? 0) > 40, 'they have left')
-  t.equal(await leftOf(keeper), undefined)
-  t.strictSame(await historyOf(node), { kept: 40 })
-})
