@@ -1,4 +1,4 @@
-// Requests and answers over one channel: ids, deadlines, failures that travel, bounds on what is under way.
+// Implements RPC over one channel: request ids, deadlines, serialized errors, and limits on requests in flight.
 import type { Cancel } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import { silentLog } from '../core/log.ts'
@@ -6,20 +6,22 @@ import { seldom } from '../time/seldom.ts'
 import type { RequestOptions, Rpc, RpcHandler, RpcInit } from './rpc.ts'
 import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest, type RpcFrame } from './rpc-frame.ts'
 
-/** Requests that we wait for, unless the caller says otherwise: a few seconds of full load. */
+/** The default limit of outgoing requests in flight. It equals a few seconds of full load. */
 const pendingMaxDefault = 20_000
-/** Requests that our handlers are busy with; more are answered with OVERLOADED. */
+/** The limit of incoming requests in progress. Further requests are answered with OVERLOADED. */
 const servingMax = 20_000
-/** Bytes of an answer in one frame. Longer ones come in parts: a state may have any size. */
+/**
+ * The maximum size of an answer in one frame. Longer answers are split, because an aggregate's state may have any size.
+ */
 const partBytes = 1024 * 1024
-/** When the queue to the peer is full, the next part is tried again after this time. */
+/** The delay before sending the next part when the queue to the peer is full. */
 const partRetryMs = 20
-/** Deadlines are looked at no more often than this, so one is at most so late. */
+/** The minimum interval between deadline checks, and so the most that a timeout can be late. */
 const sweepMsMin = 5
 
 /**
- * Ids go on from the time of day: a peer may still be busy with a request of our last life, and its answer must not be
- * taken for that of a new one (found by the simulator). Below 2^53, with a million ids per millisecond.
+ * Derives the first request id from the wall time. A peer may still be working on a request from before a restart, and
+ * its answer must not match a new request. Ids stay below 2^53, with a million per millisecond.
  */
 const firstIdOf = (wallTimeMs: number): number => (Math.floor(wallTimeMs) % 2 ** 31) * 2 ** 20
 
@@ -31,7 +33,7 @@ interface Pending {
   readonly resolve: (body: Uint8Array) => void
   readonly reject: (error: GlynError) => void
   readonly forget: (() => void) | undefined
-  /** Of an answer that comes in parts: those that are here, and the bytes that follow. */
+  /** The parts of a split answer that have arrived. `rest` is the number of bytes that are still missing. */
   readonly parts: Uint8Array[]
   rest: number
 }
@@ -114,11 +116,11 @@ export function createRpc(init: RpcInit): Rpc {
 
   const answer = (to: string, id: number, frame: Uint8Array): void => {
     if (mesh.send(to, 'rpc', frame) || !mesh.isConnected(to)) return
-    // The queue to the peer is full. A short refusal may still fit; when not, its deadline tells the caller.
+    // The queue to the peer is full. A short error may still fit, and otherwise the caller times out.
     const refusal = new GlynError('OVERLOADED', 'too much waits to be sent back')
-    const told = mesh.send(to, 'rpc', encodeFailure(id, failureText(refusal)))
+    const isRefusalSent = mesh.send(to, 'rpc', encodeFailure(id, failureText(refusal)))
     const text = 'rpc: an answer was dropped, its queue is full'
-    seldom(log, clock, `${to}: ${text}`).warn({ peerId: to, bytes: frame.length, told }, text)
+    seldom(log, clock, `${to}: ${text}`).warn({ peerId: to, bytes: frame.length, told: isRefusalSent }, text)
   }
   const answerBody = (
     to: string,
@@ -148,7 +150,7 @@ export function createRpc(init: RpcInit): Rpc {
     }
     resume()
   }
-  const takeAnswer = (asked: Pending, { id, body, error, rest }: RpcFrame): void => {
+  const receiveAnswer = (asked: Pending, { id, body, error, rest }: RpcFrame): void => {
     const { parts } = asked
     const isNext = parts.length === 0 || asked.rest === body.length + rest
     if (error === undefined && isNext) {
@@ -195,7 +197,7 @@ export function createRpc(init: RpcInit): Rpc {
         return
       }
       serving += 1
-      // After its deadline nobody waits for the answer.
+      // The caller has stopped waiting once the deadline has passed.
       const isAwaited = (): boolean => !closed && clock.now() <= untilMs
       result.then(
         value => {
@@ -226,7 +228,7 @@ export function createRpc(init: RpcInit): Rpc {
     }
     if (frame.method !== undefined) return serveFrame(from, frame)
     const asked = pending.get(frame.id)
-    if (asked?.peerId === from) takeAnswer(asked, frame)
+    if (asked?.peerId === from) receiveAnswer(asked, frame)
   })
   mesh.onPeerChange((peerId, connected) => {
     if (!connected) failWhere(one => one.peerId === peerId, outcomeUnknown('the connection broke'))
@@ -259,7 +261,7 @@ const outcomeUnknown =
   ({ method, peerId }: Pending): GlynError =>
     new GlynError('OUTCOME_UNKNOWN', `${method}: ${why} while ${peerId} was at work on it`)
 
-/** Bytes of an error on the wire, about: what is longer loses its details. */
+/** The approximate size limit of a serialized error. A longer error loses its details. */
 const failureLengthMax = 64 * 1024
 
 function failureText(error: unknown): string {

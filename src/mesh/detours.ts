@@ -1,8 +1,9 @@
-// Ways around a link that does not work. Two peers may not reach each other, in one direction or in both, though a third one reaches both:
-// a rule of a firewall, a route that is gone. Then a request goes through the third one, and its answer comes back the same way.
+// Relays requests around a broken link. A firewall rule or a lost route may separate two peers in one or both
+// directions, while a third peer reaches both. A request then goes through the third peer, and its answer returns the
+// same way.
 //
-// Nothing goes wrong twice by this: whoever passes a request on sends it once, and says so when it did not send it at all. What became of a
-// request whose answer is lost is as unknown as ever.
+// Relaying never duplicates a request: a relay sends it at most once, and reports if it did not send it at all. If an
+// answer is lost, the outcome is unknown, as it is on a direct link.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { encodeJson } from '../core/json.ts'
@@ -10,25 +11,25 @@ import { pause } from '../time/waiting.ts'
 import type { Mesh } from './mesh.ts'
 import type { RequestOptions, Rpc, RpcHandler } from './rpc.ts'
 
-const passMethod = 'rpc.pass'
+const relayMethod = 'rpc.pass'
 const echoMethod = 'rpc.echo'
-/** Others that are asked to pass one request on. */
-const viaMax = 3
-/** Whoever passes a request on answers before its caller gives up. */
-const passedShare = 0.9
-/** A peer that has left a request unanswered is asked for a sign of life, again after this long. */
+/** The maximum number of relays to try for one request. */
+const relaysMax = 3
+/** The relay gets this share of the remaining time, so that it answers before the caller times out. */
+const relayTimeShare = 0.9
+/** The interval between probes of a peer that has left a request unanswered. */
 const echoMs = 1000
-/** A late one counts: the peer is busy, and the way to it is whole. */
+/** This is long because a late answer still counts: the peer is busy, but the link works. */
 const echoTimeoutMs = 5000
 
-/** Serves and sends as any other. What is served here can also be asked for through others. */
+/** An {@link Rpc} that relays requests around broken links. Its methods can also be called through a relay. */
 export interface Detours extends Rpc {
-  /** It is connected, and has not left unanswered what it was asked last. */
+  /** Whether the peer is connected and has not left its last request unanswered. */
   isHeard(peerId: string): boolean
 }
 
-/** `from`: for whom a member passes it on. */
-interface Passed {
+/** The header of a relayed request. `from` is the original caller, and is set by the relay. */
+interface RelayHeader {
   readonly to: string
   readonly from?: string
   readonly method: string
@@ -39,20 +40,20 @@ export function createDetours(init: {
   readonly rpc: Rpc
   readonly mesh: Pick<Mesh, 'peerId' | 'isConnected'>
   readonly clock: Clock
-  /** Members say for whom they ask, and to members requests are passed on. */
+  /** Only members may relay for others, and requests are relayed only to members. */
   readonly isMember: (peerId: string) => boolean
-  /** Who has just said that it reaches this peer. */
+  /** Returns the peers that recently reported reaching this peer. */
   readonly ways: (peerId: string) => readonly string[]
-  /** Some peer is heard again, or not any more, though it is connected all the time. */
+  /** Called when a connected peer becomes unresponsive, or responsive again. */
   readonly onChange: (peerId: string) => void
 }): Detours {
   const { rpc, mesh, clock, isMember } = init
   const handlers = new Map<string, RpcHandler>()
-  /** Connected, and silent. */
-  const doubted = new Set<string>()
+  /** The peers that are connected but unresponsive. */
+  const suspected = new Set<string>()
   let isClosed = false
 
-  const isHeard = (peerId: string): boolean => mesh.isConnected(peerId) && !doubted.has(peerId)
+  const isHeard = (peerId: string): boolean => mesh.isConnected(peerId) && !suspected.has(peerId)
 
   function send(
     peerId: string,
@@ -62,62 +63,62 @@ export function createDetours(init: {
   ): Promise<Uint8Array> {
     const sentAt = clock.now()
     return rpc.request(peerId, method, body, options).catch((error: unknown) => {
-      // One that says so itself, or whose caller gave up, is not silent.
-      if (hasCode(error, 'TIMEOUT') && clock.now() - sentAt >= options.timeoutMs) doubt(peerId)
+      // A TIMEOUT that the peer returned, or that an abort caused, does not make the peer unresponsive.
+      if (hasCode(error, 'TIMEOUT') && clock.now() - sentAt >= options.timeoutMs) suspect(peerId)
       throw error
     })
   }
 
-  /** What it was asked may just take long: that it answers anything is enough. */
-  function doubt(peerId: string): void {
-    if (doubted.has(peerId) || isClosed) return
-    doubted.add(peerId)
+  /** Probes the peer until it answers. The request may just have been slow, so any answer clears the suspicion. */
+  function suspect(peerId: string): void {
+    if (suspected.has(peerId) || isClosed) return
+    suspected.add(peerId)
     init.onChange(peerId)
-    void listenFor(peerId).then(() => {
-      doubted.delete(peerId)
+    void probeUntilAnswered(peerId).then(() => {
+      suspected.delete(peerId)
       init.onChange(peerId)
     })
   }
 
-  async function listenFor(peerId: string): Promise<void> {
-    const heard = new AbortController()
-    while (!isClosed && mesh.isConnected(peerId) && !heard.signal.aborted) {
+  async function probeUntilAnswered(peerId: string): Promise<void> {
+    const answered = new AbortController()
+    while (!isClosed && mesh.isConnected(peerId) && !answered.signal.aborted) {
       rpc.request(peerId, echoMethod, nothing, { timeoutMs: echoTimeoutMs }).then(
-        () => heard.abort(),
+        () => answered.abort(),
         (error: unknown) => {
-          // An older release refuses what it does not know, which is an answer, too.
-          if (hasCode(error, 'INVALID_ARGUMENT')) heard.abort()
+          // An older release rejects the unknown method, which also proves that it responds.
+          if (hasCode(error, 'INVALID_ARGUMENT')) answered.abort()
         },
       )
-      await pause(clock, echoMs, heard.signal)
+      await pause(clock, echoMs, answered.signal)
     }
   }
 
-  async function sendAround(
+  async function sendViaRelay(
     peerId: string,
     method: string,
     body: Uint8Array,
     options: RequestOptions,
   ): Promise<Uint8Array> {
     const deadline = clock.now() + options.timeoutMs
-    const ways = init.ways(peerId).filter(via => via !== peerId && isHeard(via))
-    for (const via of ways.slice(0, viaMax)) {
+    const relays = init.ways(peerId).filter(via => via !== peerId && isHeard(via))
+    for (const via of relays.slice(0, relaysMax)) {
       const leftMs = deadline - clock.now()
       if (leftMs <= 0) break
-      const head = { to: peerId, method, timeoutMs: Math.max(1, passedShare * leftMs) }
+      const head = { to: peerId, method, timeoutMs: Math.max(1, relayTimeShare * leftMs) }
       try {
-        return await send(via, passMethod, encodePassed(head, body), { ...options, timeoutMs: leftMs })
+        return await send(via, relayMethod, encodeRelayed(head, body), { ...options, timeoutMs: leftMs })
       } catch (error) {
-        if (!wasNotPassed(error)) throw error
+        if (!wasNotRelayed(error)) throw error
       }
     }
-    // The last way that is left; or the error that says that there is none.
+    // Fall back to the direct link, which either works or yields the appropriate error.
     return await send(peerId, method, body, { ...options, timeoutMs: Math.max(1, deadline - clock.now()) })
   }
 
   rpc.serve(echoMethod, () => nothing)
-  rpc.serve(passMethod, async (from, bytes) => {
-    const { head, body } = decodePassed(bytes)
+  rpc.serve(relayMethod, async (from, bytes) => {
+    const { head, body } = decodeRelayed(bytes)
     if (head.to === mesh.peerId) return await answer(from, head, body)
     if (!isMember(head.to) || !isHeard(head.to))
       throw new GlynError(
@@ -127,12 +128,12 @@ export function createDetours(init: {
           details: notPassed,
         },
       )
-    return await send(head.to, passMethod, encodePassed({ ...head, from }, body), {
+    return await send(head.to, relayMethod, encodeRelayed({ ...head, from }, body), {
       timeoutMs: head.timeoutMs,
     })
   })
 
-  async function answer(via: string, { method, from }: Passed, body: Uint8Array): Promise<Uint8Array> {
+  async function answer(via: string, { method, from }: RelayHeader, body: Uint8Array): Promise<Uint8Array> {
     if (from === undefined || !isMember(via))
       throw new GlynError(
         'UNAVAILABLE',
@@ -147,7 +148,7 @@ export function createDetours(init: {
   return {
     isHeard,
     request: (peerId, method, body, options) =>
-      isHeard(peerId) ? send(peerId, method, body, options) : sendAround(peerId, method, body, options),
+      isHeard(peerId) ? send(peerId, method, body, options) : sendViaRelay(peerId, method, body, options),
     serve(method, handler) {
       rpc.serve(method, handler)
       handlers.set(method, handler)
@@ -162,36 +163,36 @@ export function createDetours(init: {
 const nothing = new Uint8Array(0)
 const notPassed = { isPassed: false }
 
-/** True when the request has certainly not left whoever was to pass it on. */
-const wasNotPassed = (error: unknown): boolean =>
+/** Whether the relay certainly did not forward the request. */
+const wasNotRelayed = (error: unknown): boolean =>
   (hasCode(error, 'PEER_UNREACHABLE') &&
     (error.details as Partial<typeof notPassed> | undefined)?.isPassed === false) ||
-  (hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith(`rpc method is "${passMethod}"`))
+  (hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith(`rpc method is "${relayMethod}"`))
 
-// The head as JSON, behind its length, and the body as it is.
+// A relayed request consists of the header's length, the header as JSON, and the unchanged body.
 
 const lengthBytes = 4
 
-function encodePassed(head: Passed, body: Uint8Array): Uint8Array {
+function encodeRelayed(head: RelayHeader, body: Uint8Array): Uint8Array {
   const text = encodeJson(head)
   const length = Buffer.alloc(lengthBytes)
   length.writeUInt32BE(text.length)
   return Buffer.concat([length, text, body])
 }
 
-/** Throws INVALID_ARGUMENT. */
-function decodePassed(bytes: Uint8Array): { readonly head: Passed; readonly body: Uint8Array } {
+/** Throws INVALID_ARGUMENT if the bytes are malformed. */
+function decodeRelayed(bytes: Uint8Array): { readonly head: RelayHeader; readonly body: Uint8Array } {
   const view = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const end = lengthBytes + (view.length < lengthBytes ? 0 : view.readUInt32BE())
   try {
-    const { to, from, method, timeoutMs } = JSON.parse(view.toString('utf8', lengthBytes, end)) as Passed
+    const { to, from, method, timeoutMs } = JSON.parse(view.toString('utf8', lengthBytes, end)) as RelayHeader
     if (typeof to === 'string' && typeof method === 'string' && timeoutMs > 0)
       return {
         head: { to, method, timeoutMs, ...(from === undefined ? {} : { from: String(from) }) },
         body: bytes.subarray(end),
       }
   } catch {
-    // Said below.
+    // The error is thrown below.
   }
-  throw new GlynError('INVALID_ARGUMENT', `${passMethod}: a request that was to be passed on cannot be read`)
+  throw new GlynError('INVALID_ARGUMENT', `${relayMethod}: a request that was to be passed on cannot be read`)
 }

@@ -1,4 +1,5 @@
-// Addresses to listen on, to announce and to look for others at: tcp, over IPv4, IPv6 or a name.
+// Parses the TCP addresses that a node listens on, announces and dials. A host is an IPv4 address, an IPv6 address or a
+// name.
 import { multiaddr } from '@multiformats/multiaddr'
 import { GlynError } from '../core/errors.ts'
 
@@ -11,36 +12,36 @@ export interface ListenAddress {
   readonly isLoopback: boolean
 }
 
-/** Throws INVALID_CONFIGURATION that names the address and what is allowed. */
+/** Throws INVALID_CONFIGURATION with the address and the allowed forms. */
 export function parseListenAddress(address: string): ListenAddress {
-  const complain = (fault: string): never => {
+  const fail = (fault: string): never => {
     const text = `address is ${JSON.stringify(address)}: ${fault}; allowed: ${allowed}`
     throw new GlynError('INVALID_CONFIGURATION', text)
   }
   const components = componentsOf(address)
-  if (components instanceof Error) return complain(components.message)
+  if (components instanceof Error) return fail(components.message)
   const [host, transport, ...rest] = components
   const [peer, ...more] = rest
-  if (host === undefined || !hosts.has(host.name)) return complain('it does not begin with a host')
-  if (transport?.name !== 'tcp') return complain(`its transport is ${transport?.name ?? 'missing'}`)
+  if (host === undefined || !hosts.has(host.name)) return fail('it does not begin with a host')
+  if (transport?.name !== 'tcp') return fail(`its transport is ${transport?.name ?? 'missing'}`)
   if (more.length > 0 || (peer !== undefined && peer.name !== 'p2p')) {
-    return complain(`it goes on after the port with /${rest.map(({ name }) => name).join('/')}`)
+    return fail(`it goes on after the port with /${rest.map(({ name }) => name).join('/')}`)
   }
   const name = host.value ?? ''
   return { host: name, port: Number(transport.value), isLoopback: isLoopbackHost(host.name, name) }
 }
 
 /**
- * Where others are looked for, as a multiaddr: `node-1:4001`, `10.0.0.1:4001`, `[fd77::1]:4001`, or a multiaddr with or without a
- * peer id. Throws INVALID_CONFIGURATION that names the address and what is allowed.
+ * Converts the address of a peer to a multiaddr. It accepts `node-1:4001`, `10.0.0.1:4001`, `[fd77::1]:4001`, or a
+ * multiaddr with or without a peer id. Throws INVALID_CONFIGURATION with the address and the allowed forms.
  */
 export function parseContactAddress(text: string): string {
   const match = /^(?:\[([0-9a-fA-F:]+)\]|([^\s/:[\]]+)):(\d{1,5})$/.exec(text)
   if (match === null) {
-    const isWhole = text.startsWith('/dnsaddr/')
-    if (!text.startsWith('/') || (isWhole && componentsOf(text) instanceof Error)) throw noContact(text)
-    // The record of a dnsaddr holds whole addresses. A link-local address begins with the network card that leads to it.
-    if (!isWhole) parseListenAddress(text.replace(/^\/ip6zone\/[^/]+(?=\/ip6\/)/, ''))
+    const isDnsaddr = text.startsWith('/dnsaddr/')
+    if (!text.startsWith('/') || (isDnsaddr && componentsOf(text) instanceof Error)) throw noContact(text)
+    // A dnsaddr record holds complete addresses. A link-local address starts with its network interface.
+    if (!isDnsaddr) parseListenAddress(text.replace(/^\/ip6zone\/[^/]+(?=\/ip6\/)/, ''))
     return text
   }
   const [, ip6, host = '', port] = match
@@ -51,14 +52,14 @@ export function parseContactAddress(text: string): string {
   return address
 }
 
-/** What `parseContactAddress` takes, for people. */
+/** Describes the forms that `parseContactAddress` accepts, for messages. */
 export const contactAddresses =
   'host:port, such as node-1:4001, or a multiaddr, with or without /p2p/, such as /ip4/10.0.0.1/tcp/4001'
 
 const noContact = (text: string): GlynError =>
   new GlynError('INVALID_CONFIGURATION', `address is ${JSON.stringify(text)}; allowed: ${contactAddresses}`)
 
-/** True for 127.0.0.0/8, ::1 and the name localhost. False for what is no such address at all. */
+/** True for 127.0.0.0/8, ::1 and the name localhost. False for anything else, including an invalid address. */
 export function isLoopbackAddress(address: string): boolean {
   const components = componentsOf(address)
   if (components instanceof Error) return false

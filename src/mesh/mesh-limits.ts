@@ -1,12 +1,12 @@
-// The bounds that every mesh keeps, whatever carries it.
+// The size limits that every mesh adapter enforces.
 
 export const meshLimits = {
-  /** Bytes of one frame on a channel. Two entries of the largest size fit. */
+  /** The maximum size of a frame on a channel. Two entries of the largest size fit. */
   frameBytesMax: 4 * 1024 * 1024,
-  /** Bytes that may wait for one peer on one channel; past it `send` answers false. */
+  /** The maximum queued bytes per peer and channel. Beyond it, `send` returns false. */
   queueBytesMax: 16 * 1024 * 1024,
-  /** Bytes of one message on a topic. Signed gossip is for hints: bulk goes over channels. */
+  /** The maximum size of a message on a topic. Signed gossip is for hints, and bulk data uses channels. */
   gossipBytesMax: 1024 * 1024,
-  /** Bytes of one record. */
+  /** The maximum size of a record. */
   recordBytesMax: 64 * 1024,
 } as const

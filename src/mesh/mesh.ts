@@ -1,88 +1,101 @@
-// The port of the network: long-lived channels between peers, pubsub, and signed records. Adapters: libp2p/, memory/.
+// The network port: long-lived channels between peers, pubsub, and signed records. The adapters are in libp2p/ and
+// memory/.
 
 /**
- * One long-lived stream per peer and channel. `raft`: consensus and heartbeats. `bulk`: appends that carry much.
- * `rpc`: requests and answers; those of one turn travel in one write. A frame on another channel leaves at once: it has all that a turn has to say.
+ * Each channel is one long-lived stream per peer:
+ * - `raft` carries consensus messages and heartbeats.
+ * - `bulk` carries large appends.
+ * - `rpc` carries requests and answers.
+ *
+ * The `rpc` frames of one event loop turn share a write. Frames on the other channels are sent immediately, because
+ * each already holds the data of a whole turn.
  */
 export type Channel = 'raft' | 'bulk' | 'rpc'
 
-/** A member as the dialer needs it. Addresses are multiaddrs without or with `/p2p/<peer id>`. */
+/** A member and its multiaddrs, with or without `/p2p/<peer id>`. */
 export interface PeerAddress {
   readonly peerId: string
   readonly addresses: readonly string[]
 }
 
 export interface TopicHandler {
-  /** Asked before a message is passed on or handled. `from` is the verified author. Must not throw. */
+  /** Called before a message is forwarded or handled. `from` is the verified author. Must not throw. */
   validate(from: string, data: Uint8Array): 'accept' | 'reject' | 'ignore'
   handle(from: string, data: Uint8Array): void
 }
 
-/** The rules of the records under one key prefix, for example `/glyn/<scope>/`. */
+/** The rules for the records under one key prefix, for example `/glyn/<scope>/`. */
 export interface RecordRules {
   readonly prefix: string
-  /** Throws when the value must not be stored under the key, or is older than the one known. */
+  /** Throws if the value is invalid for the key, or is older than the known one. */
   validate(key: string, value: Uint8Array): Promise<void>
-  /** The index of the best of several values. */
+  /** Returns the index of the best value. */
   select(key: string, values: readonly Uint8Array[]): number
 }
 
 export interface Mesh {
-  /** Our identity: a libp2p peer id in text. */
+  /** This node's libp2p peer id, as a string. */
   readonly peerId: string
-  /** Where others reach us: multiaddrs with `/p2p/<peer id>`. Empty before `start`. */
+  /** The multiaddrs at which other peers reach this node, with `/p2p/<peer id>`. Empty before `start`. */
   addresses(): readonly string[]
   start(): Promise<void>
   stop(): Promise<void>
 
-  /** Dials an address once and says who answered; that may be this node. Throws PEER_UNREACHABLE. */
+  /**
+   * Dials an address once, and returns the id of the peer that answered, which may be this node. Throws
+   * PEER_UNREACHABLE.
+   */
   connect(address: string, options: { readonly signal: AbortSignal }): Promise<string>
-  /** The addresses of all hosts that a name stands for now. Without a name: the address itself. Throws PEER_UNREACHABLE. */
+  /**
+   * Resolves a DNS name to the addresses of all its hosts. Returns an address without a name unchanged. Throws
+   * PEER_UNREACHABLE.
+   */
   resolve(address: string): Promise<readonly string[]>
-  /** From now on, keep a connection to each of these, redialling with backoff for as long as they are listed. */
+  /** Keeps a connection to each of these members, redialling with backoff for as long as they are listed. */
   setMembers(members: readonly PeerAddress[]): void
   /**
-   * Peers for which this answers false are refused and hung up. Asked at connect, and about all who are
-   * connected when this is called: call it again, with the same function too, when its answers changed.
+   * Refuses and disconnects the peers for which `isAllowed` returns false. It is checked when a peer connects, and for
+   * all connected peers on this call. Call `setGate` again, even with the same function, whenever its results change.
    */
   setGate(isAllowed: (peerId: string) => boolean): void
   isConnected(peerId: string): boolean
-  /** False for a connected member that came to this node by itself, and that this node cannot dial. */
+  /** False for a connected member that dialled this node, but that this node cannot dial. */
   isDialable(peerId: string): boolean
   connectedPeers(): readonly string[]
   onPeerChange(listener: (peerId: string, connected: boolean) => void): void
 
   /**
-   * Queues a frame. False: the peer is not connected or its queue is full, and the frame was dropped and counted.
-   * True promises nothing: frames are lost when a connection breaks. The mesh does not copy the frame; leave it alone.
+   * Queues a frame. Returns false if the peer is not connected or its queue is full, in which case the frame is dropped
+   * and counted. True does not guarantee delivery, because frames are lost when a connection breaks. The frame is not
+   * copied, so the caller must not modify it.
    */
   send(peerId: string, channel: Channel, frame: Uint8Array): boolean
-  /** One handler per channel. Frames of one peer and channel arrive in order. */
+  /** Sets the only handler of a channel. Frames from one peer on one channel arrive in order. */
   handle(channel: Channel, handler: (from: string, frame: Uint8Array) => void): void
 
-  /** Resolves with the number of peers it was sent to. Throws MESSAGE_TOO_LARGE. */
+  /** Resolves with the number of peers that the message was sent to. Throws MESSAGE_TOO_LARGE. */
   publish(topic: string, data: Uint8Array): Promise<{ readonly recipients: number }>
   subscribe(topic: string, handler: TopicHandler): void
-  /** The connected peers that have said that they listen. Without one, a message would be signed for nobody. */
+  /** The connected peers that subscribe to the topic. If there are none, a publisher can skip the cost of signing. */
   subscribers(topic: string): readonly string[]
 
   setRecordRules(rules: RecordRules): void
-  /** Resolves with the number of other peers that stored it; 0 means that nobody did. */
+  /** Resolves with the number of other peers that stored the record, which may be 0. */
   putRecord(
     key: string,
     value: Uint8Array,
     options: { readonly signal: AbortSignal },
   ): Promise<{ readonly acknowledged: number }>
-  /** The best value found, or undefined. */
+  /** Returns the best value that was found, or undefined. */
   getRecord(key: string, options: { readonly signal: AbortSignal }): Promise<Uint8Array | undefined>
 
-  /** Signs with the key of our identity. */
+  /** Signs the data with this node's identity key. */
   sign(data: Uint8Array): Promise<Uint8Array>
   /** True if `signature` over `data` was made by `peerId`. */
   verify(peerId: string, data: Uint8Array, signature: Uint8Array): Promise<boolean>
 }
 
-/** Names of the protocols and topics of a scope, so that scopes never meet. */
+/** The protocol and topic names of a scope. They keep different scopes apart. */
 export const meshNames = {
   channel: (scope: string, channel: Channel): string => `/glyn/${scope}/${channel}/1.0.0`,
   dht: (scope: string): string => `/glyn/${scope}/kad/1.0.0`,

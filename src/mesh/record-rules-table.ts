@@ -1,10 +1,10 @@
-// The rules of records by key prefix.
+// Looks up the rules for a record by the prefix of its key.
 import { GlynError } from '../core/errors.ts'
 import type { RecordRules } from './mesh.ts'
 
 export interface RecordRulesTable {
   set(rules: RecordRules): void
-  /** The rules with the longest prefix of the key. Throws INVALID_ARGUMENT that names the key. */
+  /** Returns the rules with the longest matching prefix. Throws INVALID_ARGUMENT if none matches. */
   of(key: string): RecordRules
 }
 

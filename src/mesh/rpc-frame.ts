@@ -3,7 +3,7 @@
 //   message Frame {
 //     uint64 id = 1;
 //     string method = 2;         // requests only
-//     uint64 timeout_ms = 3;     // requests only: what is left of the deadline
+//     uint64 timeout_ms = 3;     // requests only: the time left until the deadline
 //     bytes body = 4;            // requests, and answers that succeeded
 //     string error = 5;          // answers that failed: the JSON of an ErrorBody
 //     bool takes_parts = 6;      // requests only: an answer that is too large for a frame may come in several
@@ -23,7 +23,7 @@ export interface RpcFrame {
 }
 
 const empty = new Uint8Array(0)
-/** Bytes of the tags, the numbers and the length prefixes, at most. */
+/** An upper bound for the size of the tags, numbers and length prefixes. */
 const overheadBytes = 48
 
 export function encodeRequest(request: {
@@ -57,7 +57,7 @@ export function encodeFailure(id: number, error: string): Uint8Array {
   return writer.finish()
 }
 
-/** Throws INVALID_ARGUMENT when the bytes are not such a frame. The body is a view into `bytes`. */
+/** Throws INVALID_ARGUMENT if the bytes are not an RPC frame. The body is a view into `bytes`. */
 export function decodeRpcFrame(bytes: Uint8Array): RpcFrame {
   return readProtobuf('an RPC frame', bytes, readFrame)
 }

@@ -1,4 +1,4 @@
-// Requests and answers over the `rpc` channel of a mesh, with deadlines. Works the same on every adapter.
+// RPC with deadlines over the `rpc` channel of a mesh. It behaves the same on every adapter.
 import type { Clock } from '../core/clock.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
@@ -14,16 +14,18 @@ export type RpcHandler = (from: string, body: Uint8Array) => Promise<Uint8Array>
 
 export interface Rpc {
   /**
-   * Sends a request and waits for its answer. Throws the GlynError that the handler threw, TIMEOUT after the
-   * deadline, PEER_UNREACHABLE when the peer is not connected (nothing was sent) and OUTCOME_UNKNOWN when the
-   * connection broke, or `close` was called, while it was under way.
+   * Sends a request and waits for the answer. Throws:
+   * - the handler's GlynError,
+   * - TIMEOUT after the deadline,
+   * - PEER_UNREACHABLE if the peer is not connected, in which case nothing was sent,
+   * - OUTCOME_UNKNOWN if the connection broke or `close` was called while the request was in flight.
    */
   request(peerId: string, method: string, body: Uint8Array, options: RequestOptions): Promise<Uint8Array>
   serve(method: string, handler: RpcHandler): void
   close(): void
 }
 
-/** What a member says when it is asked for something that it may not know; null when it does not answer, which the log has as `silence`. */
+/** Sends a JSON request whose answer is optional. On any failure it logs `silence` at debug level and returns null. */
 export async function answerOf<Answer>(
   { rpc, log }: { readonly rpc: Pick<Rpc, 'request'>; readonly log: Log },
   peerId: string,
@@ -47,10 +49,10 @@ export async function answerOf<Answer>(
 export interface RpcInit {
   readonly mesh: Mesh
   readonly clock: Clock
-  /** Requests under way to all peers; more are refused with OVERLOADED. */
+  /** The limit of requests in flight to all peers. Further requests are refused with OVERLOADED. */
   readonly pendingMax?: number
-  /** Told of handlers that threw what is not a GlynError, and of dropped answers. Silent when left out. */
+  /** Receives dropped answers, and handler errors that are not a GlynError. Defaults to a silent log. */
   readonly log?: Log
-  /** Of this process: requests that waited too long because of it are refused. None are when left out. */
+  /** Refuses requests that expired while this process was stalled. If omitted, none are refused. */
   readonly standstill?: Pick<Standstill, 'refuseLate'>
 }

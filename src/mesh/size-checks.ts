@@ -1,4 +1,4 @@
-// Refuses what is too large, naming the thing, its size and the bound. The same words on every adapter.
+// Size checks that all mesh adapters share. The error names the item, its size and the limit.
 import { GlynError } from '../core/errors.ts'
 import { meshLimits } from './mesh-limits.ts'
 

@@ -1,4 +1,5 @@
-// Records on the DHT. It counts nobody, forgets to answer when it is alone, and lets old values win: all cured here.
+// Stores records in the DHT. It works around three gaps in kad-dht, which does not count acknowledgements, gives no
+// result when the node is alone, and lets old values overwrite newer ones.
 import type { KadDHTInit } from '@libp2p/kad-dht'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
@@ -6,7 +7,7 @@ import type { RecordRulesTable } from '../record-rules-table.ts'
 import { checkRecordSize } from '../size-checks.ts'
 import type { Libp2pNode } from './libp2p-node.ts'
 
-/** Keys whose best value we remember. Past it the oldest are forgotten; the rules still hold. */
+/** The number of keys whose best value is cached. Beyond it the oldest are evicted, but the rules still apply. */
 const rememberedMax = 8192
 
 export interface DhtRecords {
@@ -21,14 +22,14 @@ export interface DhtRecords {
   get(dht: Libp2pNode['services']['dht'], key: string, signal: AbortSignal): Promise<Uint8Array | undefined>
 }
 
-/** The first part of every key of ours. kad-dht looks validators up by it. */
+/** The first segment of all our keys. kad-dht selects the validator by it. */
 const namespace = 'glyn'
 
 export function createDhtRecords(rules: RecordRulesTable, log: Log): DhtRecords {
-  /** Invariant: a value is only replaced by one that the rules prefer. */
+  /** Invariant: a value is replaced only by one that the rules prefer. */
   const best = new Map<string, Uint8Array>()
 
-  /** A PUT_VALUE meets the validator only, never the selector: an old value must fail here. */
+  /** kad-dht runs only the validator on a PUT_VALUE, never the selector, so an old value must be rejected here. */
   const admit = async (key: string, value: Uint8Array): Promise<void> => {
     const rule = rules.of(key)
     checkRecordSize(key, value)
@@ -58,7 +59,7 @@ export function createDhtRecords(rules: RecordRulesTable, log: Log): DhtRecords 
             stored.add(event.from.toString())
         }
       } catch (error) {
-        // Nobody is there, or time is up: what was stored so far is the answer.
+        // There are no peers, or the deadline has passed. Report the acknowledgements so far.
         log.debug({ key, stored: stored.size, err: error }, 'mesh: putting a record ended early')
       }
       return stored.size
@@ -81,7 +82,8 @@ export function createDhtRecords(rules: RecordRulesTable, log: Log): DhtRecords 
             candidates.push(value)
         }
       } catch (error) {
-        // Time is up, or a peer with an older value refused the newer one: the values that came are good all the same.
+        // The deadline has passed, or a peer with an older value refused the newer one. The values found so far are
+        // still valid.
         log.debug({ key, found: candidates.length, err: error }, 'mesh: getting a record ended early')
       }
       return candidates.length === 0 ? undefined : candidates[rule.select(key, candidates)]

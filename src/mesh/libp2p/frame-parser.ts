@@ -1,10 +1,10 @@
-// Frames on a stream: four bytes of length, big-endian, then the frame.
+// Splits a stream into frames. Each frame is preceded by its length, as four big-endian bytes.
 import { GlynError } from '../../core/errors.ts'
 import { meshLimits } from '../mesh-limits.ts'
 
 export const headerBytes = 4
 
-/** The bytes on a stream are not what a sender of ours writes. */
+/** The bytes on a stream violate the frame format. */
 export class FrameFormatError extends GlynError {
   constructor(message: string, options?: { readonly cause: unknown }) {
     super('INVALID_ARGUMENT', message, options)
@@ -13,8 +13,8 @@ export class FrameFormatError extends GlynError {
 
 export interface FrameParser {
   /**
-   * Takes the next bytes of the stream and yields every frame they complete. A frame that lies within one chunk is
-   * a view of it; others are copied once. Throws FrameFormatError on a length that no sender of ours writes.
+   * Consumes the next bytes of the stream, and emits every frame that they complete. A frame within one chunk is a view
+   * of that chunk, and other frames are copied once. Throws FrameFormatError if a length exceeds the limit.
    */
   push(chunk: Uint8Array): void
 }

@@ -1,32 +1,32 @@
-// What waits for one peer on one channel, and its way onto a stream: the frames of a turn in one write.
+// The send queue for one channel to one peer. It combines the frames of one event loop turn into one write.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { meshLimits } from '../mesh-limits.ts'
 import { headerBytes } from './frame-parser.ts'
 
-/** A write gathers frames up to this. More per write gains nothing (a noise message has at most 64 KiB). */
+/** The maximum size of a combined write. Larger writes gain nothing, because a noise message holds at most 64 KiB. */
 const writeBytesMax = 64 * 1024
 
-/** The stream, as far as the queue needs it. */
+/** The part of a stream that the queue uses. */
 export interface FrameSink {
-  /** False: wait for `drained`. Throws when the stream is closed. */
+  /** Returns false if the caller must wait for `drained`. Throws if the stream is closed. */
   send(bytes: Uint8Array): boolean
 }
 
 export interface FrameQueue {
-  /** False: it would hold more than `meshLimits.queueBytesMax`. */
+  /** Returns false if the queue would exceed `meshLimits.queueBytesMax`. */
   push(frame: Uint8Array): boolean
-  /** Writes from now on go here; what waits goes first. */
+  /** Writes to this sink from now on, starting with the queued frames. */
   attach(sink: FrameSink): void
-  /** The stream is gone: what comes waits for the next one. */
+  /** Call this when the stream is gone. Frames are queued until the next one is attached. */
   detach(): void
-  /** The sink takes more. */
+  /** Call this when the sink accepts more data. */
   drained(): void
-  /** Forgets what waits; returns how many frames. */
+  /** Discards the queued frames and returns their number. */
   clear(): number
   waitingBytes(): number
 }
 
-/** `isGathered`: every frame is all of a turn already, and leaves at once. */
+/** With `isGathered`, each frame already holds the data of a whole turn, and is written immediately. */
 export function createFrameQueue(
   clock: Clock,
   { isGathered = false }: { readonly isGathered?: boolean } = {},
@@ -38,7 +38,7 @@ export function createFrameQueue(
   let isFull = false
   let scheduled: Cancel | undefined
 
-  /** The next write: several small frames in one buffer, or one large frame by itself. */
+  /** Takes the next write: several small frames in one buffer, or a single large frame. */
   const takeWrite = (): { readonly parts: readonly Uint8Array[]; readonly size: number } => {
     const first = frames[next] as Uint8Array
     if (first.length + headerBytes > writeBytesMax) {

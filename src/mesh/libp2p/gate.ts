@@ -1,4 +1,4 @@
-// Who may connect: asked where libp2p first knows the peer id, in both directions.
+// Decides which peers may connect. It is consulted in both directions, as soon as libp2p knows the peer id.
 import type { ConnectionGater, PeerId } from '@libp2p/interface'
 
 export interface Gate {

@@ -1,4 +1,4 @@
-// Topics over gossipsub. Every message is signed; who may author what, the handlers of the topics decide.
+// Topics over gossipsub. Every message is signed, and each topic's handler decides which authors are allowed.
 import { type Message, TopicValidatorResult } from '@chainsafe/libp2p-gossipsub'
 import type { Connection, PeerId, Stream } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
@@ -11,13 +11,14 @@ import type { Libp2pNode } from './libp2p-node.ts'
 export interface Gossip extends Pick<Mesh, 'publish' | 'subscribe' | 'subscribers'> {
   start(): void
   /**
-   * To be called when a peer is connected, and to repair: opens a stream to it unless one is open. gossipsub itself
-   * waits for identify, which is tried once and may fail, and keeps streams that ended before it looked.
+   * Opens a gossip stream to the peer unless one is open. Call it when a peer connects, and to repair a stream.
+   * gossipsub itself waits for identify, which is tried only once and may fail, and it keeps streams that closed before
+   * it noticed them.
    */
   meet(peerId: string): void
-  /** To be called when a peer is gone. gossipsub itself forgets only those that identify has introduced. */
+  /** Call this when a peer disconnects. gossipsub itself removes only the peers that identify introduced. */
   part(peerId: string): void
-  /** True when open streams to and from the peer exist and it told us its topics. */
+  /** Whether streams to and from the peer are open, and the peer has announced its topics. */
   isHealthy(peerId: string): boolean
 }
 
@@ -28,7 +29,7 @@ export interface GossipInit {
   readonly isAllowed: (peerId: string) => boolean
 }
 
-/** What gossipsub keeps and does per peer: in its class, not in its interface. */
+/** Per-peer members of the gossipsub class that its public interface omits. */
 interface Internals {
   readonly streamsInbound: ReadonlyMap<string, { readonly rawStream: Stream }>
   readonly streamsOutbound: Map<string, { readonly rawStream: Stream }>
@@ -36,7 +37,10 @@ interface Internals {
   onPeerDisconnected(peerId: PeerId): void
 }
 
-/** Every node subscribes to it and nobody publishes: who is listed for it has a working stream to us. */
+/**
+ * Every node subscribes to this topic and none publishes. A peer that is listed for it has a working stream to this
+ * node.
+ */
 const aliveTopic = 'mesh-alive'
 
 const results = {
@@ -102,13 +106,12 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
   }
 }
 
-// A gossip stream that dies while its connection lives is never opened again by js-libp2p
-// (https://github.com/libp2p/js-libp2p/pull/3531 leaves it open). Look after the streams: open ours again where it is
-// gone, and hang up where that does not help.
+// js-libp2p never reopens a gossip stream that dies on a live connection (https://github.com/libp2p/js-libp2p/pull/3531
+// does not fix this). The watchdog reopens the outbound stream, and disconnects the peer if that does not help.
 
-const lookMs = 500
-/** Looks in vain, each with a repair, before we hang up. */
-const badLooksMax = 8
+const checkIntervalMs = 500
+/** The number of failed checks, each followed by a repair, before the peer is disconnected. */
+const failedChecksMax = 8
 
 interface GossipWatchdog {
   start(): void
@@ -117,39 +120,40 @@ interface GossipWatchdog {
 
 interface GossipWatchdogInit {
   readonly clock: Clock
-  /** Connected members. Others, clients for example, need no gossip. */
+  /** The connected members. Other peers, such as clients, need no gossip. */
   readonly peers: () => readonly string[]
   readonly isHealthy: (peerId: string) => boolean
-  /** Opens our stream again. The other half is for the watchdog of the peer. */
+  /** Reopens the outbound stream. The peer's watchdog repairs the other direction. */
   readonly repair: (peerId: string) => void
   readonly hangUp: (peerId: string, reason: string) => void
 }
 
 export function createGossipWatchdog(init: GossipWatchdogInit): GossipWatchdog {
   const { clock, peers, isHealthy, repair, hangUp } = init
-  let badLooks = new Map<string, number>()
+  let failedChecks = new Map<string, number>()
   let timer: Cancel | undefined
 
   let dueMs = 0
 
   const schedule = (): void => {
-    dueMs = clock.now() + lookMs
-    timer = clock.after(lookMs, look)
+    dueMs = clock.now() + checkIntervalMs
+    timer = clock.after(checkIntervalMs, check)
   }
-  const look = (): void => {
-    // A process that is late itself must not blame others: it would hang up on everybody at the worst moment.
-    const isLate = clock.now() - dueMs > lookMs / 2
+  const check = (): void => {
+    // A check that runs late does not count, or an overloaded process would disconnect all its peers at the worst
+    // moment.
+    const isLate = clock.now() - dueMs > checkIntervalMs / 2
     schedule()
     const next = new Map<string, number>()
     for (const peerId of peers()) {
       if (isHealthy(peerId)) continue
-      const count = (badLooks.get(peerId) ?? 0) + (isLate ? 0 : 1)
-      if (count < badLooksMax) {
+      const count = (failedChecks.get(peerId) ?? 0) + (isLate ? 0 : 1)
+      if (count < failedChecksMax) {
         next.set(peerId, count)
         repair(peerId)
-      } else hangUp(peerId, `its gossip stream was missing for ${badLooksMax * lookMs} ms`)
+      } else hangUp(peerId, `its gossip stream was missing for ${failedChecksMax * checkIntervalMs} ms`)
     }
-    badLooks = next
+    failedChecks = next
   }
 
   return {

@@ -1,4 +1,4 @@
-// The identity of a node: an Ed25519 key in a file of its own, made once, never replaced.
+// The identity of a node: an Ed25519 key in its own file, which is created once and never replaced.
 import { randomBytes } from 'node:crypto'
 import { link, open, readFile, unlink } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -9,16 +9,16 @@ import { GlynError } from '../../core/errors.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 
 export interface Identity {
-  /** The libp2p peer id in text. */
+  /** The libp2p peer id as a string. */
   readonly peerId: string
   readonly privateKey: PrivateKey
-  /** True if the file was not there before. */
+  /** Whether the key was newly created. */
   readonly created: boolean
 }
 
 /**
- * Reads the key of the file, or makes one and writes it: mode 0600, in one step, durable before this resolves.
- * Throws INVALID_CONFIGURATION when the file holds no such key; it is never overwritten.
+ * Reads the key from the file, or creates one and writes it atomically and durably with mode 0600. Throws
+ * INVALID_CONFIGURATION if the file holds no valid key, and never overwrites it.
  */
 export async function loadOrCreateIdentity(path: string): Promise<Identity> {
   const known = await readKey(path)
@@ -31,7 +31,7 @@ export async function loadOrCreateIdentity(path: string): Promise<Identity> {
   return identityOf(winner, false)
 }
 
-/** An identity that no file keeps: for a sender of commands that is gone in a moment. */
+/** Creates an identity that is not stored, for a short-lived client. */
 export async function createEphemeralIdentity(): Promise<Identity> {
   return identityOf(await generateKeyPair('Ed25519'), true)
 }
@@ -65,7 +65,7 @@ async function readKey(path: string): Promise<PrivateKey | undefined> {
   }
 }
 
-/** False when another process was first. The file is never seen half-written. */
+/** Returns false if another process created the file first. The file is never visible half-written. */
 async function createDurably(path: string, bytes: Uint8Array): Promise<boolean> {
   const draft = `${path}.${randomBytes(6).toString('hex')}.tmp`
   const file = await open(draft, 'wx', 0o600)

@@ -1,4 +1,4 @@
-// The mesh on libp2p: tcp, noise and yamux below; channels, members, topics and records above.
+// Implements the mesh on libp2p. It provides channels, members, topics and records on top of TCP, noise and yamux.
 import { lookup } from 'node:dns/promises'
 import type { Connection, PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id'
@@ -21,40 +21,40 @@ import { createReachCheck } from './reach-check.ts'
 import { parseSwarmKey } from './swarm-key.ts'
 
 export interface Libp2pMeshInit {
-  /** As `loadOrCreateIdentity` or `createEphemeralIdentity` make it. */
+  /** A key from `loadOrCreateIdentity` or `createEphemeralIdentity`. */
   readonly privateKey: PrivateKey
   readonly scope: string
-  /** Multiaddrs, tcp only: `/ip4/127.0.0.1/tcp/0`. Not used by clients. */
+  /** TCP multiaddrs to listen on, such as `/ip4/127.0.0.1/tcp/0`. Clients ignore them. */
   readonly listen: readonly string[]
-  /** What others are told instead of what we listen on: multiaddrs. */
+  /** Multiaddrs to announce instead of the listen addresses. */
   readonly announce?: readonly string[]
-  /** The bytes of a mesh secret file. Without it there is no pre-shared key. */
+  /** The contents of a mesh secret file. If omitted, there is no pre-shared key. */
   readonly secret?: Uint8Array
-  /** The one that will replace it: nodes that have only that one are connected to, too. */
+  /** The secret that will replace `secret`. This node can also dial nodes that have only the new one. */
   readonly nextSecret?: Uint8Array
-  /** Look for peers on the local network. Off when left out. */
+  /** Discovers peers on the local network. Off by default. */
   readonly mdns?: boolean
-  /** Tells clusters apart on one local network. `_glyn._udp.local` when left out. */
+  /** Distinguishes clusters on one local network. Defaults to `_glyn._udp.local`. */
   readonly mdnsServiceTag?: string
-  /** Told of peers that mdns found. When left out, they are dialled once. */
+  /** Receives the peers that mDNS finds. If omitted, they are dialled once. */
   readonly onDiscovered?: (peer: PeerAddress) => void
   readonly clock: Clock
-  /** Jitter of redials. `Math.random` when left out. */
+  /** The source of jitter for redials. Defaults to `Math.random`. */
   readonly random?: Random
   readonly log?: Log
-  /** A client listens nowhere, keeps no records and takes part in no topic of its own accord. `node` when left out. */
+  /** A client does not listen, stores no records, and subscribes to no topic automatically. Defaults to `node`. */
   readonly mode?: 'node' | 'client'
   readonly redial?: RedialInit
 }
 
-/** A mesh, and what a metrics page wants to know of it. */
+/** A mesh with counters for metrics. */
 export interface Libp2pMesh extends Mesh {
   counters(): { readonly framesDropped: number; readonly hangUps: number }
-  /** For tests that break things below the mesh. */
+  /** Exposed for tests that inject faults below the mesh. */
   readonly libp2p: Libp2pNode
 }
 
-/** Not started. Throws INVALID_CONFIGURATION for an address or a secret that is not allowed. */
+/** Creates the mesh without starting it. Throws INVALID_CONFIGURATION for an invalid address or secret. */
 export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
   const { privateKey, scope, listen, announce = [], clock, mode = 'node', log = silentLog } = init
   for (const address of [...listen, ...announce]) parseListenAddress(address)
@@ -246,7 +246,7 @@ export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh
         const { publicKey } = peerIdFromString(author)
         return publicKey !== undefined && (await publicKey.verify(data, signature))
       } catch {
-        // No peer id, or no signature in form: both were made by somebody else.
+        // The peer id or the signature is malformed. Both come from other peers, so this is not an error here.
         return false
       }
     },
@@ -255,7 +255,7 @@ export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh
 
 const familyOf: Readonly<Record<string, 0 | 4 | 6>> = { dns: 0, dns4: 4, dns6: 6 }
 
-/** As the machine resolves names, its hosts file included: libp2p would take the first host only. */
+/** Resolves a name with the system resolver, including the hosts file. libp2p would use only the first host. */
 async function resolveHosts(address: string): Promise<readonly string[]> {
   const [host, ...rest] = multiaddr(address).getComponents()
   const family = familyOf[host?.name ?? '']
@@ -271,17 +271,17 @@ async function resolveHosts(address: string): Promise<readonly string[]> {
 
 const textOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause))
 
-/** What a dial failed with, and what that mostly means: no peer can say "you have another secret". */
+/** Explains a failed dial. It adds the likely cause, because a peer with another secret cannot report the mismatch. */
 function reasonOf(cause: unknown, signal: AbortSignal): string {
   const text = signal.aborted ? 'nothing came before the deadline' : textOf(cause)
-  // What HTTP answers is no message of the mesh.
+  // This is how an HTTP response fails to parse as a mesh message.
   if (/missing newline/i.test(text))
     return 'what answers there is no member; if it is the HTTP API of a node, its address begins with http://'
   const isHungUp = /ECONNRESET|unexpected end|closed|reset/i.test(text)
   return isHungUp || signal.aborted ? `${text}; a node with another secret, or none, does that, too` : text
 }
 
-/** libp2p lists each address with the stack of its error. */
+/** Extracts the listen error from libp2p's message, which lists each address with a stack trace. */
 function listenErrorIn(cause: unknown): string {
   const text = textOf(cause)
   return /Error: (listen .*)/.exec(text)?.[1] ?? text

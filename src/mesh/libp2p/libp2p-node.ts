@@ -1,4 +1,4 @@
-// libp2p with the parts and the settings of this mesh. Each setting that is not a default has its reason beside it.
+// Configures libp2p for this mesh. Each setting that differs from the default has its reason next to it.
 import { type GossipSub, gossipsub } from '@chainsafe/libp2p-gossipsub'
 import { type Identify, identify } from '@libp2p/identify'
 import type {
@@ -40,7 +40,7 @@ export interface Libp2pNodeInit {
   readonly mode: 'node' | 'client'
   readonly listen: readonly string[]
   readonly announce: readonly string[]
-  /** None: there is no pre-shared key. All of them are tried to connect to others, the first one lets others in. */
+  /** The pre-shared keys, or none. Outbound connections try all of them, and inbound connections use the first. */
   readonly secrets: readonly Uint8Array[]
   readonly mdnsServiceTag: string | undefined
   readonly gater: ConnectionGater
@@ -51,7 +51,7 @@ export interface Libp2pNodeInit {
 const mebibyte = 1024 * 1024
 const noBytes = new Uint8Array()
 
-/** Not started. */
+/** Creates the node without starting it. */
 export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
   const { privateKey, scope, mode, listen, announce, secrets, mdnsServiceTag, gater } = init
   steadyTimeouts()
@@ -63,7 +63,7 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
     transports: [tcpInWholeWrites()],
     connectionEncrypters: [thriftyNoise()],
     streamMuxers: [
-      // A paused stream must be able to hold what the peer may still send.
+      // A paused stream must be able to buffer everything that the peer may still send.
       sturdyYamux({
         streamOptions: { maxStreamWindowSize: 4 * mebibyte, maxReadBufferLength: 8 * mebibyte },
       }),
@@ -71,27 +71,27 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
     ...(secrets.length === 0 ? {} : { connectionProtector: privateNetwork(secrets) }),
     ...(mdnsServiceTag === undefined ? {} : { peerDiscovery: [mdns({ serviceTag: mdnsServiceTag })] }),
     connectionGater: gater,
-    // By default a host may open five connections a second, and ten may be under way: a whole cluster that starts
-    // on one machine, or behind one router, would be refused.
+    // The defaults allow five new connections per second from one host, and ten pending ones. That would refuse a whole
+    // cluster that starts on one machine or behind one router.
     connectionManager: {
       maxConnections: 1000,
       maxIncomingPendingConnections: 100,
       inboundConnectionThreshold: 100,
-      // The dialer of a node has deadlines of its own, short ones where other addresses wait. In a client, one dial that the DHT has
-      // begun, to where a member was before its restart, would hold up all later ones: they join it.
+      // A node's dialer has its own deadlines, which are short while other addresses remain. In a client, a DHT dial to
+      // a member's old address would block all later dials to that member, because they join it.
       addressDialTimeout: mode === 'client' ? 3000 : 10_000,
     },
-    // Our yamux does that, at less cost.
+    // Our yamux patch detects dead connections more cheaply.
     connectionMonitor: { enabled: false },
     services: {
       identify: identify(),
-      // Members of older releases, the DHT and others ping over one protocol: with the default of one stream they clash, and
-      // those members take the clash for a dead connection.
+      // Older releases, the DHT and other services all ping over one protocol. With the default of one stream they
+      // collide, and older members mistake that for a dead connection.
       ping: ping({ maxInboundStreams: 32, maxOutboundStreams: 64 }),
       pubsub: gossipsub({
         globalSignaturePolicy: 'StrictSign',
-        // Who has checked a message's signature does not check that of each copy that others forward. A message that was
-        // not found good is not remembered.
+        // This skips the signature check for forwarded copies of a verified message. A message that failed verification
+        // is not cached.
         fastMsgIdFn: ({ from, seqno }) =>
           Buffer.concat([from ?? noBytes, seqno ?? noBytes]).toString('latin1'),
         emitSelf: false,
@@ -108,11 +108,12 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
         heartbeatInterval: 1000,
         mcacheLength: 10,
         mcacheGossip: 6,
-        // To tell every peer that a message has arrived costs as much as a copy of a small one, and the copy is mostly on its way.
+        // Announcing a received message to every peer costs as much as a copy of a small one, and the copy is usually
+        // in flight already.
         idontwantMinDataSize: 16 * 1024,
-        // Members may share an address (one machine, one router) and may stall: neither is a fault.
+        // Members may share an address (one machine, one router) and may stall. Neither should lower their score.
         scoreParams: { IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0 },
-        // One RPC may answer for several messages of the largest size.
+        // One gossipsub RPC may carry several messages of the maximum size.
         maxInboundDataLength: 4 * mebibyte,
         awaitRpcHandler: true,
         awaitRpcMessageHandler: true,
@@ -120,11 +121,11 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
       dht: kadDHT({
         protocol: meshNames.dht(scope),
         clientMode: mode === 'client',
-        // By default private addresses are dropped, and with them every peer of a local network.
+        // The default mapper drops private addresses, and with them every peer on a local network.
         peerInfoMapper: passthroughMapper,
         validators: init.validators,
         selectors: init.selectors,
-        // Without these a node that knows nobody yet waits for its first query of itself.
+        // Without these settings, a node that knows no peers yet would wait for its first self-query.
         allowQueryWithZeroPeers: true,
         initialQuerySelfInterval: 100,
         networkDialTimeout: { minTimeout: 1000, maxTimeout: 2000 },
@@ -133,8 +134,8 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
   })
 }
 
-/** What a node has that its interface does not show: the addresses that it listens on, confirmed by others or not. */
-interface NodeInside {
+/** Internals of a libp2p node: all its listen addresses, whether or not other peers have confirmed them. */
+interface NodeInternals {
   readonly components: {
     readonly addressManager: {
       getAddressesWithMetadata(): readonly { readonly multiaddr: Multiaddr; readonly verified: boolean }[]
@@ -144,53 +145,60 @@ interface NodeInside {
 }
 
 /**
- * Where others reach the node: all that it listens on, or what it was told to announce. By itself libp2p tells of public addresses and
- * names only when AutoNAT has confirmed them, which needs strangers that dial back.
+ * Returns the addresses at which other peers reach the node: all listen addresses, or the configured announce
+ * addresses. By default, libp2p reports public addresses and names only after AutoNAT has confirmed them, which needs
+ * outside peers that dial back.
  */
 export function reachableAddresses(node: Libp2pNode): readonly string[] {
-  const { addressManager } = (node as unknown as NodeInside).components
+  const { addressManager } = (node as unknown as NodeInternals).components
   for (const { multiaddr, verified } of addressManager.getAddressesWithMetadata())
     if (!verified) addressManager.confirmObservedAddr(multiaddr)
   return node.getMultiaddrs().map(String)
 }
 
-// The pre-shared-key stream, made to last: @libp2p/pnet 3.0.27 dies under load as it stands.
+// The following code patches the pre-shared key stream, because @libp2p/pnet 3.0.27 crashes under load.
 
-/** The parts of the protected stream that the cure touches. */
+/** The members of the protected stream that the patch uses. */
 interface BoxStream extends MessageStream {
   maxMessageSize?: number
   inboundXor?: { finalize(): void }
   outboundXor?: { finalize(): void }
 }
 
-/** The memory of the cipher is shared by the process and grows by whole writes: keep writes small. */
+/** The cipher's memory is shared by the process and grows by the size of a write, so writes must be small. */
 const writeBytesMax = 65_536
 
-/** A connection that is closed sooner may have met another secret. Nobody can say so: what arrives there is noise. */
-const shakingHandsMsMax = 15_000
-/** One that waits for the rest of what it misread says nothing, and would be waited for until the dial is given up. */
+/**
+ * A connection that closes within this time may have used the wrong secret. The peer cannot report that, because it
+ * receives only garbage.
+ */
+const handshakeMsMax = 15_000
+/**
+ * A peer that misread the handshake waits silently for more data. Without this limit, the dial would hang until its
+ * deadline.
+ */
 const silenceMsMax = 2000
 
 /**
- * A protector for `connectionProtector`. It splits writes, so that the cipher's memory stays small, and frees the
+ * A protector for `connectionProtector`. It splits writes so that the cipher's memory stays small, and frees the
  * cipher's slots when a connection closes (https://github.com/libp2p/js-libp2p/pull/3585).
  *
- * While one secret replaces another, some nodes have only the new one. An address where the first secret fails is dialled with the
- * next one the next time.
+ * During a secret rotation, some nodes have only the new secret. If one secret fails at an address, the next dial to
+ * that address uses the other.
  */
 function privateNetwork(
   secrets: readonly Uint8Array[],
 ): (components: { readonly logger: ComponentLogger }) => ConnectionProtector {
   return () => {
     const protectors = secrets.map(psk => preSharedKey({ psk })())
-    /** By address: the place of the secret that worked there, or is tried next. */
-    const places = new Map<string, number>()
+    /** For each address, the index of the secret that worked there or is tried next. */
+    const secretIndexes = new Map<string, number>()
     return {
       async protect(connection, options) {
         const address = (connection as MultiaddrConnection).remoteAddr.toString()
-        const place = connection.direction === 'outbound' ? (places.get(address) ?? 0) : 0
-        const protector = protectors[place]
-        if (protector === undefined) throw new InvariantError(`there is no secret ${place}`)
+        const index = connection.direction === 'outbound' ? (secretIndexes.get(address) ?? 0) : 0
+        const protector = protectors[index]
+        if (protector === undefined) throw new InvariantError(`there is no secret ${index}`)
         const startedAt = performance.now()
         const stream = await protector.protect(connection, options)
         const box = stream as MultiaddrConnection & BoxStream
@@ -205,8 +213,8 @@ function privateNetwork(
           finalize(box.inboundXor)
           finalize(box.outboundXor)
           if (!mayBeWrong) return
-          const isShort = performance.now() - startedAt < shakingHandsMsMax
-          places.set(address, isShort ? (place + 1) % protectors.length : place)
+          const isShort = performance.now() - startedAt < handshakeMsMax
+          secretIndexes.set(address, isShort ? (index + 1) % protectors.length : index)
         })
         return stream
       },
@@ -218,6 +226,6 @@ function finalize(cipher: { finalize(): void } | undefined): void {
   try {
     cipher?.finalize()
   } catch {
-    // The slot was freed before: nothing is left to free.
+    // The slot was already freed.
   }
 }

@@ -1,4 +1,4 @@
-// The link to one peer: up when both sides have greeted each other, over whichever connections there are.
+// The link to one peer. It is up once both sides have exchanged hellos over any of their connections.
 import type { Connection, Stream, StreamMessageEvent } from '@libp2p/interface'
 import { PbfReader, PbfWriter } from 'pbf'
 import type { Cancel, Clock } from '../../core/clock.ts'
@@ -8,19 +8,19 @@ import { type Channel, meshNames } from '../mesh.ts'
 import { createFrameParser, FrameFormatError } from './frame-parser.ts'
 import { createFrameQueue, type FrameQueue } from './frame-queue.ts'
 
-/** A link that lost its greeting streams while a connection lives has this long to get new ones. */
+/** How long a link on a live connection has to reopen its `raft` streams after losing them. */
 const repairMs = 5000
 
 export interface Link {
   readonly peerId: string
   isUp(): boolean
-  /** Why the peer will not be up on the connections there are, if that is known. */
+  /** Why the link cannot come up on the current connections, if that is known. */
   refusal(): string | undefined
-  /** A new connection is there, or an old one ended while others live. */
+  /** Call this when a connection has opened, or one has closed while others remain. */
   refresh(): void
   accept(channel: Channel, stream: Stream, connection: Connection): void
   send(channel: Channel, frame: Uint8Array): boolean
-  /** Ends all streams. Returns the number of frames dropped. */
+  /** Closes all streams, and returns the number of dropped frames. */
   close(): number
 }
 
@@ -30,19 +30,19 @@ export interface LinkInit {
   readonly session: string
   readonly clock: Clock
   readonly log: Log
-  /** Open connections to the peer, oldest first. */
+  /** The open connections to the peer, oldest first. */
   readonly connections: () => readonly Connection[]
   readonly deliver: (channel: Channel, frame: Uint8Array) => void
   readonly onUp: () => void
   readonly onDown: () => void
   readonly onRefused: () => void
-  /** The link cannot be repaired: its connections are of no use. */
+  /** Called if the link cannot be repaired, so that its connections are useless. */
   readonly onBroken: (reason: string) => void
 }
 
 interface Inbound {
   readonly stream: Stream
-  /** Frames that came before the link was up. The stream is paused meanwhile. */
+  /** Frames that arrived before the link was up. The stream is paused meanwhile. */
   held: Uint8Array[]
 }
 
@@ -112,7 +112,7 @@ export function createLink(init: LinkInit): Link {
     session = hello.session
     isGreeted = true
     if (isAnotherRun) {
-      // The peer started anew before we saw its old connections end: what waits was for the old run.
+      // The peer restarted before its old connections closed here. The queued frames were meant for the old process.
       becomeDown()
       for (const one of outbound.values()) one.close()
       outbound.clear()
@@ -125,7 +125,7 @@ export function createLink(init: LinkInit): Link {
   }
 
   const accept = (channel: Channel, stream: Stream, connection: Connection): void => {
-    // The peer opens a stream anew only when its old one is dead: nothing of that may come after this.
+    // The peer reopens a stream only if the old one is dead, so no further frame from the old one may be delivered.
     const old = inbound.get(channel)
     const current: Inbound = { stream, held: [] }
     inbound.set(channel, current)
@@ -193,19 +193,19 @@ export function createLink(init: LinkInit): Link {
   }
 }
 
-/** The hello as the first frame of a stream. */
+/** Returns the hello with its length prefix, as the first frame of a stream. */
 function greetingOf(session: string): Uint8Array {
   const hello = encodeHello(session)
   return Uint8Array.of(0, 0, 0, hello.length, ...hello)
 }
 
-// The first frame of a `raft` stream: who speaks knows this protocol, and which run of it speaks.
+// The first frame of a `raft` stream. It proves that the peer speaks this protocol, and identifies the peer's process.
 //
 //   message Hello { uint64 version = 1; bytes session = 2; }
 
 interface Hello {
   version: number
-  /** New with every start, so that a peer that came back is told from one that never left. Hex. */
+  /** A hex id that changes with every start, which distinguishes a restarted peer from one that kept running. */
   session: string
 }
 
@@ -218,7 +218,7 @@ function encodeHello(session: string): Uint8Array {
   return writer.finish()
 }
 
-/** Throws FrameFormatError when it is no hello. */
+/** Throws FrameFormatError if the bytes are not a hello. */
 function decodeHello(bytes: Uint8Array): Hello {
   const hello: Hello = { version: 0, session: '' }
   try {
@@ -233,7 +233,8 @@ function decodeHello(bytes: Uint8Array): Hello {
   return hello
 }
 
-// Our half of a channel to one peer: a queue, and a stream that is opened again for as long as there is a connection.
+// The outbound half of a channel to one peer: a queue, and a stream that is reopened for as long as there is a
+// connection.
 
 const openTimeoutMs = 5000
 const reopenMs = 100
@@ -241,9 +242,9 @@ const reopenMs = 100
 interface OutboundChannel {
   readonly queue: FrameQueue
   isOpen(): boolean
-  /** Opens the stream unless it is open or being opened. */
+  /** Opens the stream unless it is open or opening. */
   open(): void
-  /** Ends the stream and forgets what waits. Returns the number of frames dropped. */
+  /** Closes the stream, discards the queue, and returns the number of dropped frames. */
   close(): number
 }
 
@@ -251,14 +252,14 @@ interface OutboundChannelInit {
   readonly clock: Clock
   readonly protocol: string
   readonly isGathered: boolean
-  /** A connection to open the stream on. */
+  /** Returns a connection on which to open the stream. */
   readonly connection: () => Connection | undefined
-  /** Written first on every new stream, framed. */
+  /** A complete frame that is written first on every new stream. */
   readonly greeting?: Uint8Array
   onOpen(): void
-  /** An open stream ended; it is being opened again. */
+  /** Called when an open stream has closed and is being reopened. */
   onLost(): void
-  /** The peer does not speak the protocol. Not tried again until `open` is called. */
+  /** Called if the peer does not support the protocol. There is no retry until `open` is called. */
   onRefused(error: Error): void
 }
 
@@ -313,7 +314,7 @@ function createOutboundChannel(init: OutboundChannelInit): OutboundChannel {
       try {
         return opened.send(bytes)
       } catch {
-        // The stream ends: its close event opens the next one.
+        // The stream is closing, and its close event opens the next one.
         return false
       }
     }

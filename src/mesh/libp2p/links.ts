@@ -1,4 +1,4 @@
-// The links to all peers: made when a connection opens, gone when the last one closes.
+// Manages the links to all peers. A link is created when a connection opens, and removed when the last one closes.
 import { randomBytes } from 'node:crypto'
 import type { Connection, Libp2pEvents, Stream } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
@@ -12,15 +12,15 @@ import { createLink, type Link } from './link.ts'
 const channels: readonly Channel[] = ['raft', 'bulk', 'rpc']
 
 export interface Links {
-  /** Before libp2p starts, so that no peer finds a protocol missing. */
+  /** Call this before libp2p starts, so that no peer finds a protocol missing. */
   start(): Promise<void>
   stop(): void
   isUp(peerId: string): boolean
   upPeers(): readonly string[]
   send(peerId: string, channel: Channel, frame: Uint8Array): boolean
-  /** Resolves when the link is up. Throws PEER_UNREACHABLE when it cannot be, or with the signal. */
+  /** Resolves when the link is up. Throws PEER_UNREACHABLE if it cannot come up or the signal aborts. */
   whenUp(peerId: string, signal: AbortSignal): Promise<void>
-  /** Ends the link and aborts its connections. */
+  /** Closes the link and aborts its connections. */
   hangUp(peerId: string, reason: string): void
 }
 
@@ -45,7 +45,7 @@ export function createLinks(init: LinksInit): Links {
     libp2p.getConnections(peerIdFromString(peerId)).filter(one => one.status === 'open')
 
   const wake = (peerId: string): void => {
-    for (const look of waiting.get(peerId) ?? []) look()
+    for (const check of waiting.get(peerId) ?? []) check()
   }
 
   const linkTo = (peerId: string): Link => {
@@ -123,27 +123,27 @@ export function createLinks(init: LinksInit): Links {
     },
     whenUp: (peerId, signal) =>
       new Promise((resolve, reject) => {
-        const looks = waiting.get(peerId) ?? new Set()
-        waiting.set(peerId, looks)
+        const waiters = waiting.get(peerId) ?? new Set()
+        waiting.set(peerId, waiters)
         const finish = (obstacle: string | undefined): void => {
-          signal.removeEventListener('abort', look)
-          looks.delete(look)
-          if (looks.size === 0 && waiting.get(peerId) === looks) waiting.delete(peerId)
+          signal.removeEventListener('abort', check)
+          waiters.delete(check)
+          if (waiters.size === 0 && waiting.get(peerId) === waiters) waiting.delete(peerId)
           if (obstacle === undefined) resolve()
           else reject(new GlynError('PEER_UNREACHABLE', `cannot talk to ${peerId}: ${obstacle}`))
         }
-        const look = (): void => {
+        const check = (): void => {
           const link = links.get(peerId)
           if (link?.isUp()) finish(undefined)
           else if (signal.aborted) finish('it did not greet in time')
           else if (link === undefined) finish('it closed the connection')
           else if (link.refusal() !== undefined) finish(link.refusal())
         }
-        looks.add(look)
-        signal.addEventListener('abort', look, { once: true })
+        waiters.add(check)
+        signal.addEventListener('abort', check, { once: true })
         if (connectionsOf(peerId).length > 0 && isAllowed(peerId) && !links.has(peerId))
           linkTo(peerId).refresh()
-        look()
+        check()
       }),
     hangUp,
   }

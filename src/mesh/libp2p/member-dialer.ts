@@ -1,4 +1,4 @@
-// Keeps a connection to every member for as long as it is one. libp2p itself gives up after a few attempts.
+// Keeps a connection to every member, redialling indefinitely. libp2p itself gives up after a few attempts.
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Cancel, Clock, Random } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
@@ -6,17 +6,20 @@ import { backoffMs, withDeadline } from '../../time/waiting.ts'
 import type { PeerAddress } from '../mesh.ts'
 
 export interface RedialInit {
-  /** Wait after the first failure, doubled with each further one. 250 when left out. */
+  /** The backoff after the first failure, which doubles with each further one. Defaults to 250. */
   readonly backoffMsMin?: number
-  /** Longest wait in the first minute of an outage, so that a restart is seen soon. 2000 when left out. */
+  /** The maximum backoff in the first minute of an outage, so that a restart is noticed soon. Defaults to 2000. */
   readonly backoffMsMaxAtFirst?: number
-  /** Longest wait later. 10,000 when left out. */
+  /** The maximum backoff after the first minute. Defaults to 10,000. */
   readonly backoffMsMax?: number
-  /** The larger peer id lets the smaller one dial first, for so long; for less when it starts. 1000 when left out. */
+  /**
+   * How long the node with the larger peer id lets the other one dial first. It is shorter at startup. Defaults to
+   * 1000.
+   */
   readonly politenessMs?: number
-  /** For one address until it is connected, when others wait to be tried; the last may take `greetTimeoutMs`. 3000. */
+  /** The dial deadline for each address but the last, which gets `greetTimeoutMs`. Defaults to 3000. */
   readonly addressTimeoutMs?: number
-  /** Until a connected peer has greeted us: then the connection is of no use. 10,000 when left out. */
+  /** The deadline for the hello of a connected peer, after which the connection is closed. Defaults to 10,000. */
   readonly greetTimeoutMs?: number
 }
 
@@ -26,9 +29,9 @@ export interface MemberDialer {
   setMembers(members: readonly PeerAddress[]): void
   isMember(peerId: string): boolean
   members(): readonly string[]
-  /** With the addresses that are tried. */
+  /** The members with the addresses that are dialled. */
   listed(): readonly PeerAddress[]
-  /** To be told of every change. */
+  /** Must be called whenever a peer connects or disconnects. */
   onPeerChange(peerId: string, connected: boolean): void
 }
 
@@ -42,7 +45,7 @@ export interface MemberDialerInit extends RedialInit {
   readonly hasConnection: (peerId: string) => boolean
   /** Connects to one address. */
   readonly dial: (address: string, signal: AbortSignal) => Promise<void>
-  /** Waits until a connected peer has greeted us. */
+  /** Waits for the hello of a connected peer. */
   readonly greet: (peerId: string, signal: AbortSignal) => Promise<void>
   readonly hangUp: (peerId: string, reason: string) => void
 }
@@ -51,20 +54,20 @@ interface Member {
   addresses: readonly string[]
   failures: number
   downSinceMs: number
-  /** Ends the attempt that is under way. */
+  /** Aborts the current attempt. */
   dialling: AbortController | undefined
   timer: Cancel | undefined
 }
 
-/** An outage is young for so long. */
-const youngMs = 60_000
+/** How long an outage uses the shorter maximum backoff. */
+const recentOutageMs = 60_000
 /**
- * A node that starts finds members that have waited for it for a while: their next attempt may be seconds away. Only those
- * that start at the same time would dial each other at once.
+ * A starting node dials almost immediately, because the other members have backed off and their next attempt may be
+ * seconds away. Only nodes that start together then risk dialling each other at once.
  */
 const startingMs = 5000
 const politenessWhileStartingMs = 100
-/** Handshakes cost CPU: with more at once, all of them would be late. */
+/** Handshakes cost CPU time. With more of them at once, all would miss their deadlines. */
 const diallingMax = 8
 
 export function createMemberDialer(init: MemberDialerInit): MemberDialer {
@@ -90,8 +93,8 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
   }
 
   const delayMsOf = (member: Member): number => {
-    const isYoung = clock.now() - member.downSinceMs < youngMs
-    const bounds = { backoffMsMin, backoffMsMax: isYoung ? backoffMsMaxAtFirst : backoffMsMax }
+    const isRecent = clock.now() - member.downSinceMs < recentOutageMs
+    const bounds = { backoffMsMin, backoffMsMax: isRecent ? backoffMsMaxAtFirst : backoffMsMax }
     return backoffMs(member.failures, bounds, random)
   }
 
@@ -127,9 +130,9 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
   ): Promise<void> => {
     if (!isAllowed(peerId)) throw new Error('the gate is closed to it')
     let obstacle: unknown = new Error('it has no address')
-    for (const [place, address] of member.addresses.entries()) {
+    for (const [index, address] of member.addresses.entries()) {
       if (!isWanted() || ending.aborted || init.hasConnection(peerId)) break
-      const timeoutMs = place === member.addresses.length - 1 ? greetTimeoutMs : addressTimeoutMs
+      const timeoutMs = index === member.addresses.length - 1 ? greetTimeoutMs : addressTimeoutMs
       try {
         const dial = (signal: AbortSignal): Promise<void> => init.dial(withPeerId(address, peerId), signal)
         await withDeadline(clock, timeoutMs, dial, ending)
@@ -175,7 +178,8 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
           const isNew = addresses.some(address => !known.addresses.includes(address))
           known.addresses = addresses
           if (!isNew || isUp(peerId)) continue
-          // What failed so far says nothing about the new address. An old one, where nobody is any more, may be silent for long.
+          // Earlier failures say nothing about the new address, and a dial to an abandoned one may hang for a long
+          // time.
           known.failures = 0
           known.dialling?.abort()
           known.timer?.()
@@ -210,12 +214,12 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
   }
 }
 
-/** The address with `/p2p/<peer id>` at its end, so that nobody else can answer for the member. */
+/** Appends `/p2p/<peer id>` to the address, so that no other peer can answer for the member. */
 export function withPeerId(address: string, peerId: string): string {
   return address.includes('/p2p/') ? address : `${address.replace(/\/$/, '')}/p2p/${peerId}`
 }
 
-/** The peer id that an address names, or undefined. Throws INVALID_MULTIADDR errors of the library. */
+/** Returns the peer id in an address, if any. Throws the library's INVALID_MULTIADDR errors. */
 export function peerIdOfAddress(address: string): string | undefined {
   return multiaddr(address)
     .getComponents()

@@ -1,4 +1,4 @@
-// The cipher of noise on keys that Node has prepared once. The bytes on the wire are the same.
+// A faster cipher for noise that reuses Node's key objects. The wire format is unchanged.
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } from 'node:crypto'
 import type { NoiseInit } from '@libp2p/noise'
 import { defaultCrypto } from '@libp2p/noise/crypto'
@@ -7,9 +7,9 @@ const algorithm = 'chacha20-poly1305'
 const tagBytes = 16
 
 /**
- * Noise hands its key over as bytes with every message, and Node makes a key object of them each time, which costs three
- * times what the message itself costs (15 µs against 4 µs for a kilobyte, Node 24.21). A connection keeps its two keys, so
- * the objects are kept with them.
+ * Noise passes its key as bytes with every message, and Node would create a key object each time. That costs three
+ * times as much as the message itself (15 µs against 4 µs for a kilobyte, Node 24.21). A connection keeps its two keys,
+ * so the key objects are cached per key.
  */
 const keyObjects = new WeakMap<Uint8Array, KeyObject>()
 
@@ -21,10 +21,10 @@ function keyObjectOf(key: Uint8Array): KeyObject {
   return made
 }
 
-/** Below this, the WebAssembly that noise has by itself takes half as long as to begin with a cipher of Node (7 µs against 13). */
+/** Below this size, noise's own WebAssembly cipher is twice as fast as setting up one of Node's (7 µs against 13). */
 const smallBytes = 400
 
-/** For `noise({ crypto })`. Throws when a tag does not fit its message, and for a key that has not 32 bytes. */
+/** The cipher for `noise({ crypto })`. Throws if a tag does not match its message, or if a key is not 32 bytes long. */
 export const noiseCipher: NonNullable<NoiseInit['crypto']> = {
   ...defaultCrypto,
   chaCha20Poly1305Encrypt(plaintext, nonce, ad, key) {
@@ -33,7 +33,7 @@ export const noiseCipher: NonNullable<NoiseInit['crypto']> = {
     const cipher = createCipheriv(algorithm, keyObjectOf(key), nonce, { authTagLength: tagBytes })
     cipher.setAAD(ad, { plaintextLength: plaintext.byteLength })
     const sealed = cipher.update(plaintext.subarray())
-    // A stream cipher holds nothing back: there is nothing but the tag after it.
+    // A stream cipher buffers nothing, so only the tag follows.
     cipher.final()
     return Buffer.concat([sealed, cipher.getAuthTag()], sealed.length + tagBytes)
   },
@@ -46,7 +46,7 @@ export const noiseCipher: NonNullable<NoiseInit['crypto']> = {
     decipher.setAAD(ad, { plaintextLength: end })
     decipher.setAuthTag(bytes.subarray(end))
     const opened = decipher.update(bytes.subarray(0, end))
-    // Throws when the tag does not fit.
+    // This throws if the tag does not match.
     decipher.final()
     return opened
   },

@@ -1,36 +1,37 @@
-// Whether members can be dialled, or are only here because they dialled us: behind a router, or in a container whose port nobody mapped.
+// Checks whether connected members can be dialled. A member behind a router, or in a container without a port mapping,
+// is connected only because it dialled this node.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { repeat, withDeadline } from '../../time/waiting.ts'
 
-const everyMs = 10_000
+const checkIntervalMs = 10_000
 const addressMsMax = 5000
-/** A busy machine may miss one deadline. */
+/** One failure is not enough, because a busy machine may miss a deadline. */
 const failuresMin = 2
-/** Looks between two attempts at one that is known not to answer. */
-const looksBetween = 6
+/** The number of checks between attempts to dial a peer that is known to be undialable. */
+const checksBetweenRetries = 6
 
 export interface ReachCheck {
   start(): void
   stop(): void
-  /** False when several attempts have failed since the peer is connected. */
+  /** False if several attempts have failed since the peer connected. */
   isDialable(peerId: string): boolean
-  /** It is not connected any more. It may come back within a moment, where nobody can dial it. */
+  /** Forgets a disconnected peer, which may return at once from an address that cannot be dialled. */
   gone(peerId: string): void
 }
 
 export function createReachCheck(init: {
   readonly clock: Clock
-  /** Members that are connected, with their addresses. */
+  /** The connected members with their addresses. */
   readonly peers: () => readonly { readonly peerId: string; readonly addresses: readonly string[] }[]
-  /** A connection to it stands that was opened here. */
+  /** Whether an outbound connection to the peer is open. */
   readonly hasDialled: (peerId: string) => boolean
-  /** Opens one more connection, and closes it. */
+  /** Opens an additional connection and closes it again. */
   readonly tryDial: (peerId: string, address: string, signal: AbortSignal) => Promise<void>
 }): ReachCheck {
   const { clock } = init
-  /** Of those that are connected: how often they could not be dialled in a row; null: they could. */
+  /** The consecutive failed dials of each connected peer, or null if a dial succeeded. */
   const failures = new Map<string, number | null>()
-  let looks = 0
+  let checks = 0
   let cancel: Cancel = () => {}
 
   async function answers(peerId: string, addresses: readonly string[]): Promise<boolean> {
@@ -39,19 +40,20 @@ export function createReachCheck(init: {
         await withDeadline(clock, addressMsMax, signal => init.tryDial(peerId, address, signal))
         return true
       } catch {
-        // The next address may be the one. That none is, people are told by those who ask `isDialable`.
+        // Try the next address. The callers of `isDialable` report it if none works.
       }
     }
     return false
   }
 
-  async function look(): Promise<void> {
-    looks += 1
+  async function check(): Promise<void> {
+    checks += 1
     const peers = init.peers()
     for (const { peerId, addresses } of peers) {
       const failed = failures.get(peerId) ?? 0
       if (init.hasDialled(peerId)) failures.set(peerId, null)
-      if (failures.get(peerId) === null || (failed >= failuresMin && looks % looksBetween !== 0)) continue
+      if (failures.get(peerId) === null || (failed >= failuresMin && checks % checksBetweenRetries !== 0))
+        continue
       failures.set(peerId, failed)
       const answered = await answers(peerId, addresses)
       if (failures.has(peerId)) failures.set(peerId, answered ? null : failed + 1)
@@ -60,7 +62,7 @@ export function createReachCheck(init: {
 
   return {
     start() {
-      cancel = repeat(clock, everyMs, look)
+      cancel = repeat(clock, checkIntervalMs, check)
     },
     stop: () => cancel(),
     gone: peerId => void failures.delete(peerId),

@@ -1,4 +1,5 @@
-// A network of meshes inside one process: who exists, who can reach whom, and what becomes of each transfer.
+// An in-process network of meshes. It controls which peers exist, which can reach each other, and the delay or loss of
+// each transfer.
 import type { Clock, Random } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Mesh } from '../mesh.ts'
@@ -9,33 +10,35 @@ export type { Fate, Transfer }
 
 export interface MemoryNetworkInit {
   readonly clock: Clock
-  /** Spreads redials. Always 0.5 when left out. */
+  /** The source of jitter for redials. Defaults to a constant 0.5. */
   readonly random?: Random
-  /** Decides about every transfer that no cut stops. Everything arrives in the next turn when left out. */
+  /**
+   * Decides the delay or loss of every transfer that no cut blocks. By default, everything arrives in the next turn.
+   */
   readonly fate?: (transfer: Transfer) => Fate
-  /** Milliseconds between the dials of a member that is not connected; half to one and a half of it. 100 when left out. */
+  /** The milliseconds between dials of a disconnected member, with a jitter of ±50 %. Defaults to 100. */
   readonly redialMs?: number
 }
 
 export interface MemoryMeshInit {
-  /** `peer-1`, `peer-2`, … when left out. */
+  /** Defaults to `peer-1`, `peer-2`, and so on. */
   readonly peerId?: string
-  /** Meshes of different scopes never connect. `default` when left out. */
+  /** Meshes of different scopes never connect. Defaults to `default`. */
   readonly scope?: string
-  /** A client cannot be dialled and keeps no records. `node` when left out. */
+  /** A client cannot be dialled and stores no records. Defaults to `node`. */
   readonly mode?: 'node' | 'client'
 }
 
 export interface MemoryNetwork {
-  /** Throws INVALID_ARGUMENT when a mesh of that peer id runs. */
+  /** Creates a mesh. Starting it throws INVALID_ARGUMENT if a mesh with the same peer id is running. */
   createMesh(init?: MemoryMeshInit): Mesh
-  /** Breaks the connection of two peers, as both notice, and lets none be made until `heal`. */
+  /** Breaks the connection between two peers, which both notice, and prevents new ones until `heal`. */
   cut(a: string, b: string): void
-  /** From now on all that `from` sends to `to` vanishes; nobody notices, the connection stays. */
+  /** Silently drops everything that `from` sends to `to`. The connection stays open. */
   mute(from: string, to: string): void
-  /** Ends `cut` and `mute` between the two, in both directions. */
+  /** Undoes `cut` and `mute` between the two peers, in both directions. */
   heal(a: string, b: string): void
-  /** Ends a mesh as a killed process ends: others see the connections break, it does nothing any more. */
+  /** Stops a mesh like a killed process: its peers see the connections break, and it does nothing more. */
   crash(peerId: string): void
   setFate(fate: (transfer: Transfer) => Fate): void
 }
@@ -56,7 +59,7 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
     isCut: (a, b) => cuts.has(pairOf(a, b)),
     delayOf: transfer => {
       if (cuts.has(pairOf(transfer.from, transfer.to))) return undefined
-      if (muted.has(wayOf(transfer.from, transfer.to))) return undefined
+      if (muted.has(directionOf(transfer.from, transfer.to))) return undefined
       const decided = fate(transfer)
       return decided === 'lost' ? undefined : decided
     },
@@ -83,12 +86,12 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
       running.get(a)?.disconnect(b)
     },
     mute: (from, to) => {
-      muted.add(wayOf(from, to))
+      muted.add(directionOf(from, to))
     },
     heal: (a, b) => {
       cuts.delete(pairOf(a, b))
-      muted.delete(wayOf(a, b))
-      muted.delete(wayOf(b, a))
+      muted.delete(directionOf(a, b))
+      muted.delete(directionOf(b, a))
     },
     crash: peerId => running.get(peerId)?.halt(),
     setFate: next => {
@@ -98,4 +101,4 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
 }
 
 const pairOf = (a: string, b: string): string => (a < b ? `${a} ${b}` : `${b} ${a}`)
-const wayOf = (from: string, to: string): string => `${from} ${to}`
+const directionOf = (from: string, to: string): string => `${from} ${to}`

@@ -1,4 +1,4 @@
-// One mesh of a memory network: its connections, its dials, and what it hands to those who use it.
+// One mesh in a memory network: its connections, its dials, and the delivery to its handlers.
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -19,8 +19,8 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
   const { network, peerId, scope, mode } = init
   const { clock } = network
   const connections = new Map<string, MemoryConnection>()
-  /** Those of which the listeners were told that they are connected. */
-  const told = new Set<string>()
+  /** The peers that were reported to the listeners as connected. */
+  const reportedConnected = new Set<string>()
   const peerListeners: ((peerId: string, connected: boolean) => void)[] = []
   const channels = new Map<Channel, (from: string, frame: Uint8Array) => void>()
   const topics = new Map<string, TopicHandler>()
@@ -29,16 +29,16 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
   let isAllowed: (peerId: string) => boolean = () => true
   let phase: 'new' | 'running' | 'stopped' = 'new'
 
-  const tell = (peer: string, connected: boolean): void => {
+  const notifyPeerChange = (peer: string, connected: boolean): void => {
     clock.soon(() => {
       if (phase !== 'running') return
-      if (connected) told.add(peer)
-      else told.delete(peer)
+      if (connected) reportedConnected.add(peer)
+      else reportedConnected.delete(peer)
       for (const listener of peerListeners) if (phase === 'running') listener(peer, connected)
     })
   }
 
-  /** Says what is in the way, or undefined when the two are connected now. */
+  /** Returns why the dial failed, or undefined if the peers are now connected. */
   const dial = (target: string): string | undefined => {
     const node = network.find(target)
     if (phase !== 'running') return 'this mesh does not run'
@@ -75,7 +75,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     if (connection === undefined) return
     connections.delete(peer)
     connection.close()
-    tell(peer, false)
+    notifyPeerChange(peer, false)
     dialLater(peer, redialMs())
   }
 
@@ -112,8 +112,8 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     },
     stop: async () => {
       halt()
-      const peers = [...told]
-      told.clear()
+      const peers = [...reportedConnected]
+      reportedConnected.clear()
       for (const peer of peers) for (const listener of peerListeners) listener(peer, false)
     },
 
@@ -220,7 +220,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
       members.get(peer)?.cancel?.()
       const member = members.get(peer)
       if (member !== undefined) member.cancel = undefined
-      tell(peer, true)
+      notifyPeerChange(peer, true)
     },
     disconnect: peer => {
       const other = network.find(peer)
@@ -246,19 +246,19 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
   return self
 }
 
-/** The peer id of `/memory/<peer id>`, with or without `/p2p/<peer id>` behind it. */
+/** Returns the peer id of `/memory/<peer id>`, which may be followed by `/p2p/<peer id>`. */
 function peerOf(address: string): string | undefined {
   const match = /^\/memory\/([^/]+)(?:\/p2p\/([^/]+))?$/.exec(address)
   if (match === null || (match[2] !== undefined && match[2] !== match[1])) return undefined
   return match[1]
 }
 
-// One connection between two peers of a memory network: a lane per direction and purpose, each in order.
+// A connection between two peers has one ordered lane per direction and kind of transfer.
 
 interface Lane {
   readonly waiting: { readonly dueMs: number; readonly bytes: number; readonly arrive: () => void }[]
   bytes: number
-  /** Invariant: nothing on a lane is due before what was sent earlier. */
+  /** Invariant: no transfer on a lane is due before an earlier one. */
   lastDueMs: number
   isArmed: boolean
 }
@@ -314,10 +314,10 @@ function createMemoryConnection(network: NetworkView): MemoryConnection {
   }
 }
 
-// Records of a memory network: every reachable node keeps a copy, each under its own rules.
+// The records of a memory network. Every reachable node stores a copy, subject to its own rules.
 
 interface MemoryRecords {
-  /** The number of other nodes that stored it. Throws what our own rules throw. */
+  /** Returns the number of other nodes that stored the record. Throws if the local rules reject it. */
   put(key: string, value: Uint8Array, signal: AbortSignal): Promise<number>
   get(key: string, signal: AbortSignal): Promise<Uint8Array | undefined>
   store(key: string, value: Uint8Array): Promise<void>
@@ -344,7 +344,7 @@ function createMemoryRecords({ network, peerId, rules, self }: MemoryRecordsInit
     values.set(key, value)
   }
 
-  /** Nodes that can be reached through connections of connections, as a walk through a DHT does. */
+  /** Returns the nodes that are transitively connected, as a DHT walk would find them. */
   const reachable = (): MemoryNode[] => {
     const found = new Set([self()])
     for (const node of found) {
@@ -357,7 +357,7 @@ function createMemoryRecords({ network, peerId, rules, self }: MemoryRecordsInit
     return [...found].filter(node => node.mode === 'node')
   }
 
-  /** Asks every node; the answers that came before the signal, without those that were lost or refused. */
+  /** Asks every reachable node. An answer is undefined if it was lost, refused, or later than the signal. */
   const ask = <T>(bytes: number, signal: AbortSignal, question: (node: MemoryNode) => Promise<T>) =>
     Promise.all(
       reachable().map(
@@ -371,7 +371,7 @@ function createMemoryRecords({ network, peerId, rules, self }: MemoryRecordsInit
               if (network.find(node.peerId) !== node) return resolve(undefined)
               question(node).then(
                 answer => network.later(back ?? 0, () => resolve(back === undefined ? undefined : answer)),
-                // A refusal is an answer too: this node did not store it.
+                // A refusal means that this node did not store the record.
                 () => resolve(undefined),
               )
             })

@@ -1,18 +1,18 @@
-// What the parts of a memory network know of each other.
+// The interfaces between the parts of a memory network.
 import type { Cancel, Clock, Random } from '../../core/clock.ts'
 import type { Channel, Mesh } from '../mesh.ts'
 
-/** Something on its way from one peer to another. */
+/** Data in transit from one peer to another. */
 export interface Transfer {
   readonly from: string
   readonly to: string
   readonly kind: 'dial' | 'frame' | 'gossip' | 'record'
-  /** Of frames only. */
+  /** Set only for frames. */
   readonly channel?: Channel
   readonly bytes: number
 }
 
-/** `lost`, or the milliseconds it takes. Zero: the next turn. */
+/** `lost`, or the delay in milliseconds. Zero means the next turn. */
 export type Fate = 'lost' | number
 
 /** A mesh as its network and its peers see it. */
@@ -25,13 +25,13 @@ export interface MemoryNode {
   isLinked(peerId: string): boolean
   linkedPeers(): readonly string[]
   isSubscribed(topic: string): boolean
-  /** Both sides take the same connection. */
+  /** Adds a connection. Both sides share the same object. */
   take(peerId: string, connection: MemoryConnection): void
   /** Drops the connection to the peer, on both sides. */
   disconnect(peerId: string): void
   receiveFrame(from: string, channel: Channel, frame: Uint8Array): void
   receiveGossip(message: GossipMessage): void
-  /** Throws what the rules throw. */
+  /** Throws if the rules reject the record. */
   storeRecord(key: string, value: Uint8Array): Promise<void>
   recordOf(key: string): Uint8Array | undefined
   halt(): void
@@ -39,35 +39,35 @@ export interface MemoryNode {
 
 export interface MemoryConnection {
   isOpen(): boolean
-  /** Bytes on their way in one direction of one channel. */
+  /** The bytes in flight in one direction of one channel. */
   waitingBytes(from: string, channel: string): number
-  /** Runs `arrive` when the transfer gets there, after all that went before it on its lane. Lost ones never arrive. */
+  /** Calls `arrive` when the transfer arrives, after all earlier ones on its lane. A lost transfer never arrives. */
   carry(transfer: Transfer, arrive: () => void): void
-  /** What is on its way is lost. */
+  /** Closes the connection, and loses everything in flight. */
   close(): void
 }
 
-/** One message on its way through the network. */
+/** A gossip message in transit. */
 export interface GossipMessage {
   readonly author: string
   readonly topic: string
   readonly data: Uint8Array
-  /** The peers that have had it. */
+  /** The peers that have received the message. */
   readonly seenBy: Set<string>
 }
 
-/** What a mesh sees of its network. */
+/** A mesh's view of its network. */
 export interface NetworkView {
   readonly clock: Clock
   readonly random: Random
   readonly redialMs: number
   find(peerId: string): MemoryNode | undefined
   isCut(a: string, b: string): boolean
-  /** Milliseconds, or undefined when it is lost. */
+  /** Returns the delay in milliseconds, or undefined if the transfer is lost. */
   delayOf(transfer: Transfer): number | undefined
-  /** Runs the action after the delay, in the next turn when it is zero. */
+  /** Runs the action after the delay, or in the next turn if the delay is zero. */
   later(delayMs: number, action: () => void): Cancel
-  /** A secret that only this peer signs with. The network itself vouches for it. */
+  /** Returns the peer's signing secret. The network itself acts as the authority for it. */
   secretOf(peerId: string): string
   join(node: MemoryNode): void
   leave(node: MemoryNode): void

@@ -1,9 +1,9 @@
-// Records go straight to the members, where the DHT would only find out that it is all of them.
+// Patches the DHT to put records directly on the members, if its search would only return all of them anyway.
 import type { FinalPeerEvent, KadDHT } from '@libp2p/kad-dht'
 import { peerIdFromString } from '@libp2p/peer-id'
 
-/** What kad-dht has in its classes, not in its interface. */
-interface Inside {
+/** Members of kad-dht's classes that its public interface omits. */
+interface DhtInternals {
   readonly routingTable: { readonly kBucketSize: number }
   readonly contentFetching: { peerRouting: PeerRouting }
 }
@@ -13,12 +13,14 @@ interface PeerRouting {
 }
 
 /**
- * A record is stored on the twenty peers that are closest to its key. To find them, `@libp2p/kad-dht` 16.4.5 asks each peer for all that it
- * knows, and dials those that are gone: a cost that grows with the square of the members, for every record. From now on it does that only
- * where there are more members than holders of a record, or none.
+ * Skips the peer search when putting a record, unless there are no members or more members than replicas of a record.
+ *
+ * A record is stored on the twenty peers closest to its key. To find them, `@libp2p/kad-dht` 16.4.5 asks each peer for
+ * all the peers it knows, and dials those that are gone. That cost is quadratic in the number of members, for every
+ * record.
  */
 export function putWithoutSearch(dht: KadDHT, connectedMembers: () => readonly string[]): void {
-  const { contentFetching, routingTable } = dht as unknown as Inside
+  const { contentFetching, routingTable } = dht as unknown as DhtInternals
   const searching = contentFetching.peerRouting
   const getClosestPeers: PeerRouting['getClosestPeers'] = (key, options) => {
     const members = connectedMembers()
@@ -31,6 +33,6 @@ export function putWithoutSearch(dht: KadDHT, connectedMembers: () => readonly s
       }),
     )
   }
-  // Only for records: the search that fills the routing table stays as it is.
+  // This affects only records. The search that fills the routing table is unchanged.
   contentFetching.peerRouting = Object.assign(Object.create(searching), { getClosestPeers })
 }

@@ -1,22 +1,23 @@
-// Noise on the keys of noise-cipher.ts, and without an error for every read. The bytes on the wire are the same.
+// Patches noise to use the cipher of noise-cipher.ts, and to avoid creating an error on every read. The wire format is
+// unchanged.
 import { noise } from '@libp2p/noise'
 import { noiseCipher } from '../noise-cipher.ts'
 
 type CreateNoise = ReturnType<typeof noise>
 
-/** What takes an encrypted connection apart into messages, which its interface does not show. */
+/** The internal decoder that splits an encrypted connection into messages. */
 interface MessageDecoder {
   lengthDecoder: (bytes: { readonly byteLength: number }) => number
-  /** A longer message ends the connection. */
+  /** A longer message closes the connection. */
   readonly maxDataLength: number
 }
 
 const lengthBytes = 2
 
 /**
- * `@libp2p/noise` 17.0.3 learns from a RangeError that the next length has not come yet, and mostly it has not: one error
- * with its stack for every read of a socket (measured: 1.5 % of the time of a busy node). Here the length of a message that
- * has not begun is the longest allowed one, which has not come yet either.
+ * `@libp2p/noise` 17.0.3 detects a missing length prefix by catching a RangeError, and the prefix is usually missing.
+ * That creates an error with a stack trace for every socket read, measured at 1.5 % of a busy node's time. This patch
+ * reports the maximum length instead, so the decoder waits for more data.
  */
 export function thriftyNoise(): CreateNoise {
   const create = noise({ crypto: noiseCipher })

@@ -1,8 +1,8 @@
-// Streams of libp2p without detours: what can go on at once is handed on at once.
+// Patches libp2p streams to pass data on directly if nothing is buffered.
 import { StreamMessageEvent } from '@libp2p/interface'
 import { AbstractMessageStream } from '@libp2p/utils'
 
-/** As far as it is needed of a Uint8ArrayList. */
+/** The part of Uint8ArrayList that the patch uses. */
 interface ByteList {
   readonly byteLength: number
   append(data: Bytes): void
@@ -13,8 +13,8 @@ interface ByteList {
 
 type Bytes = Uint8Array | ByteList
 
-/** What every stream and connection has that its interface does not show. */
-interface StreamInside extends EventTarget {
+/** The internals of every stream and connection. */
+interface StreamInternals extends EventTarget {
   readonly readStatus: string
   readonly writeStatus: string
   readonly remoteWriteStatus: string
@@ -28,24 +28,26 @@ interface StreamInside extends EventTarget {
   onData(data: Bytes): void
   safeDispatchEvent(type: string, detail?: object): boolean
   abort(error: unknown): void
-  /** May take what it sends out of the list. */
+  /** May consume the bytes that it sends from the list. */
   sendData(data: ByteList): { readonly sentBytes: number; readonly canSendMore: boolean }
   processSendQueue(): boolean
   dispatchReadBuffer(): void
   checkWriteBufferLength(): void
 }
 
-let isDone = false
+let isPatched = false
 
 /**
- * A frame passes four streams on each side: that of its channel, yamux, noise and TCP. In each, `@libp2p/utils` 7.4.1 puts it into a buffer,
- * takes it out again as a list of pieces, copies that list, and makes events that nobody listens to. From now on, in all of this process, that
- * happens only where something waits already. With the small messages of noise-cipher.ts, that saves three nodes a tenth of their processor time (measured).
+ * Patches all streams in this process to buffer only if data is already waiting.
+ *
+ * A frame passes through four streams on each side: its channel's, yamux, noise and TCP. In each, `@libp2p/utils` 7.4.1
+ * buffers it, takes it out as a list of chunks, copies that list, and dispatches events that have no listener. Together
+ * with the small-message path of noise-cipher.ts, the patch saves a measured 10 % of the CPU time of three nodes.
  */
 export function directStreams(): void {
-  if (isDone) return
-  isDone = true
-  const streams = AbstractMessageStream.prototype as unknown as StreamInside
+  if (isPatched) return
+  isPatched = true
+  const streams = AbstractMessageStream.prototype as unknown as StreamInternals
   const { send, onData, safeDispatchEvent } = streams
 
   streams.send = function (data) {
@@ -63,7 +65,7 @@ export function directStreams(): void {
       return
     }
     this.dispatchEvent(new StreamMessageEvent(data as Uint8Array))
-    // It ends a stream whose last bytes these were.
+    // This closes the stream if these were its last bytes.
     if (this.remoteWriteStatus === 'closed') this.dispatchReadBuffer()
   }
 
@@ -72,7 +74,7 @@ export function directStreams(): void {
   }
 }
 
-function sendAtOnce(stream: StreamInside, data: Bytes): boolean {
+function sendAtOnce(stream: StreamInternals, data: Bytes): boolean {
   const { writeBuffer } = stream
   const { byteLength } = data
   writeBuffer.append(data)
@@ -94,7 +96,7 @@ function sendAtOnce(stream: StreamInside, data: Bytes): boolean {
   } finally {
     stream.sendingData = false
   }
-  // What was sent meanwhile has waited.
+  // Flush the data that was queued during this send.
   if (writeBuffer.byteLength > 0) return stream.processSendQueue()
   stream.safeDispatchEvent('idle')
   return true

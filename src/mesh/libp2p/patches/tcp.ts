@@ -1,10 +1,10 @@
-// TCP with whole writes: what libp2p sends at once goes to the socket at once.
+// Patches TCP so that each send of libp2p becomes a single socket write.
 import type { Socket } from 'node:net'
 import type { MultiaddrConnection, Upgrader } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
 
-/** What a TCP connection has that its interface does not show. */
-interface ConnectionInside {
+/** The internals of a TCP connection. */
+interface ConnectionInternals {
   readonly socket: Socket
   sendData(data: { readonly byteLength: number; subarray(): Uint8Array }): {
     readonly sentBytes: number
@@ -13,8 +13,8 @@ interface ConnectionInside {
 }
 
 /**
- * `@libp2p/tcp` 11.0.28 writes every piece of a list by itself, and an encrypted frame has three or four pieces: as many
- * system calls, packets, and reads on the other side, for one frame.
+ * `@libp2p/tcp` 11.0.28 writes each chunk of a list separately, and an encrypted frame has three or four chunks. One
+ * frame would cost that many system calls, packets and reads on the other side.
  */
 export function tcpInWholeWrites(): ReturnType<typeof tcp> {
   const create = tcp()
@@ -30,7 +30,7 @@ export function tcpInWholeWrites(): ReturnType<typeof tcp> {
   }
 }
 
-/** The transport hands every connection to the upgrader before anything is written to it. */
+/** Patches each connection in the upgrader, which receives it before anything is written. */
 const withWholeWrites = (upgrader: Upgrader): Upgrader => ({
   createInboundAbortSignal: signal => upgrader.createInboundAbortSignal(signal),
   upgradeInbound: (connection, options) => upgrader.upgradeInbound(inWholeWrites(connection), options),
@@ -40,10 +40,10 @@ const withWholeWrites = (upgrader: Upgrader): Upgrader => ({
 })
 
 function inWholeWrites(connection: MultiaddrConnection): MultiaddrConnection {
-  const inside = connection as unknown as ConnectionInside
-  inside.sendData = data => ({
+  const internals = connection as unknown as ConnectionInternals
+  internals.sendData = data => ({
     sentBytes: data.byteLength,
-    canSendMore: inside.socket.write(data.subarray()),
+    canSendMore: internals.socket.write(data.subarray()),
   })
   return connection
 }

@@ -1,18 +1,18 @@
-// Timeouts of libp2p that learn how long answers take, on the monotonic clock.
+// Patches libp2p's adaptive timeouts to use the monotonic clock.
 import { AdaptiveTimeout, MovingAverage } from '@libp2p/utils'
 
 type Clocked = ReturnType<AdaptiveTimeout['getTimeoutSignal']>
 
-let isDone = false
+let isPatched = false
 
 /**
- * `@libp2p/utils` 7.4.1 measures with the wall clock. When that is set back, the average becomes no number, for ever: the connection
- * monitor then ends every connection, again and again, and the DHT answers nothing. From now on, in all of this process, both measure
- * with the monotonic clock.
+ * `@libp2p/utils` 7.4.1 measures with the wall clock. If that clock is set back, the moving average becomes NaN
+ * permanently. The connection monitor then keeps closing every connection, and the DHT answers nothing. This patch
+ * applies to the whole process.
  */
 export function steadyTimeouts(): void {
-  if (isDone) return
-  isDone = true
+  if (isPatched) return
+  isPatched = true
   const { push } = MovingAverage.prototype
   MovingAverage.prototype.push = function (value, time = performance.now()): void {
     push.call(this, value, time)
@@ -22,7 +22,7 @@ export function steadyTimeouts(): void {
     return Object.assign(getTimeoutSignal.call(this, options), { start: performance.now() })
   }
   AdaptiveTimeout.prototype.cleanUp = function (signal): void {
-    // It subtracts this from the wall clock of the same moment.
+    // The original method subtracts `start` from the current wall time.
     signal.start += Date.now() - performance.now()
     cleanUp.call(this, signal)
   }

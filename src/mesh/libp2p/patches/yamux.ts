@@ -1,5 +1,5 @@
-// Yamux, made safe and thrifty: a stream that is opened as its connection closes must not end the process, not every
-// frame is answered with a window update, and a connection is only asked whether it lives when nothing arrives.
+// Patches yamux. A stream that opens while its connection closes no longer crashes the process, window updates are
+// batched, and a connection is pinged only if nothing arrives.
 import type { MessageStream, StreamMuxer, StreamMuxerFactory } from '@libp2p/interface'
 import { yamux } from '@libp2p/yamux'
 
@@ -7,58 +7,57 @@ interface FrameHeader {
   readonly type: number
   readonly flag: number
   readonly streamID: number
-  /** Of a window update: the bytes that the peer may send beyond those it was told of before. */
+  /** In a window update: the additional bytes that the peer may send. */
   readonly length: number
 }
 
-/** What a muxer has that its interface does not show. Streams bind `sendFrame` when they are made. */
-interface MuxerInside {
+/** The internals of a muxer. Streams bind `sendFrame` when they are created. */
+interface MuxerInternals {
   sendFrame(header: FrameHeader, data?: unknown): boolean
   closeStream(id: number): void
   onData(data: unknown): void
   ping(): Promise<number>
-  /** Milliseconds that the last ping took; -1 before the first. Streams let their windows grow by it. */
+  /** The duration of the last ping in milliseconds, or -1 before the first. Streams use it to grow their windows. */
   getRTT(): number
-  readonly streams: readonly StreamInside[]
+  readonly streams: readonly StreamInternals[]
 }
 
-interface StreamInside {
+interface StreamInternals {
   readonly streamId: number
   readonly maxStreamWindowSize: number
-  /** What the peer may send beyond what has arrived. */
+  /** The number of bytes that the peer may send beyond those received. */
   recvWindow: number
 }
 
-/** `Window Update` of the yamux specification, and no flag: it opens, confirms and ends nothing. */
+/** A `Window Update` of the yamux specification without a flag, which does not open, acknowledge or close a stream. */
 const windowUpdate = 1
 const noFlag = 0
 
 /**
- * Half of the window that every stream begins with. The specification leaves open when to send an update; so does
- * hashicorp's own. Less than half is never held back from a peer that has used up its window.
+ * Half of a stream's initial window. The specification leaves open when to send an update, and HashiCorp's
+ * implementation uses the same threshold. A peer that has used up its window always exceeds it, so it is never starved.
  */
 const updateBytesMin = 128 * 1024
 
-/** A window that is used up so soon may be wider on the shortest link: nothing waits long behind it. */
+/** A window that is used up within this time may grow even on the fastest link, because it delays nothing for long. */
 const quickMs = 20
 
 /**
- * `@libp2p/yamux` 8.0.3 writes the first frame of a stream in a microtask. When the connection closes in between, the
- * write throws where nobody can catch it, and the process dies. Here such a frame is dropped: the stream itself is told
- * of the close as all streams are.
- *
- * It also sends a window update for every data frame: each is encrypted, written, read and decrypted by itself, which
- * costs as much as a frame of data. Here they are added up until half a window is used.
- *
- * And it doubles a window whenever two frames come within four round trips, as the last ping measured them, which had waited behind the
- * data. On a slow link so much was under way in the end that heartbeats came seconds late. Here a window doubles when all of it was
- * used up within two of the shortest round trips: then the link takes more.
- *
- * And it ends connections on which nothing arrives: see {@link endWhenSilent}.
+ * Changes `@libp2p/yamux` 8.0.3 in four ways:
+ * - The library writes the first frame of a stream in a microtask. If the connection closes in between, the write
+ *   throws an uncatchable error and the process dies. The patch drops that frame, and the stream learns of the close as
+ *   usual.
+ * - The library sends a window update for every data frame, and each costs as much as a data frame. The patch
+ *   accumulates updates until half a window is used.
+ * - The library doubles a window whenever two frames arrive within four round trips, as measured by a ping that queued
+ *   behind the data. On a slow link, so much data was then in flight that heartbeats were seconds late. The patch
+ *   doubles a window only if all of it was used within two of the shortest round trips, which shows that the link has
+ *   spare capacity.
+ * - The patch closes connections on which nothing arrives (see {@link endWhenSilent}).
  */
 export function sturdyYamux(
   init: Parameters<typeof yamux>[0],
-  lookMs = defaultLookMs,
+  checkIntervalMs = defaultCheckIntervalMs,
 ): () => StreamMuxerFactory {
   const create = yamux(init)
   return () => {
@@ -66,22 +65,22 @@ export function sturdyYamux(
     const createStreamMuxer = factory.createStreamMuxer.bind(factory)
     factory.createStreamMuxer = connection => {
       const muxer = createStreamMuxer(connection)
-      endWhenSilent(connection, muxer, lookMs)
-      const inside = muxer as unknown as MuxerInside
-      const sendFrame = inside.sendFrame.bind(muxer)
-      const closeStream = inside.closeStream.bind(muxer)
-      /** By stream: the bytes of window that its peer was not told of yet. */
-      const unsaid = new Map<number, number>()
-      /** By stream: since when its peer has used up so much of the window. */
+      endWhenSilent(connection, muxer, checkIntervalMs)
+      const internals = muxer as unknown as MuxerInternals
+      const sendFrame = internals.sendFrame.bind(muxer)
+      const closeStream = internals.closeStream.bind(muxer)
+      /** For each stream, the window bytes that were not yet announced to the peer. */
+      const pendingUpdates = new Map<number, number>()
+      /** For each stream, how many bytes of the window the peer has used, and since when. */
       const uses = new Map<number, { readonly since: number; readonly bytes: number }>()
-      const getRTT = inside.getRTT.bind(muxer)
+      const getRTT = internals.getRTT.bind(muxer)
       let shortestMs = Number.POSITIVE_INFINITY
-      inside.getRTT = () => -1
+      internals.getRTT = () => -1
       const maybeWiden = (id: number, used: number): void => {
         const lastMs = getRTT()
         if (lastMs >= 0) shortestMs = Math.min(shortestMs, lastMs)
         const now = performance.now()
-        const stream = inside.streams.find(({ streamId }) => streamId === id)
+        const stream = internals.streams.find(({ streamId }) => streamId === id)
         const { since, bytes } = uses.get(id) ?? { since: now, bytes: -used }
         if (stream === undefined || bytes + used < stream.recvWindow) {
           uses.set(id, { since, bytes: bytes + used })
@@ -91,9 +90,9 @@ export function sturdyYamux(
         if (now - since <= Math.max(2 * shortestMs, quickMs) && shortestMs !== Number.POSITIVE_INFINITY)
           stream.recvWindow = Math.min(2 * stream.recvWindow, stream.maxStreamWindowSize)
       }
-      inside.sendFrame = (header, data) => {
+      internals.sendFrame = (header, data) => {
         if (connection.status !== 'open' && connection.status !== 'closing') return false
-        const due = thrifty(header, unsaid)
+        const due = batchWindowUpdate(header, pendingUpdates)
         if (due === undefined) return true
         if (due.type === windowUpdate && due.flag === noFlag) maybeWiden(due.streamID, due.length)
         try {
@@ -103,8 +102,8 @@ export function sturdyYamux(
           throw error
         }
       }
-      inside.closeStream = id => {
-        unsaid.delete(id)
+      internals.closeStream = id => {
+        pendingUpdates.delete(id)
         uses.delete(id)
         closeStream(id)
       }
@@ -114,45 +113,52 @@ export function sturdyYamux(
   }
 }
 
-/** How often a connection is looked at. One look counts once, also when this process stood still before it. */
-const defaultLookMs = 1000
-/** Looks without a byte until the peer is asked for one, and until the connection ends. Sooner would end healthy ones on a busy machine. */
-const silentLooksToAsk = 2
-const silentLooksToEnd = 7
+/** The interval between checks of a connection. A check counts once, even if this process was paused before it. */
+const defaultCheckIntervalMs = 1000
+/**
+ * The number of checks without incoming data before the peer is pinged, and before the connection is closed. Lower
+ * values would close healthy connections on a busy machine.
+ */
+const idleChecksToPing = 2
+const idleChecksToClose = 7
 
 /**
- * A frozen peer is noticed in seconds; a killed one at once, by its socket. libp2p's own monitor opens a stream every time it asks, which takes
- * each side a dozen frames and a millisecond: among many idle nodes that was most of what they did.
+ * Detects a frozen peer within seconds. A killed peer is detected immediately, through its socket. libp2p's own monitor
+ * opens a stream for every ping, which costs each side a dozen frames and a millisecond, and dominated the work of many
+ * idle nodes.
  */
-function endWhenSilent(connection: MessageStream, muxer: StreamMuxer, lookMs: number): void {
-  const inside = muxer as unknown as MuxerInside
-  const onData = inside.onData.bind(muxer)
-  let silentLooks = 0
-  inside.onData = data => {
-    silentLooks = 0
+function endWhenSilent(connection: MessageStream, muxer: StreamMuxer, checkIntervalMs: number): void {
+  const internals = muxer as unknown as MuxerInternals
+  const onData = internals.onData.bind(muxer)
+  let idleChecks = 0
+  internals.onData = data => {
+    idleChecks = 0
     onData(data)
   }
   const timer = setInterval(() => {
-    silentLooks += 1
-    // Only what arrives counts, and the end of the connection is told elsewhere.
-    if (silentLooks === silentLooksToAsk) inside.ping().catch(() => undefined)
-    if (silentLooks < silentLooksToEnd) return
-    const error = new Error(`nothing has arrived for ${(silentLooksToEnd * lookMs) / 1000} s`)
+    idleChecks += 1
+    // Only incoming data matters here, and a closed connection is reported elsewhere.
+    if (idleChecks === idleChecksToPing) internals.ping().catch(() => undefined)
+    if (idleChecks < idleChecksToClose) return
+    const error = new Error(`nothing has arrived for ${(idleChecksToClose * checkIntervalMs) / 1000} s`)
     muxer.abort(error)
     connection.abort(error)
-  }, lookMs).unref()
+  }, checkIntervalMs).unref()
   connection.addEventListener('close', () => clearInterval(timer), { once: true })
 }
 
-/** The frame to send; undefined for a window update that can wait, and is added to the next one. */
-function thrifty(header: FrameHeader, unsaid: Map<number, number>): FrameHeader | undefined {
+/** Returns the frame to send, or undefined for a window update that is deferred and added to the next one. */
+function batchWindowUpdate(
+  header: FrameHeader,
+  pendingUpdates: Map<number, number>,
+): FrameHeader | undefined {
   const { type, flag, streamID, length } = header
   if (type !== windowUpdate || flag !== noFlag) return header
-  const sum = (unsaid.get(streamID) ?? 0) + length
+  const sum = (pendingUpdates.get(streamID) ?? 0) + length
   if (sum < updateBytesMin) {
-    unsaid.set(streamID, sum)
+    pendingUpdates.set(streamID, sum)
     return undefined
   }
-  unsaid.delete(streamID)
+  pendingUpdates.delete(streamID)
   return { ...header, length: sum }
 }
