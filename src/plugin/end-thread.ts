@@ -1,18 +1,19 @@
-// Ends threads, but not within native code that cannot bear it. In a thread that was terminated, calls of Node-API fail. An addon that
-// does not expect this aborts the whole process: better-sqlite3 does while it is loaded, and while it makes the rows of `expand()`.
+// Terminates threads, but never inside native code that cannot tolerate it. Node-API calls fail in a terminated thread,
+// and an addon that does not expect this aborts the whole process. better-sqlite3 does so while it loads, and while it
+// builds the rows of `expand()`.
 import type { Worker } from 'node:worker_threads'
 
-/** One number, shared by a thread and whoever ends it. It has the two bits below. */
+/** One integer with the two flags below, shared between a thread and its parent. */
 export type EndGuard = Int32Array
 const inNativeCode = 1
 const ending = 2
 
-/** For all threads together. An addon loads within a few milliseconds. */
+/** The total wait for all threads at exit. An addon loads within a few milliseconds. */
 const exitWaitMsMax = 3000
 
 const guards = new Map<Worker, EndGuard>()
 
-/** `start` hands the guard to its thread, which calls `useGuard`. */
+/** Starts a guarded thread. `start` must pass the guard to the thread, which calls `useGuard`. */
 export function startGuarded(start: (guard: EndGuard) => Worker): Worker {
   const guard = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
   const worker = start(guard)
@@ -25,7 +26,7 @@ export function startGuarded(start: (guard: EndGuard) => Worker): Worker {
   return worker
 }
 
-/** Instead of `terminate`, for any thread. Its `exit` tells when it is gone. */
+/** Use this instead of `terminate` for any thread. The worker's `exit` event reports when it is gone. */
 export function endThread(worker: Worker): void {
   const guard = guards.get(worker)
   const terminate = (): void => void worker.terminate()
@@ -33,33 +34,35 @@ export function endThread(worker: Worker): void {
   else void Promise.resolve(Atomics.waitAsync(guard, 0, inNativeCode | ending).value).then(terminate)
 }
 
-/** From now on it enters no such code. True while it is still in some. */
+/** Prevents the thread from entering guarded code, and returns whether it is currently inside such code. */
 const askToEnd = (guard: EndGuard): boolean => (Atomics.or(guard, 0, ending) & inNativeCode) !== 0
 
-/** `process.exit` terminates all threads. */
+/** Waits for threads to leave guarded code, because `process.exit` terminates all of them. */
 function waitAtExit(): void {
   const deadlineMs = performance.now() + exitWaitMsMax
   for (const guard of [...guards.values()].filter(askToEnd))
     Atomics.wait(guard, 0, inNativeCode | ending, Math.max(0, deadlineMs - performance.now()))
 }
 
-// The side of the thread.
+// The following code runs inside the guarded thread.
 
-/** The guard of this thread. Undefined within `uninterrupted`, so that calls of it may be nested. */
+/** The guard of this thread. It is undefined inside `uninterrupted`, so that calls can be nested. */
 let own: EndGuard | undefined
 
-/** Once, before an addon is loaded. It guards the loading of every addon, also of those that people's code imports. */
+/**
+ * Guards the loading of every addon, including those that user code imports. Call it once, before any addon is loaded.
+ */
 export function useGuard(guard: EndGuard): void {
   own = guard
   const dlopen = process.dlopen.bind(process)
   process.dlopen = (...values) => uninterrupted(() => dlopen(...values))
 }
 
-/** This thread is not ended before `work` returns. When it is to end already, `work` does not begin. */
+/** Runs `work` without being terminated. If termination was already requested, `work` never starts. */
 export function uninterrupted<Result>(work: () => Result): Result {
   const guard = own
   if (guard === undefined) return work()
-  // Nobody wakes it but `terminate`.
+  // Only `terminate` ends this wait.
   while (Atomics.compareExchange(guard, 0, 0, inNativeCode) !== 0) Atomics.wait(guard, 0, ending)
   own = undefined
   try {

@@ -1,10 +1,10 @@
-// What went wrong in people's code, as text: it crosses threads, and stands in logs and in status.
+// Errors of user code as plain text, which can cross threads and appear in logs and status.
 import { inspect } from 'node:util'
 import type { Clock } from '../core/clock.ts'
 import { fullMessage } from '../core/errors.ts'
 import { plainStack } from './plugin-files.ts'
 
-/** What failed last. */
+/** The most recent error. */
 export interface LastError {
   readonly message: string
   readonly stack: string | null
@@ -13,13 +13,13 @@ export interface LastError {
 
 export type ErrorText = Omit<LastError, 'time'>
 
-/** Longer texts are cut, also lines of output: they are for people to read. */
+/** Longer texts and output lines are truncated, because they are meant for humans. */
 export const textLengthMax = 8192
 
 export const cutText = (text: string): string =>
   text.length > textLengthMax ? `${text.slice(0, textLengthMax)}…` : text
 
-/** Of whatever was thrown. */
+/** Converts any thrown value to text. */
 export function toErrorText(error: unknown): ErrorText {
   if (!(error instanceof Error))
     return { message: cutText(typeof error === 'string' ? error : inspect(error)), stack: null }
@@ -28,10 +28,10 @@ export function toErrorText(error: unknown): ErrorText {
   return { message, stack: stack === null ? null : cutText(stack) }
 }
 
-/** Remembers what failed last. */
+/** Remembers the most recent error. */
 export interface ErrorMemory {
   readonly last: LastError | null
-  /** Returns it with its time, ISO 8601. */
+  /** Stores the error, and returns it with its time in ISO 8601. */
   remember(error: ErrorText): LastError
 }
 

@@ -1,9 +1,12 @@
-// Why Node.js does not load what a compiler or a bundler would, and what to write instead.
+// Explains why Node.js rejects code that a compiler or bundler would accept, and what to write instead.
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, extname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** Begins with `; `, or is empty where the error says it all. `file`: the plugin whose import failed. */
+/**
+ * Returns a hint that starts with `; `, or an empty string if the error needs none. `file` is the plugin whose import
+ * failed.
+ */
 export function importHint(error: Error, file: string): string {
   const hint = hintOf(error, file)
   return hint === undefined ? '' : `; ${hint}`
@@ -36,15 +39,15 @@ function hintOf(error: Error, file: string): string | undefined {
   return undefined
 }
 
-/** What lies there under another name, as compilers look for it. */
+/** Suggests an existing file that a compiler would have resolved the missing path to. */
 function hintOfPath(missing: string, file: string): string | undefined {
   const extension = extname(missing)
   const stem = ['.js', '.mjs'].includes(extension) ? missing.slice(0, -extension.length) : missing
   const endings = ['.ts', '.js', '.mjs', '.json', join(sep, 'index.ts'), join(sep, 'index.js')]
   const found = endings.map(ending => stem + ending).find(path => existsSync(path))
   if (found === undefined) return undefined
-  const way = relative(dirname(file), found).split(sep).join('/')
-  const path = way.startsWith('.') ? way : `./${way}`
+  const relativePath = relative(dirname(file), found).split(sep).join('/')
+  const path = relativePath.startsWith('.') ? relativePath : `./${relativePath}`
   return `${path} is there: write its whole name, with the extension that it has. The compiler takes it with \`allowImportingTsExtensions\``
 }
 
@@ -52,7 +55,7 @@ function textOf(file: string): string {
   try {
     return readFileSync(file, 'utf8')
   } catch {
-    // It is gone meanwhile: what Node.js says has to do.
+    // The file was removed meanwhile, so Node's own message must suffice.
     return ''
   }
 }

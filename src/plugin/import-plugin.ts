@@ -1,4 +1,4 @@
-// One file becomes one module: imported once per content, with a deadline.
+// Imports a plugin file with a deadline, once per version of its content.
 import { basename } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { GlynError } from '../core/errors.ts'
@@ -14,16 +14,18 @@ import type { TypeStripper } from './type-stripper.ts'
 export const importTimeoutMsDefault = 10_000
 
 /**
- * The default export. Throws PLUGIN_FAILED with a message `<file>: <cause>` for a syntax error, a module that throws or
- * never resolves, and a missing default export. A module that loops for ever holds its thread: where that must not
- * happen, import in a worker. Node strips no types below `node_modules`, so the `config/` inside the installed package
- * is a template to copy (`glyn-node init`), not a directory to run from.
+ * Returns the default export of a plugin. Throws PLUGIN_FAILED with the message `<file>: <cause>` for a syntax error, a
+ * module that throws or never resolves, and a missing default export.
+ *
+ * A module with an endless loop blocks its thread, so import in a worker if that is unacceptable. Node does not strip
+ * types under `node_modules`, so the installed package's `config/` is a template to copy (`glyn-node init`) and cannot
+ * be run directly.
  */
 export async function importPlugin(
   plugin: PluginFile,
   options: {
     readonly timeoutMs?: number
-    /** For a thread that loads this plugin and nothing else. */
+    /** The shared type stripper, for a thread that loads only this plugin. */
     readonly types?: TypeStripper
   } = {},
 ): Promise<unknown> {
@@ -58,7 +60,10 @@ export async function importPlugin(
   return loaded['default']
 }
 
-/** What `check` makes of the default export. Where it throws, throws PLUGIN_FAILED with the file and what it should define: `aggregate`. */
+/**
+ * Returns the result of `check`. If that throws, throws PLUGIN_FAILED with the file and the expected `kind`, such as
+ * `aggregate`.
+ */
 export function checkDefinition<Definition>(file: string, kind: string, check: () => Definition): Definition {
   try {
     return check()
@@ -70,7 +75,7 @@ export function checkDefinition<Definition>(file: string, kind: string, check: (
   }
 }
 
-/** Another content is another module: the module cache of Node has no other way to forget. */
+/** Puts the content hash into the URL, because that is the only way to bypass Node's module cache. */
 function urlOf({ file, contentHash, generation }: PluginFile): string {
   const url = pathToFileURL(file)
   url.searchParams.set(contentParameter, (generation ?? contentHash).slice(0, 16))
@@ -78,15 +83,15 @@ function urlOf({ file, contentHash, generation }: PluginFile): string {
 }
 
 /**
- * The files of a plugin whose import was tried on this thread: see `plugin-parts.ts`, as they were loaded.
- * Itself alone where another loader gave the code.
+ * Returns the files that this thread loaded when it tried to import the plugin (see `plugin-parts.ts`). Returns only
+ * the plugin's own file if another loader supplied the code.
  */
 export function partsOfImported(plugin: PluginFile): readonly CodePart[] {
   const parts = partsLoadedFor(urlOf(plugin))
   return parts.length === 0 ? [{ file: plugin.file, hash: plugin.contentHash, isLinked: false }] : parts
 }
 
-/** The error may come from any of the plugin's parts: itself, `file`, or what it imports. */
+/** The error may come from any part of the plugin: `file` itself or one of its imports. */
 function describeImportError(error: unknown, file: string, parts: readonly Pick<CodePart, 'file'>[]): string {
   if (!(error instanceof Error)) return `the module threw ${showValue(error)}`
   const { code } = error as NodeJS.ErrnoException
@@ -99,7 +104,7 @@ function describeImportError(error: unknown, file: string, parts: readonly Pick<
     const found = fileURLToPath(url)
     return `syntax error at line ${line}${found === file ? '' : ` of ${found}`}: ${error.message}`
   }
-  const place = placeOf(error)
-  const isOfParts = parts.some(part => place.startsWith(` (${basename(part.file)}:`))
-  return `${error.name === 'Error' ? '' : `${error.name}: `}${error.message}${isOfParts ? place : ''}`
+  const location = placeOf(error)
+  const isOfParts = parts.some(part => location.startsWith(` (${basename(part.file)}:`))
+  return `${error.name === 'Error' ? '' : `${error.name}: `}${error.message}${isOfParts ? location : ''}`
 }

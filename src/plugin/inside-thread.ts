@@ -1,4 +1,4 @@
-// The side of the thread, for the entry file of each kind of people's code: see start-thread.ts.
+// The worker side of a plugin thread, used by the entry file of each kind of plugin. See start-thread.ts.
 import { parentPort, workerData } from 'node:worker_threads'
 import { InvariantError } from '../core/assert.ts'
 import { useGuard } from './end-thread.ts'
@@ -8,15 +8,18 @@ import type { ThreadData } from './start-thread.ts'
 import { type OutputMessage, takeOutput } from './thread-output.ts'
 
 export interface InsideThread<ToThread, FromThread> {
-  /** What the definition of the file becomes; `normalize` throws for one that is none. `kind`: what it should be, for messages. */
+  /**
+   * Imports the plugin and returns its normalized definition. `normalize` throws for an invalid one, and `kind` names
+   * the expected kind in messages.
+   */
   load<Definition>(kind: string, normalize: (value: unknown, name: string) => Definition): Promise<Definition>
   post(message: FromThread, transferred?: readonly ArrayBuffer[]): void
   onMessage(listener: (message: ToThread) => void): void
-  /** Nothing of ours holds the thread any more. A timer of the plugin may: it is ended after a while. */
+  /** Lets the thread exit. If a timer of the plugin keeps it alive, it is terminated after a while. */
   close(): void
 }
 
-/** Once, before anything of the plugin runs. `data`: what the kind gives its threads. */
+/** Call this once, before any plugin code runs. `data` is the input that the plugin's kind passes to its threads. */
 export function insideThread<ToThread, FromThread, Data = object>(): InsideThread<ToThread, FromThread> & {
   readonly data: Data
 } {

@@ -1,8 +1,8 @@
-// The aggregates of a config directory.
+// Loads the aggregates of a config directory.
 import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
 import { loadPluginFolder, type PluginFolder } from './load-folder.ts'
 
-/** Loads `<config>/aggregates`. Aggregates run on the main thread: they decide, and must be pure and quick. */
+/** Loads `<config>/aggregates`. Aggregates run on the main thread, so they must be pure and fast. */
 export function loadAggregates(
   directory: string,
   options: { readonly importTimeoutMs?: number; readonly generation?: string | undefined } = {},

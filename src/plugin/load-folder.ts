@@ -1,4 +1,4 @@
-// A folder of plugins becomes definitions. What does not load is reported and disturbs nothing else.
+// Loads the definitions in a plugin folder. A file that fails to load is reported, and does not affect the others.
 import { GlynError } from '../core/errors.ts'
 import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
 import { type FailedFile, failureOf, type IgnoredFile, listPluginFiles, plainStack } from './plugin-files.ts'
@@ -8,9 +8,12 @@ export interface LoadedPlugin<Definition> {
   /** Absolute path. */
   readonly file: string
   readonly definition: Definition
-  /** SHA-256, hex: of the file and of what it imports by relative paths. */
+  /** The hex SHA-256 hash of the file and its relative imports. */
   readonly contentHash: string
-  /** The same of what it imports by a name from its own project; empty where there is nothing. What node_modules holds does not count. */
+  /**
+   * The hash of the files that it imports by name from its own project, or empty if there are none. Files in
+   * node_modules do not count.
+   */
   readonly linkedHash: string
 }
 
@@ -19,25 +22,25 @@ export interface PluginFolder<Definition> {
   readonly loaded: readonly LoadedPlugin<Definition>[]
   readonly failed: readonly FailedFile[]
   readonly ignored: readonly IgnoredFile[]
-  /** All files that were read, with the parts of plugins; also of those that failed. */
+  /** All files that were read, including the imports of plugins, even of plugins that failed. */
   readonly parts: readonly CodePart[]
 }
 
 export interface PluginFolderOptions<Definition> {
   readonly directory: string
-  /** What the files define, for messages: `aggregate`. */
+  /** What the files define, such as `aggregate`, for messages. */
   readonly kind: string
-  /** Throws, with a message that names the field, unless the default export is a definition. */
+  /** Validates the default export, and throws an error that names the invalid field. */
   readonly check: (value: unknown, file: string) => Definition
-  /** What must be unique in the folder. */
+  /** Returns the name that must be unique within the folder. */
   readonly nameOf: (definition: Definition) => string
-  /** For each file. Default 10 000. */
+  /** The deadline for each file. Defaults to 10,000. */
   readonly importTimeoutMs?: number
-  /** Loads all of them anew, see {@link PluginFile}. */
+  /** Reloads all files. See {@link PluginFile}. */
   readonly generation?: string | undefined
 }
 
-/** Imports on this thread, one file after the other. Never throws for what is in the folder. */
+/** Imports the files one at a time on this thread. Errors in the folder's contents are returned, never thrown. */
 export async function loadPluginFolder<Definition>(
   options: PluginFolderOptions<Definition>,
 ): Promise<PluginFolder<Definition>> {
@@ -63,10 +66,10 @@ export async function loadPluginFolder<Definition>(
     for (const part of partsOfImported(plugin)) read.set(part.file, part)
   }
   const byName = Map.groupBy(candidates, candidate => nameOf(candidate.definition))
-  for (const [name, twins] of byName) {
-    if (twins.length === 1) continue
-    for (const { file } of twins) {
-      const others = twins.filter(twin => twin.file !== file).map(twin => twin.file)
+  for (const [name, duplicates] of byName) {
+    if (duplicates.length === 1) continue
+    for (const { file } of duplicates) {
+      const others = duplicates.filter(duplicate => duplicate.file !== file).map(duplicate => duplicate.file)
       const message = `${file}: ${kind} ${name} is also defined by ${others.join(', ')}; none of them is loaded`
       failed.push({ file, message, stack: null })
     }
@@ -75,7 +78,7 @@ export async function loadPluginFolder<Definition>(
   return { loaded, failed, ignored, parts: [...read.values()] }
 }
 
-/** The stack of the plugin's own error where there is one. */
+/** Uses the stack of the plugin's own error, if there is one. */
 function toFailure(file: string, error: unknown): FailedFile {
   if (!(error instanceof GlynError)) return failureOf(file, 'failed', error)
   return { file, message: error.message, stack: plainStack(error.cause) }

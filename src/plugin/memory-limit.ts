@@ -1,29 +1,34 @@
-// Ends a thread of users' code that takes too much memory. V8 has a limit for its own heap, and the bytes of buffers lie outside of it.
+// Enforces the memory limit of plugin threads. V8's own limit covers only its heap, and not the contents of buffers.
 import type { Worker } from 'node:worker_threads'
 
-/** So often the memory of the process is looked at. Where it has not grown by this much, no thread has … */
-const lookMs = 250
+/**
+ * The interval between checks of the process's memory. The threads are measured only if it has grown by `grownBytes`.
+ */
+const pollIntervalMs = 250
 const grownBytes = 32 * 1024 ** 2
-/** … unless another gave as much back: so often all threads are asked in any case. That wakes each of them. */
-const askMs = 5000
+/**
+ * One thread's growth can be hidden by another's release, so all threads are also measured at this interval. That wakes
+ * each of them.
+ */
+const measureIntervalMs = 5000
 
 interface Limited {
   readonly mbMax: number
   readonly onOver: (error: Error) => void
-  /** It answers between two instructions of its code, also in a loop, but not within one of SQLite. */
+  /** Whether a measurement is pending. A thread answers even in a JavaScript loop, but not during a SQLite call. */
   isAsked: boolean
 }
 
 const threads = new Map<Worker, Limited>()
 let timer: NodeJS.Timeout | undefined
-let askedAtMs = 0
-let bytesThen = 0
+let measuredAtMs = 0
+let baselineBytes = 0
 
-/** `onOver`: the thread is to be ended, for this reason. */
+/** Calls `onOver` with the reason when the thread must be terminated. */
 export function limitMemory(worker: Worker, mbMax: number, onOver: (error: Error) => void): void {
   worker.once('online', () => {
     threads.set(worker, { mbMax, onOver, isAsked: false })
-    timer ??= setInterval(look, lookMs).unref()
+    timer ??= setInterval(poll, pollIntervalMs).unref()
   })
   worker.once('exit', () => {
     threads.delete(worker)
@@ -33,20 +38,20 @@ export function limitMemory(worker: Worker, mbMax: number, onOver: (error: Error
   })
 }
 
-function look(): void {
+function poll(): void {
   const bytes = process.memoryUsage.rss()
   const nowMs = performance.now()
-  bytesThen = Math.min(bytesThen, bytes)
-  if (bytes < bytesThen + grownBytes && nowMs < askedAtMs + askMs) return
-  askedAtMs = nowMs
-  bytesThen = bytes
+  baselineBytes = Math.min(baselineBytes, bytes)
+  if (bytes < baselineBytes + grownBytes && nowMs < measuredAtMs + measureIntervalMs) return
+  measuredAtMs = nowMs
+  baselineBytes = bytes
   for (const [worker, limited] of threads) {
-    // One that has ended cannot be asked: its exit is told elsewhere.
-    if (!limited.isAsked) ask(worker, limited).catch(() => undefined)
+    // Measuring fails if the thread has exited, and its exit is reported elsewhere.
+    if (!limited.isAsked) measure(worker, limited).catch(() => undefined)
   }
 }
 
-async function ask(worker: Worker, limited: Limited): Promise<void> {
+async function measure(worker: Worker, limited: Limited): Promise<void> {
   limited.isAsked = true
   const { used_heap_size: heap, external_memory: buffers } = await worker.getHeapStatistics()
   limited.isAsked = false

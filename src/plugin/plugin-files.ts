@@ -1,4 +1,4 @@
-// Which files of a folder are plugins, which are not, and why.
+// Lists the files of a folder, and decides which are plugins and why the others are not.
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, extname, join, resolve } from 'node:path'
 import { hashBytes } from './plugin-parts.ts'
@@ -6,9 +6,12 @@ import { hashBytes } from './plugin-parts.ts'
 export interface PluginFile {
   /** Absolute path. */
   readonly file: string
-  /** SHA-256 of the file's bytes, hex. What the file imports counts too, once it is loaded: see `hashParts`. */
+  /** The hex SHA-256 hash of the file. Once it is loaded, its imports count too (see `hashParts`). */
   readonly contentHash: string
-  /** Names the moment, in hex: loaded anew with all that it imports by relative paths, and one with others of the same moment. */
+  /**
+   * A hex id for one reload. The plugin and its relative imports are loaded afresh, and plugins of the same generation
+   * share those modules.
+   */
   readonly generation?: string
 }
 
@@ -21,7 +24,7 @@ export interface IgnoredFile {
 export interface FailedFile {
   /** Absolute path. */
   readonly file: string
-  /** Names the path and the cause. */
+  /** Includes the path and the cause. */
   readonly message: string
   readonly stack: string | null
 }
@@ -31,11 +34,11 @@ export interface PluginFiles {
   readonly files: readonly PluginFile[]
   readonly failed: readonly FailedFile[]
   readonly ignored: readonly IgnoredFile[]
-  /** Files whose names start with `_`: plugins may import them. */
+  /** Files whose names start with `_`. Plugins may import them. */
   readonly helpers: readonly PluginFile[]
 }
 
-/** Lists a folder. A folder that is not there is empty, with a note among the ignored. */
+/** Lists a folder. A missing folder counts as empty, and is noted in `ignored`. */
 export async function listPluginFiles(directory: string): Promise<PluginFiles> {
   const files: PluginFile[] = []
   const failed: FailedFile[] = []
@@ -71,7 +74,7 @@ export async function listPluginFiles(directory: string): Promise<PluginFiles> {
   return { files, failed, ignored, helpers }
 }
 
-/** Null for a plugin. */
+/** Returns why the file is not a plugin, or null if it is one. */
 export function whyIgnored(name: string): string | null {
   if (name.startsWith('.')) return 'its name starts with .'
   if (name.startsWith('_')) return 'its name starts with _ (a helper of other files)'
@@ -86,19 +89,19 @@ export function whyIgnored(name: string): string | null {
 const isHelper = (name: string): boolean =>
   name.startsWith('_') && [...pluginExtensions, '.json'].includes(extname(name))
 
-/** `bank-account` of `/config/aggregates/bank-account.ts`. */
+/** Returns `bank-account` for `/config/aggregates/bank-account.ts`. */
 export const stemOf = (file: string): string => basename(file, extname(file))
 
-/** A failure with a message `<file>: <what>: <cause>`. */
+/** Creates a failure with the message `<file>: <what>: <cause>`. */
 export function failureOf(file: string, what: string, error: unknown): FailedFile {
   const cause = error instanceof Error ? error.message : String(error)
   return { file, message: `${file}: ${what}: ${cause}`, stack: plainStack(error) }
 }
 
-/** The query part that every plugin is imported with; see `importPlugin`. */
+/** The URL query parameter with which every plugin is imported. See `importPlugin`. */
 export const contentParameter = 'content'
 
-/** The stack of an error, with the plain paths of plugins; null when there is none. */
+/** Returns the error's stack without the URL query of plugin paths, or null if it has none. */
 export function plainStack(error: unknown): string | null {
   if (!(error instanceof Error) || error.stack === undefined) return null
   return error.stack.replaceAll(contentSuffix, '')

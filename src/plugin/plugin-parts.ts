@@ -1,27 +1,28 @@
-// The files that make up one version of a plugin: itself, what it imports by relative paths, and what of its project it imports by a name: a package of
-// the same repository, or one of `imports` in package.json. What lies in node_modules is no part. Together they are its identity.
+// The files that make up one version of a plugin, and so define its identity: the plugin itself, its relative imports,
+// and the project files that it imports by name (a package of the same repository, or an entry of `imports` in
+// package.json). Files in node_modules are not parts.
 import { createHash } from 'node:crypto'
 import { basename, dirname, relative, sep } from 'node:path'
 
 export interface PluginPart {
   /** Absolute path. */
   readonly file: string
-  /** SHA-256 of the bytes, hex. */
+  /** The hex SHA-256 hash of the file. */
   readonly hash: string
   readonly source: Uint8Array
-  /** It was imported by a name, or by a part that was. */
+  /** Whether the file was imported by name, directly or through another linked part. */
   readonly isLinked: boolean
 }
 
-/** Without its text. */
+/** A part without its source. */
 export type CodePart = Omit<PluginPart, 'source'>
 
 export const hashBytes = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
 
 /**
- * SHA-256, hex: of the plugin's own file alone when it has no other parts; else over all of them and where they lie from
- * there. The name of the plugin's file and the directory do not count: a plugin that moves is the same. Linked parts have a hash of their own,
- * because earlier releases did not count them: what those have built stays.
+ * Returns a hex SHA-256 hash: that of the plugin's file if it has no other parts, or else one over all parts and their
+ * relative paths. The plugin's own name and directory do not count, so a moved plugin keeps its hash. Linked parts are
+ * hashed separately, because earlier releases did not count them and what those releases built must stay valid.
  */
 export function hashParts(parts: readonly CodePart[]): string {
   const [own, ...others] = parts.filter(({ isLinked }) => !isLinked)
@@ -33,7 +34,7 @@ export function hashParts(parts: readonly CodePart[]): string {
   return hashBytes(Buffer.from(JSON.stringify([own.hash, rows])))
 }
 
-/** SHA-256, hex, over the linked parts, wherever they lie; empty without any. */
+/** Returns the hex SHA-256 hash of the linked parts, regardless of their directories. Empty if there are none. */
 export function hashLinked(parts: readonly CodePart[]): string {
   const rows = parts.filter(({ isLinked }) => isLinked).map(({ file, hash }) => `${basename(file)} ${hash}`)
   return rows.length === 0 ? '' : hashBytes(Buffer.from(rows.sort().join('\n')))

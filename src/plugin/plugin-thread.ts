@@ -1,5 +1,5 @@
-// The life of the code of one plugin on a thread: it is started, has loaded within a deadline, is started again when it crashed or did
-// not load, and is ended. What is said to it, and what it says, is the business of its kind.
+// The lifecycle of one plugin thread: it starts, must load within a deadline, is restarted after a crash or a failed
+// load, and is stopped. The messages that it exchanges depend on the kind of plugin.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { Log, LogFields } from '../core/log.ts'
@@ -10,15 +10,15 @@ import type { ThreadEvents, ThreadHandle } from './start-thread.ts'
 import type { StartTurns } from './start-turns.ts'
 import { linesPerSecondMax, type Output } from './thread-output.ts'
 
-/** Times in milliseconds. */
+/** Times are in milliseconds. */
 export interface ThreadLimits extends Backoff {
-  /** From the start of a thread until its file is imported. */
+  /** The deadline from the start of a thread until its file is imported. */
   readonly loadMsMax: number
-  /** Before a file that failed to load is tried again. */
+  /** The delay before a file that failed to load is retried. */
   readonly loadBackoffMs: number
-  /** Of one thread: its heap and its buffers. What SQLite takes for its statements is not counted. */
+  /** The limit for the heap and buffers of one thread. SQLite's memory for statements is not counted. */
   readonly memoryMbMax: number
-  /** From when it was told to end until it is ended, and from then until it is said that it does not end. */
+  /** How long a thread gets to exit before it is terminated, and then again before it is reported as stuck. */
   readonly closeMsMax: number
 }
 
@@ -31,9 +31,9 @@ export const threadLimits: ThreadLimits = {
   closeMsMax: 2000,
 }
 
-/** For messages and the log. */
+/** Identifies the plugin in messages and logs. */
 export interface ThreadOwner {
-  /** Null for code that came with none. */
+  /** Null for a definition passed in code. */
   readonly file: string | null
   label(): string
   fields(): LogFields
@@ -42,60 +42,75 @@ export interface ThreadOwner {
 export interface PluginThreadInit<ToThread, FromThread> {
   readonly owner: ThreadOwner
   readonly lastError: ErrorMemory
-  /** Of what was under way when it failed. */
+  /** The error code for work that was in progress when the thread failed. */
   readonly failure: ErrorCode
-  /** Starts one. May throw. */
+  /** Starts a thread. May throw. */
   start(events: ThreadEvents<FromThread>): ThreadHandle<ToThread>
-  /** It starts when it has one, and its time to load runs from then on. Null: at once. */
+  /**
+   * The thread waits for a turn before it starts, and its load deadline runs from then. With null it starts
+   * immediately.
+   */
   readonly turns: StartTurns | null
   readonly clock: Clock
   readonly log: Log
   readonly limits: ThreadLimits
-  /** So many threads that do not end are left behind, and another one begins. None when left out: they would write to the same file. */
+  /**
+   * How many stuck threads may be abandoned so that a new one can start. Defaults to 0, because they would write to the
+   * same file.
+   */
   readonly leftBehindMax?: number
-  /** Of the thread that is; what those say that were is not heard. */
+  /** Receives the messages of the current thread. Messages from earlier threads are ignored. */
   onMessage(message: FromThread): void
-  /** It was open, and ended unasked: to be answered by `restart` or `stop`. */
+  /** Called when an open thread exits unexpectedly. The owner must respond with `restart` or `stop`. */
   onCrash(error: ErrorText): void
-  /** Whatever it was at is over, for this reason. `isBrief`: another one comes soon, and the rest may wait for it. */
+  /**
+   * Called when the thread's current work is over, for this reason. With `isBrief`, a new thread follows soon, and
+   * pending work may wait for it.
+   */
   onDown(reason: GlynError, options: { readonly isBrief: boolean }): void
-  /** It failed to load and is gone, or was stopped. */
+  /** Called when the thread has exited after a failed load, or was stopped. */
   onChange?(): void
 }
 
 /**
- * `loading` → `open` → … One that ends unasked is started again after a backoff, as `restarting`; one that did not load is
- * `failed`, and tried again after a longer one. `stopped` is final.
+ * A thread normally goes from `loading` to `open`. After an unexpected exit it is `restarting`, and starts again after
+ * a backoff. If it does not load it is `failed`, and is retried after a longer backoff. `stopped` is final.
  */
 export type ThreadPhase = 'loading' | 'open' | 'restarting' | 'failed' | 'stopped'
 
 export interface PluginThread<ToThread> {
   readonly phase: ThreadPhase
-  /** For status: while it is loaded again, what was wrong before. */
+  /** The state for status reports. During a reload after a failure, it still shows that failure. */
   readonly state: 'loading' | 'running' | 'retrying' | 'failed' | 'stopped'
-  /** Resolves when it has loaded for the first time, or failed to. */
+  /** Resolves when the first load has succeeded or failed. */
   start(): Promise<void>
-  /** To the thread that is here, if one is. */
+  /** Posts to the current thread, if there is one. */
   post(message: ToThread): void
-  /** Posts the result, unless it is null, to the thread that is here now, and to no later one. Not to reject. */
+  /**
+   * Posts the result, unless it is null, to the thread that is current now and never to a later one. `work` must not
+   * reject.
+   */
   postResult(work: (ended: AbortSignal) => Promise<ToThread | null>): Promise<void>
-  /** From now on it has so long to be open, else it fails with this. */
-  expectOpen(waitMs: number, elseSay: string): void
-  /** It is. */
+  /** Sets a deadline for the thread to open. If it passes, the load fails with this message. */
+  expectOpen(waitMs: number, failureText: string): void
+  /** Records that the thread has opened. */
   becomeOpen(): void
-  /** The next one may start. */
+  /** Ends the thread's start turn, so that the next thread may start. */
   endTurn(): void
-  /** It made progress: the next crash is the first again. */
+  /** Resets the crash backoff, because the thread has made progress. */
   forgetCrashes(): void
-  /** Ends it, dead or useless as it is, and starts another one; by default after its backoff. */
+  /** Terminates the dead or unusable thread and starts another one, by default after the backoff. */
   restart(error: ErrorText, options?: { readonly delayMs?: number; readonly fields?: object }): void
-  /** Ends it: it does not load. Tried again after the long backoff. */
+  /** Terminates the thread because it does not load, and retries after the long backoff. */
   failToLoad(error: ErrorText): void
-  /** Tries to load again now what failed to. */
+  /** Retries a failed load now. */
   retryNow(): void
-  /** Ends it, whatever it is at, and loads what is in its file now. */
+  /** Terminates the thread, whatever it is doing, and loads the current contents of its file. */
   reload(): void
-  /** Ends it for good: at once, or else it has a while to end by itself after `lastMessage`. Resolves when it is gone, or cannot be ended. */
+  /**
+   * Stops the thread permanently. With `lastMessage` it first gets some time to exit on its own. Resolves when it has
+   * exited or has proved stuck.
+   */
   stop(reason: GlynError, lastMessage?: ToThread): Promise<void>
 }
 
@@ -111,11 +126,11 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
   #trouble: 'retrying' | 'failed' | undefined
   #crashes = 0
   #handle: ThreadHandle<ToThread> | undefined
-  /** Resolves when the last one that was started is gone. */
+  /** Resolves when the most recently started thread has exited. */
   #gone: Promise<void> = Promise.resolve()
-  /** Threads that are not gone. */
+  /** The number of threads that have not exited. */
   #alive = 0
-  /** What belongs to an earlier one counts no more: its messages, its end, and plans to start another. */
+  /** Incrementing this invalidates the messages, the exit and any planned restart of the previous thread. */
   #generation = 0
   #openDeadline: Cancel | undefined
   #endTurn: Cancel | undefined
@@ -151,12 +166,12 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     if (result !== null) handle?.post(result)
   }
 
-  expectOpen(waitMs: number, elseSay: string): void {
+  expectOpen(waitMs: number, failureText: string): void {
     this.#openDeadline?.()
     this.#openDeadline = this.#init.clock.after(waitMs, () => {
       const { file } = this.#init.owner
       const where = file === null ? '' : `${file}: `
-      this.failToLoad({ message: `${where}${elseSay} within ${waitMs} ms`, stack: null })
+      this.failToLoad({ message: `${where}${failureText} within ${waitMs} ms`, stack: null })
     })
   }
 
@@ -189,10 +204,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
 
   failToLoad(error: ErrorText): void {
     const { owner, lastError, log, limits } = this.#init
-    const isNews = this.#trouble === undefined || lastError.last?.message !== error.message
+    const isNewError = this.#trouble === undefined || lastError.last?.message !== error.message
     lastError.remember(error)
     const text = `${owner.label()}: ${error.message}; tried again in ${limits.loadBackoffMs} ms`
-    log[isNews ? 'error' : 'debug']({ ...owner.fields(), stack: error.stack }, text)
+    log[isNewError ? 'error' : 'debug']({ ...owner.fields(), stack: error.stack }, text)
     this.#trouble = 'failed'
     this.#leave('failed', this.#failure(`${owner.label()} is failed: ${error.message}`))
     const ended = this.#end()
@@ -215,7 +230,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#trouble = undefined
     const reason = new GlynError('UNAVAILABLE', `${owner.label()}: its file has changed`)
     this.#leave('loading', reason, { isBrief: true })
-    // One that cannot be ended is left behind.
+    // A stuck thread is abandoned.
     this.#startWhen(within(clock, limits.closeMsMax, this.#end()), 0)
   }
 
@@ -248,7 +263,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const { limits, clock } = this.#init
     this.#generation += 1
     const generation = this.#generation
-    const isThis = (): boolean => generation === this.#generation
+    const isCurrent = (): boolean => generation === this.#generation
     const { promise: gone, resolve } = Promise.withResolvers<void>()
     const onGone = (): void => {
       this.#alive -= 1
@@ -260,20 +275,20 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     try {
       this.#handle = this.#init.start({
         onMessage: message => {
-          if (isThis()) this.#init.onMessage(message)
+          if (isCurrent()) this.#init.onMessage(message)
         },
         onOutput: this.#logOutput,
         onExit: error => {
           onGone()
-          if (isThis()) this.#onExit(error)
+          if (isCurrent()) this.#onExit(error)
         },
       })
     } catch (error) {
-      // The machine may have no thread left.
+      // The system may have run out of threads.
       onGone()
       const { message, stack } = toErrorText(error)
       clock.soon(() => {
-        if (isThis()) this.failToLoad({ message: `its thread cannot start: ${message}`, stack })
+        if (isCurrent()) this.failToLoad({ message: `its thread cannot start: ${message}`, stack })
       })
     }
   }
@@ -295,7 +310,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     log.warn({ ...owner.fields(), dropped: output.dropped }, text)
   }
 
-  /** Nothing is heard from the thread that is here, and no other one is started, unless somebody says so from now on. */
+  /** Stops listening to the current thread, and cancels any planned start. */
   #leave(phase: ThreadPhase, reason: GlynError, { isBrief } = { isBrief: false }): void {
     this.#phase = phase
     this.#generation += 1
@@ -306,7 +321,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#init.onDown(reason, { isBrief })
   }
 
-  /** Resolves when it is gone, also one that was told before, or is left behind. */
+  /** Terminates the thread. Resolves when it has exited or is abandoned, even if its termination began earlier. */
   #end(): Promise<void> {
     const handle = this.#handle
     if (handle === undefined) return this.#gone
@@ -314,17 +329,17 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const { clock, limits, leftBehindMax = 0 } = this.#init
     const generation = this.#generation
     const { promise: ended, resolve } = Promise.withResolvers<void>()
-    // A thread cannot be ended inside of a statement of SQLite, or while it waits for a process.
+    // A thread cannot be terminated inside a SQLite statement, or while it waits for a child process.
     const late = clock.after(limits.closeMsMax, () => {
       if (this.#alive <= leftBehindMax) resolve()
-      else if (generation === this.#generation && this.#phase !== 'stopped') this.#sayItDoesNotEnd()
+      else if (generation === this.#generation && this.#phase !== 'stopped') this.#reportStuck()
     })
     void this.#gone.then(late).then(resolve)
     handle.terminate()
     return ended
   }
 
-  #sayItDoesNotEnd(): void {
+  #reportStuck(): void {
     const { owner, lastError, log } = this.#init
     const before = lastError.last?.message ?? 'it was ended'
     const message =

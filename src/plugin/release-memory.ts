@@ -1,5 +1,5 @@
-// A thread keeps what it needed while it loaded its code, or read a long history: V8 gives little of it back without pressure. That is a
-// third of what a small thread takes, and half of what a node takes that has a thousand partitions.
+// Forces garbage collection. Without memory pressure, V8 keeps most of what a thread needed to load its code or read a
+// long history. That is a third of the memory of a small thread, and half of that of a node with a thousand partitions.
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Cancel } from '../core/clock.ts'
@@ -13,7 +13,7 @@ let collect: Collect | undefined
 const waitMs = 1000
 const attemptsMax = 100
 
-/** Soon: it takes some 50 ms of this thread. */
+/** Schedules a collection, which blocks this thread for about 50 ms. */
 export function releaseMemory(): void {
   setTimeout(collectGarbage, waitMs).unref()
 }
@@ -23,15 +23,15 @@ function collectGarbage(): void {
   collect?.({ type: 'major', flavor: 'last-resort' })
 }
 
-const defaultLookMs = 10_000
-/** Less is not worth a pause. */
+const defaultPollIntervalMs = 10_000
+/** Less growth than this is not worth a pause. */
 const grownBytesMin = 48 * 1024 ** 2
-/** Of the time between two looks. */
+/** The maximum event loop utilization between two checks that still counts as idle. */
 const busyShareMax = 0.1
 
 /**
- * For the main thread of a process in which nothing else runs: releases memory when `written` has stayed the same between two looks, and
- * the heap has grown since the last time. `written` is asked for only then.
+ * Releases memory when the heap has grown since the last release and `written` is unchanged between two checks.
+ * `written` is called only after such growth. It is meant for the main thread of a process that runs nothing else.
  */
 export function releaseMemoryWhenIdle(init: {
   readonly log: Log
@@ -42,30 +42,31 @@ export function releaseMemoryWhenIdle(init: {
     const { total_heap_size: heap, external_memory: buffers } = getHeapStatistics()
     return heap + buffers
   }
-  let bytesThen = 0
-  let writtenThen: number | undefined
-  let busyThen = performance.eventLoopUtilization()
-  return repeat(realTimers, init.lookMs ?? defaultLookMs, () => {
+  let bytesAfterRelease = 0
+  let lastWritten: number | undefined
+  let lastBusy = performance.eventLoopUtilization()
+  return repeat(realTimers, init.lookMs ?? defaultPollIntervalMs, () => {
     const busy = performance.eventLoopUtilization()
-    const { utilization } = performance.eventLoopUtilization(busy, busyThen)
-    busyThen = busy
+    const { utilization } = performance.eventLoopUtilization(busy, lastBusy)
+    lastBusy = busy
     const bytes = heapBytes()
-    if (bytes - bytesThen < grownBytesMin) return
+    if (bytes - bytesAfterRelease < grownBytesMin) return
     const written = init.written()
-    const isIdle = written === writtenThen && utilization <= busyShareMax
-    writtenThen = written
+    const isIdle = written === lastWritten && utilization <= busyShareMax
+    lastWritten = written
     if (!isIdle) return
     const startedAt = performance.now()
     collectGarbage()
-    bytesThen = heapBytes()
+    bytesAfterRelease = heapBytes()
     const ms = Math.round(performance.now() - startedAt)
-    init.log.debug({ ms, bytes: bytes - bytesThen }, 'node: memory is released while nothing happens')
+    init.log.debug({ ms, bytes: bytes - bytesAfterRelease }, 'node: memory is released while nothing happens')
   })
 }
 
 /**
- * V8 has it in contexts that are made while this flag is set, and nobody else's context shall differ. All threads share the flag:
- * another one may take it back in between. Undefined when that happens each time; memory is then released some other time.
+ * V8 exposes `gc` in contexts that are created while this flag is set, so the flag is reset at once to leave other
+ * contexts unchanged. All threads share the flag, and another may reset it in between. Returns undefined if that
+ * happens on every attempt, in which case memory is released later.
  */
 function findCollector(): Collect | undefined {
   for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {

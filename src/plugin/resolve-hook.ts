@@ -1,4 +1,5 @@
-// Plugins import `glyn-node` and get the running installation, wherever their directory lies.
+// Module hooks for plugins. They resolve `glyn-node` to the running installation wherever the plugin is, and record the
+// files that it loads.
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 import { type LoadFnOutput, registerHooks } from 'node:module'
@@ -9,10 +10,11 @@ import { type CodePart, hashBytes, type PluginPart } from './plugin-parts.ts'
 import { stripTypes, type TypeStripper } from './type-stripper.ts'
 
 /**
- * Installs the resolution for this thread; workers call it for themselves. Calling it again does nothing. `glyn-node`
- * and its other entry points mean this installation (its `.ts` in a checkout, its `.js` when installed), except inside
- * `node_modules`, where packages resolve as usual. Plugins and the files they import by a relative path are ES modules,
- * whatever a package.json above them says, so that a config directory needs none.
+ * Installs the hooks for this thread. Each worker must call it too, and repeated calls do nothing.
+ *
+ * `glyn-node` and its other entry points resolve to this installation (its `.ts` files in a checkout, its `.js` files
+ * when installed), except inside `node_modules`, where packages resolve as usual. Plugins and their relative imports
+ * are ES modules regardless of any package.json, so a config directory needs none.
  */
 export function installPluginResolution(): void {
   if (isInstalled) return
@@ -22,8 +24,8 @@ export function installPluginResolution(): void {
 }
 
 /**
- * The half that may come before the code of the node is loaded, which is faster with it. The other may not: with it and a loader of
- * `module.register`, Node 22.18 imports no CommonJS package.
+ * Installs only the resolve hook. It may be installed before the node's code is loaded, and makes that faster. The load
+ * hook may not: combined with a `module.register` loader, it stops Node 22.18 from importing CommonJS packages.
  */
 export function installResolveHook(): void {
   if (hasResolveHook) return
@@ -39,24 +41,24 @@ export function installResolveHook(): void {
       if (kept !== undefined) return { ...kept, shortCircuit: true }
       const resolved = nextResolve(specifier, context)
       const isImported = parent !== undefined && pluginParts.has(parent)
-      // The specifier too: below a symbolic link the resolved URL is another one.
+      // Check the specifier too, because a symbolic link makes the resolved URL differ.
       if (!isImported && !pluginParts.has(specifier) && !pluginParts.has(resolved.url)) return resolved
       if (!resolved.url.startsWith('file:') || isInPackage(resolved.url)) return resolved
       const isOwn = !isImported || (isOwnPart(parent) && /^\.{0,2}\//.test(specifier))
       const known = formats.get(extname(new URL(resolved.url).pathname))
-      // A package says itself what its files are.
+      // A package declares the format of its own files.
       const format = isOwn ? known : known === resolved.format ? known : undefined
       if (isOwn && format === undefined) return resolved
       if (isOwn) ownFiles.add(fileURLToPath(resolved.url))
       if (format === undefined) {
         pluginParts.add(resolved.url)
-        note(specifier, parent, resolved.url)
+        recordImport(specifier, parent, resolved.url)
         return resolved
       }
       const url = isImported && renewed.has(parent) ? renewedUrl(resolved.url, parent) : resolved.url
       pluginParts.add(url)
       recorder?.requested.set(absolute(specifier, parent), url)
-      note(specifier, parent, url)
+      recordImport(specifier, parent, url)
       return { ...resolved, url, format }
     },
   })
@@ -65,7 +67,7 @@ export function installResolveHook(): void {
 function installLoadHook(): void {
   registerHooks({
     load(url, context, nextLoad) {
-      // Below node_modules Node says what it does not run.
+      // Under node_modules, let Node report the files that it refuses to run.
       if (!pluginParts.has(url) || (recorder === undefined && isInPackage(url))) return nextLoad(url, context)
       const file = fileURLToPath(url)
       const source = recorder?.keptSources.get(file) ?? readFileSync(file)
@@ -73,7 +75,7 @@ function installLoadHook(): void {
       const part = { file, hash: hashBytes(source) }
       recorder?.parts.set(file, { ...part, source })
       loadedParts.set(url, part)
-      // Of a package that is no ES module, or does not say what it is.
+      // The file belongs to a package that is not an ES module, or does not declare its format.
       if (!plainFormats.has(context.format ?? '')) return nextLoad(url, context)
       const isTyped = context.format === 'module-typescript' && !isInPackage(url)
       const plain = isTyped ? withoutTypes(source) : null
@@ -83,16 +85,19 @@ function installLoadHook(): void {
   })
 }
 
-/** The code of one version, as it was loaded: enough to load it again when the files are others or gone. */
+/**
+ * A copy of the code of one plugin version. It is enough to load that version again after the files have changed or are
+ * gone.
+ */
 export interface KeptCode {
   readonly parts: readonly PluginPart[]
-  /** By the URL that was imported: the URL that it led to. */
+  /** Maps each imported URL to the URL that it resolved to. */
   readonly requested: ReadonlyMap<string, string>
 }
 
 /**
- * From now on the plugin's own files that this thread loads are remembered, byte for byte as they are loaded; with `kept`
- * they are those of before, whatever is on the disk. For a thread that loads one plugin. Before anything is imported.
+ * Records the plugin files that this thread loads from now on, byte for byte. With `kept`, they come from that copy
+ * instead of the disk. Call it before any import, in a thread that loads only one plugin.
  */
 export function recordParts(kept: KeptCode | null): () => KeptCode {
   const recording: Recorder = {
@@ -106,17 +111,19 @@ export function recordParts(kept: KeptCode | null): () => KeptCode {
 }
 
 /**
- * The plugin that was imported by this URL, and all its parts, whoever imported them first: each as this thread has loaded it, whatever lies on
- * the disk by now. Empty when another loader gave the code.
+ * Returns the plugin with this URL and all its parts, even those that another plugin imported first. They reflect what
+ * this thread loaded, not the current files. Empty if another loader supplied the code.
  */
 export function partsLoadedFor(url: string): readonly CodePart[] {
   const seen = new Set([url])
-  // A set hands out what is added to it while it is gone through.
+  // Iterating over a Set also visits the entries that are added meanwhile.
   for (const each of seen) for (const imported of importedBy.get(each) ?? []) seen.add(imported)
   return [...seen].flatMap(each => loadedParts.get(each) ?? []).map(withLink)
 }
 
-/** Known when all is loaded: a file may be imported by a name first, and by a relative path then. */
+/**
+ * `isLinked` is known only after loading, because a file may be imported first by name and later by a relative path.
+ */
 const withLink = <Part extends { readonly file: string }>(
   part: Part,
 ): Part & { readonly isLinked: boolean } => ({
@@ -125,15 +132,15 @@ const withLink = <Part extends { readonly file: string }>(
 })
 
 /**
- * Says that the module of this URL is a plugin. Before it is imported. `isRenewed`: what it imports by relative paths is loaded
- * anew with it, once for all plugins that have the same query in their URLs.
+ * Marks the module with this URL as a plugin. Call it before the import. With `isRenewed`, its relative imports are
+ * reloaded too, once for all plugins whose URLs have the same query.
  */
 export function markPlugin(url: string, { isRenewed = false } = {}): void {
   pluginParts.add(url)
   if (isRenewed) renewed.add(url)
 }
 
-/** The module cache of Node knows a file by its URL: with the query of who imports it, it is another one. */
+/** Node's module cache is keyed by URL, so copying the importer's query yields a fresh module. */
 function renewedUrl(url: string, parent: string): string {
   const own = new URL(url)
   own.search = new URL(parent).search
@@ -149,7 +156,7 @@ const installation: ReadonlyMap<string, string> = new Map([
 
 const chunks = ownFileUrl('chunks/').href
 
-/** The files of our bundle import each other a thousand times in one start, and Node would look at the disk each time. */
+/** The chunks of our bundle import each other a thousand times per start, and Node would check the disk each time. */
 const ownChunk = (specifier: string, parent: string | undefined): string | undefined =>
   specifier.startsWith('./chunk-') && parent?.startsWith(chunks)
     ? chunks + specifier.slice('./'.length)
@@ -162,7 +169,10 @@ const formats: ReadonlyMap<string, string> = new Map([
   ['.json', 'json'],
 ])
 
-/** Of another encoding, Node.js reads `M\ufffdller` where Müller stands, and events would keep that for ever. In remarks it does no harm. */
+/**
+ * In a file with another encoding, Node.js reads Müller as `M\ufffdller`, and events would store that permanently. It
+ * is harmless in comments.
+ */
 function warnOfMisread(file: string, source: Uint8Array): void {
   const code = new TextDecoder().decode(source).replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*/g, '')
   const [misread] = /[^\s'"`]*\ufffd[^\s'"`]*/.exec(code) ?? []
@@ -174,7 +184,7 @@ function warnOfMisread(file: string, source: Uint8Array): void {
 
 const plainFormats: ReadonlySet<string> = new Set(formats.values())
 
-/** A plugin's file as it was, without a look at the disk. */
+/** Resolves an import from the kept copy of the code, without disk access. */
 function keptPart(
   specifier: string,
   parent: string | undefined,
@@ -187,8 +197,11 @@ function keptPart(
   return { url, format: formats.get(extname(new URL(url).pathname)) ?? 'module' }
 }
 
-/** A plugin itself is imported by nobody: what its URL leads to is noted, which below a symbolic link is another one. */
-function note(specifier: string, parent: string | undefined, url: string): void {
+/**
+ * Records an import. A plugin has no importer, so its own URL is mapped to the resolved one, which differs under a
+ * symbolic link.
+ */
+function recordImport(specifier: string, parent: string | undefined, url: string): void {
   const importer = parent !== undefined && pluginParts.has(parent) ? parent : specifier
   const imported = importedBy.get(importer)
   if (imported === undefined) importedBy.set(importer, new Set([url]))
@@ -200,18 +213,21 @@ const absolute = (specifier: string, parent: string | undefined): string => new 
 type LoadedPart = Omit<CodePart, 'isLinked'>
 
 interface Recorder {
-  /** By absolute path. */
+  /** The parts by absolute path. */
   readonly parts: Map<string, LoadedPart & Pick<PluginPart, 'source'>>
   readonly requested: Map<string, string>
   readonly keptSources: ReadonlyMap<string, Uint8Array>
 }
 
-/** From now on it strips the types of plugins that this thread loads; undefined: the thread does. */
+/** Sets the stripper for the plugins that this thread loads. With undefined, the thread strips types itself. */
 export function useTypeStripper(stripper: TypeStripper | undefined): void {
   typeStripper = stripper
 }
 
-/** Null: Node has to do it here. Then it does so from now on: an answer that comes late would be taken for the next one. */
+/**
+ * Returns null if Node must strip the types on this thread. The shared stripper is then no longer used, because its
+ * late answer would be mistaken for the next one.
+ */
 function withoutTypes(source: Uint8Array): string | null {
   if (typeStripper === undefined) return null
   const plain = stripTypes(typeStripper, new TextDecoder().decode(source))
@@ -226,13 +242,15 @@ const isInPackage = (url: string | undefined): boolean => url?.includes('/node_m
 
 let isInstalled = false
 let hasResolveHook = false
-/** URLs of plugins and of their own files. Bounded by the files that are there, times their contents over time. */
+/**
+ * The URLs of plugins and their files. The size is bounded by the number of files times the versions of their contents.
+ */
 const pluginParts = new Set<string>()
-/** Those of them that were loaded anew while the node runs. */
+/** The plugin URLs that were reloaded while the node was running. */
 const renewed = new Set<string>()
-/** By the URL of a plugin or a part of one, the parts that it imports. Bounded like them, as is the next. */
+/** The parts that each plugin or part imports, by URL. This map and the next are bounded like `pluginParts`. */
 const importedBy = new Map<string, Set<string>>()
 const loadedParts = new Map<string, LoadedPart>()
-/** Plugins, and what they import by relative paths only. */
+/** The paths of plugins, and of the files that they reach through relative imports only. */
 const ownFiles = new Set<string>()
 const isOwnPart = (url: string): boolean => ownFiles.has(fileURLToPath(url))

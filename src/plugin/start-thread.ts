@@ -1,4 +1,4 @@
-// Starts a thread for people's code: whatever that does, it does to this thread only. The one place where such threads begin.
+// Starts a worker thread that isolates user code. All plugin threads are created here.
 import { Worker } from 'node:worker_threads'
 import { type entryPoints, entryPointUrl } from '../core/entry-points.ts'
 import { type EndGuard, endThread, startGuarded } from './end-thread.ts'
@@ -8,33 +8,33 @@ import type { PluginFile } from './plugin-files.ts'
 import type { Output, OutputMessage } from './thread-output.ts'
 import { shareTypeStripper, type TypeStripper } from './type-stripper.ts'
 
-/** The host's end of the line. */
+/** The host's end of the message channel. */
 export interface ThreadHandle<ToThread> {
   post(message: ToThread): void
-  /** Ends it in whatever it is doing. `onExit` tells when it is gone and its files are closed. */
+  /** Terminates the thread, whatever it is doing. `onExit` reports when it has exited and its files are closed. */
   terminate(): void
 }
 
 export interface ThreadEvents<FromThread> {
   onMessage(message: FromThread): void
-  /** Something that the plugin printed. */
+  /** Receives what the plugin printed. */
   onOutput(output: Output): void
-  /** Once. `error` is what crashed it, null for an end that was asked for or gave no reason. */
+  /** Called once. `error` is the cause of a crash, or null if the exit was requested or had no reported cause. */
   onExit(error: ErrorText | null): void
 }
 
 export interface ThreadCode<Data> {
   readonly name: `glyn-${string}`
-  /** Begins with `insideThread()`. */
+  /** The entry module, which must start by calling `insideThread()`. */
   readonly entry: (typeof entryPoints)[number]
   readonly plugin: PluginFile
   readonly data: Data
-  /** That of the process when left out. */
+  /** Defaults to the environment of the process. */
   readonly env?: NodeJS.ProcessEnv
   readonly limits: { readonly loadMsMax: number; readonly memoryMbMax: number }
 }
 
-/** What `insideThread` finds. */
+/** The worker data that `insideThread` reads. */
 export interface ThreadData<Data> {
   readonly plugin: PluginFile
   readonly importTimeoutMs: number
@@ -45,14 +45,14 @@ export interface ThreadData<Data> {
 
 export type StartThread = typeof startThread
 
-/** Throws when the machine has no thread left. */
+/** Throws if the system has run out of threads. */
 export function startThread<ToThread, FromThread, Data = object>(
   code: ThreadCode<Data>,
   events: ThreadEvents<FromThread>,
 ): ThreadHandle<ToThread> {
   const { plugin, data } = code
   const { loadMsMax: importTimeoutMs, memoryMbMax } = code.limits
-  // What the process preloads is not the plugin's: its memory and the time to start it are bounded.
+  // The thread must not inherit the preloads of the process, because its memory and start time are limited.
   const { NODE_OPTIONS: _, ...env } = code.env ?? process.env
   const { types, release } = shareTypeStripper()
   let worker: Worker
@@ -66,7 +66,7 @@ export function startThread<ToThread, FromThread, Data = object>(
           execArgv: [],
           resourceLimits: { maxOldGenerationSizeMb: memoryMbMax },
           name: code.name,
-          // The thread sends what it prints as messages. Nobody reads these.
+          // The thread sends its output as messages, so these streams stay unread.
           stdout: true,
           stderr: true,
         }),
@@ -81,7 +81,7 @@ export function startThread<ToThread, FromThread, Data = object>(
       events.onOutput(message.output)
       return
     }
-    // The first one says that it has loaded, or why not.
+    // The first message reports the result of loading, so the type stripper is no longer needed.
     release()
     events.onMessage(message)
   })

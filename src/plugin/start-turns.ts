@@ -1,18 +1,18 @@
-// A thread of a plugin keeps a core busy while it loads its code, and that of a query until it has caught up. Of many that started at
-// once all would be late, so they take turns.
+// Limits how many plugin threads start at once. A thread keeps a core busy while it loads its code, and a query's
+// thread until it has caught up. If many started together, all would miss their deadlines.
 import { availableParallelism } from 'node:os'
 import type { Cancel } from '../core/clock.ts'
 import type { Timers } from '../time/waiting.ts'
 
-/** A start that takes longer, because a module loops or a history is long, holds up the next one no longer. */
+/** A turn ends after this time, so that a looping module or a long history does not block the next start. */
 const turnMsMax = 3000
 
 export interface StartTurns {
-  /** Calls `start` when there is a free turn, at once if possible. Returns how to end the turn, or the wait for it. */
+  /** Calls `start` as soon as a turn is free. Returns a function that ends the turn, or cancels the wait for it. */
   take(timers: Timers, start: () => void): Cancel
 }
 
-/** `startsMax`: how many start at the same time. */
+/** `startsMax` is the number of concurrent starts. */
 export function createStartTurns(startsMax: number): StartTurns {
   const waiting = new Set<() => void>()
   let starting = 0
@@ -50,5 +50,5 @@ export function createStartTurns(startsMax: number): StartTurns {
   }
 }
 
-/** As many as there are cores, over all nodes of this process. */
+/** Allows one start per core, shared by all nodes in this process. */
 export const startTurns: StartTurns = createStartTurns(availableParallelism())

@@ -1,19 +1,19 @@
-// What people's code prints becomes lines of the log, because stdout of the node belongs to its commands. However much that is, its own
-// thread cuts and counts it: the main thread hears of a few lines.
+// Turns the output of user code into log lines, because the node's stdout is reserved for command results. The plugin's
+// own thread truncates and rate-limits the output, so the main thread receives only a few lines.
 import { cutText, textLengthMax } from './error-text.ts'
 
 export const linesPerSecondMax = 200
 const secondMs = 1000
 
-/** A line, or how many were left out. */
+/** One line of output, or the number of dropped lines. */
 export type Output = { readonly line: string } | { readonly dropped: number }
 
-/** Of a thread, beside the messages of its kind. */
+/** The message that carries output. A thread sends it in addition to the messages of its kind of plugin. */
 export interface OutputMessage {
   readonly output: Output
 }
 
-/** From now on `print` gets what this thread writes to stdout and stderr, but for empty lines. */
+/** Redirects this thread's stdout and stderr to `print`, skipping empty lines. */
 export function takeOutput(print: (output: Output) => void): void {
   let lines = 0
   let untilMs = 0
@@ -36,24 +36,24 @@ export function takeOutput(print: (output: Output) => void): void {
   for (const stream of [process.stdout, process.stderr]) {
     const { write, end } = createLineBreaker(count)
     process.on('exit', end)
-    // All that is written goes through these two, also what Node itself says.
-    const taken = {
+    // All output passes through these two methods, including Node's own warnings.
+    const overrides = {
       _write(chunk: string | Uint8Array, _encoding: string, done: () => void) {
         write(typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString())
         done()
       },
       _writev: null,
     }
-    Object.assign(stream, taken)
+    Object.assign(stream, overrides)
   }
   process.on('exit', endSecond)
 }
 
-/** Of a long line it keeps the beginning. */
+/** Splits text into lines, and keeps only the beginning of a long line. */
 function createLineBreaker(onLine: (line: string) => void) {
   let line = ''
   const add = (text: string): void => {
-    // One character more than is shown says that there was more.
+    // Keep one extra character, so that `cutText` marks the line as truncated.
     line += text.slice(0, textLengthMax + 1 - line.length)
   }
   const end = (): void => {

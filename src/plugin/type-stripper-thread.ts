@@ -1,4 +1,4 @@
-// The thread that strips types for others: see type-stripper.ts.
+// The thread that strips types for other threads. See type-stripper.ts.
 import { stripTypeScriptTypes } from 'node:module'
 import { parentPort } from 'node:worker_threads'
 import { InvariantError } from '../core/assert.ts'
@@ -13,7 +13,7 @@ parentPort.on('message', ({ port, answers }: TypeStripper) => {
   })
 })
 
-/** Null for what Node refuses: the thread that loads it says why, with the place. */
+/** Returns null if Node rejects the source. The loading thread then reports the error with its location. */
 function stripped(source: string): string | null {
   try {
     return stripTypeScriptTypes(source)

@@ -1,30 +1,30 @@
-// Node strips the types of a module with a parser that costs a thread 12 MB, for as long as it lives, and 70 ms. Threads that load
-// plugins have it done by one thread, which they share, and which ends when no more of them load.
+// Shares one type-stripping thread among all threads that load plugins. Node's parser would cost each thread 70 ms, and
+// 12 MB for its whole lifetime. The shared thread exits when no more plugins are loading.
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../core/entry-points.ts'
 
-/** Others may follow soon: so long the thread is kept. */
+/** How long the idle thread is kept, because more plugins may load soon. */
 const keepMs = 5000
-/** Then a thread strips the types itself. */
+/** After this time, a thread strips the types itself. */
 const waitMsMax = 5000
 
-/** The way of one thread to the shared one. The port has to be transferred. */
+/** One thread's connection to the shared thread. The port must be transferred. */
 export interface TypeStripper {
   readonly port: MessagePort
-  /** A single number: how many modules were answered. */
+  /** A single counter of the modules that were answered. */
   readonly answers: Int32Array
 }
 
 let shared: Worker | undefined
 let users = 0
-let ending: NodeJS.Timeout | undefined
+let idleTimer: NodeJS.Timeout | undefined
 
-/** For a thread that is about to load a plugin. `release`: it has done that, or is gone. */
+/** Connects a thread that is about to load a plugin. Call `release` when it has loaded or exited. */
 export function shareTypeStripper(): { readonly types: TypeStripper; readonly release: () => void } {
   const { port1, port2 } = new MessageChannel()
   const answers = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
-  clearTimeout(ending)
-  // It throws when the machine has no thread left.
+  clearTimeout(idleTimer)
+  // This throws if the system has run out of threads.
   shared ??= startThread()
   users += 1
   shared.postMessage({ port: port1, answers } satisfies TypeStripper, [port1])
@@ -35,7 +35,7 @@ export function shareTypeStripper(): { readonly types: TypeStripper; readonly re
       if (isReleased) return
       isReleased = true
       users -= 1
-      if (users === 0) ending = setTimeout(endShared, keepMs).unref()
+      if (users === 0) idleTimer = setTimeout(endShared, keepMs).unref()
     },
   }
 }
@@ -47,12 +47,12 @@ function endShared(): void {
 
 function startThread(): Worker {
   const started = new Worker(entryPointUrl('plugin/type-stripper-thread'), {
-    // Node says of every function that does this that it may change.
+    // Node marks all its type-stripping functions as experimental.
     execArgv: ['--disable-warning=ExperimentalWarning'],
     name: 'glyn-types',
   })
   started.unref()
-  // Whoever waits for it helps himself in the end.
+  // If this thread fails, waiting threads time out and strip the types themselves.
   started.on('error', () => {})
   started.on('exit', () => {
     if (shared === started) shared = undefined
@@ -60,7 +60,10 @@ function startThread(): Worker {
   return started
 }
 
-/** On the thread that loads: `source` as JavaScript, with everything in its place; null when it has to do it itself. */
+/**
+ * Runs on the loading thread. Returns `source` as JavaScript with unchanged positions, or null if the thread must strip
+ * it itself.
+ */
 export function stripTypes({ port, answers }: TypeStripper, source: string): string | null {
   const before = Atomics.load(answers, 0)
   port.postMessage(source)

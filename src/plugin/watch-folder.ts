@@ -1,5 +1,5 @@
-// Watches a folder of plugins. Whatever the file system reports is only a reason to look: what counts is what lies there
-// when it has come to rest.
+// Watches a plugin folder. File system events only trigger a scan, and changes are reported once the contents have
+// settled.
 import { type FSWatcher, watch } from 'node:fs'
 import { readFile, realpath, stat } from 'node:fs/promises'
 import { basename, dirname, resolve } from 'node:path'
@@ -8,84 +8,87 @@ import { listPluginFiles, type PluginFiles } from './plugin-files.ts'
 import { hashBytes } from './plugin-parts.ts'
 
 export interface FolderView extends PluginFiles {
-  /** SHA-256, hex, of the parts that were asked for; something else for one that cannot be read. */
+  /** The hex SHA-256 hashes of the requested parts. An unreadable part has its error code instead. */
   readonly hashes: ReadonlyMap<string, string>
-  /** Over all helpers of the folder. */
+  /** One hash of all helper files in the folder. */
   readonly helpersHash: string
 }
 
 export interface WatchInit {
-  /** Need not exist, now or later. */
+  /** The directory need not exist, now or later. */
   readonly directory: string
   readonly clock: Clock
-  /** Files outside of the plugins themselves that count too. */
+  /** Further files to watch, apart from the plugins themselves. */
   parts(): readonly string[]
-  /** What lies there has changed, and is at rest. One call at a time. */
+  /** Called when the contents have changed and settled. Calls never overlap. */
   onChange(view: FolderView): Promise<void>
-  /** It could not be watched, or looked at: it is looked at now and then instead. */
+  /** Called if the folder cannot be watched or scanned. It is polled from then on. */
   onTrouble(message: string): void
 }
 
 export interface FolderWatch {
-  /** Resolves when the folder is watched, or cannot be. */
+  /** Resolves when watching has started or failed. */
   readonly ready: Promise<void>
-  /** There may be something new, or other parts. */
+  /** Schedules a scan. Call it if the files or the list of parts may have changed. */
   look(): void
   close(): Promise<void>
 }
 
-/** What is written is at rest when two looks, so far apart, find the same. */
+/** The contents have settled when two scans at this interval find the same. */
 const settleMs = 150
-/** What never comes to rest is told all the same: one file that is written on and on must not hold up the others. */
-const restlessMsMax = 3000
-/** Between looks at a folder that cannot be watched. */
-const troubleMs = 5000
+/**
+ * Changes are reported after this time even if they have not settled, so that one constantly changing file does not
+ * block the others.
+ */
+const unsettledMsMax = 3000
+/** The polling interval for a folder that cannot be watched. */
+const pollIntervalMs = 5000
 
 export function watchPluginFolder(init: WatchInit): FolderWatch {
   const { clock } = init
   const directory = resolve(init.directory)
-  let toldText = ''
-  /** What the last look found, and since when one look finds other things than the one before. */
+  let reportedText = ''
+  /** The result of the last scan. `unsettledSinceMs` is the time since which consecutive scans have differed. */
   let seenText: string | undefined
-  let restlessSinceMs: number | undefined
+  let unsettledSinceMs: number | undefined
   let cancel: Cancel | undefined
-  let looking: Promise<void> | undefined
+  let scanning: Promise<void> | undefined
   let isStale = false
   let isClosed = false
-  let isTroubled = false
+  let isPolling = false
 
-  const look = async (): Promise<void> => {
+  const scan = async (): Promise<void> => {
     const view = await viewOf(directory, init.parts())
     await watchers.follow([...[...view.files, ...view.helpers].map(({ file }) => file), ...init.parts()])
     if (isClosed) return
     const text = textOf(view)
-    const isAtRest = text === seenText
+    const isSettled = text === seenText
     seenText = text
-    restlessSinceMs ??= clock.now()
-    if (!isAtRest && clock.now() - restlessSinceMs < restlessMsMax) {
+    unsettledSinceMs ??= clock.now()
+    if (!isSettled && clock.now() - unsettledSinceMs < unsettledMsMax) {
       isStale = true
       return
     }
-    restlessSinceMs = undefined
-    if (text === toldText) return
+    unsettledSinceMs = undefined
+    if (text === reportedText) return
     await init.onChange(view)
-    // Not before: what somebody failed at is told again.
-    toldText = text
+    // Set this only afterwards, so that a change is reported again if its handler failed.
+    reportedText = text
   }
 
   const schedule = (): void => {
     if (isClosed) return
-    if (looking !== undefined) {
+    if (scanning !== undefined) {
       isStale = true
       return
     }
-    // Not anew with each event: one file that is written on and on would hold up all.
+    // Further events do not restart the timer, or one constantly changing file would block all others.
     cancel ??= clock.after(settleMs, () => {
       cancel = undefined
-      looking = look()
-        .catch((error: unknown) => trouble(error))
+      scanning = scan()
+        .catch((error: unknown) => fallBackToPolling(error))
         .finally(() => {
-          looking = undefined
+          scanning = undefined
           if (!isStale) return
           isStale = false
           schedule()
@@ -93,29 +96,29 @@ export function watchPluginFolder(init: WatchInit): FolderWatch {
     })
   }
 
-  const trouble = (error: unknown): void => {
+  const fallBackToPolling = (error: unknown): void => {
     if (isClosed) return
     const why = error instanceof Error ? error.message : String(error)
-    if (!isTroubled) init.onTrouble(`${directory}: ${why}; it is looked at every ${troubleMs / 1000} s`)
-    if (isTroubled) return
-    isTroubled = true
-    const again = (): void => {
-      clock.after(troubleMs, () => {
+    if (!isPolling) init.onTrouble(`${directory}: ${why}; it is looked at every ${pollIntervalMs / 1000} s`)
+    if (isPolling) return
+    isPolling = true
+    const poll = (): void => {
+      clock.after(pollIntervalMs, () => {
         if (isClosed) return
         schedule()
-        again()
+        poll()
       })
     }
-    again()
+    poll()
   }
 
   const watchers = createWatchers({
     directory,
     onEvent: schedule,
-    onTrouble: trouble,
+    onTrouble: fallBackToPolling,
   })
-  // What has changed since the folder was listed is found by the first look.
-  const ready = watchers.follow([]).then(schedule, trouble)
+  // The first scan finds the changes since the folder was listed.
+  const ready = watchers.follow([]).then(schedule, fallBackToPolling)
 
   return {
     ready,
@@ -124,21 +127,21 @@ export function watchPluginFolder(init: WatchInit): FolderWatch {
       isClosed = true
       cancel?.()
       await ready
-      await looking
+      await scanning
       watchers.close()
     },
   }
 }
 
 interface Watchers {
-  /** Watches what is there now. */
+  /** Updates the watchers to match the current folders. */
   follow(parts: readonly string[]): Promise<void>
   close(): void
 }
 
 /**
- * Folders are watched, and not files: a file that is replaced or comes back is another one. They are the folder itself, the
- * nearest one around it that exists, to see it appear, and those of parts and links that lie elsewhere.
+ * Watches folders rather than files, because a replaced or recreated file is a new inode. It watches the plugin folder,
+ * its nearest existing ancestor (to see the folder appear), and the folders of any parts and link targets outside it.
  */
 function createWatchers(init: {
   readonly directory: string
@@ -154,13 +157,13 @@ function createWatchers(init: {
     watched.set(path, folder)
     try {
       folder.watcher = watch(path, (_, name) => {
-        // It tells of itself under its own name.
+        // Events for the folder itself carry its own name.
         if (name === null || folder.names === null || folder.names.has(name) || name === basename(path))
           onEvent()
       })
       folder.watcher.on('error', error => {
         forget(path, folder)
-        // On Windows a folder that is deleted ends like this.
+        // On Windows, this is how the deletion of a watched folder is reported.
         if ((error as NodeJS.ErrnoException).code === 'EPERM') onEvent()
         else onTrouble(error)
       })
@@ -170,7 +173,7 @@ function createWatchers(init: {
       else onTrouble(error)
       return
     }
-    // What happened before it was watched.
+    // Scan for changes that happened before the watcher was opened.
     onEvent()
   }
 
@@ -201,7 +204,7 @@ function createWatchers(init: {
 
 interface WatchedFolder {
   readonly identity: string
-  /** Those that matter in it, or all. */
+  /** The file names that matter in this folder, or null for all. */
   names: ReadonlySet<string> | null
   watcher?: FSWatcher
 }
@@ -232,7 +235,7 @@ async function foldersToWatch(
   return wanted
 }
 
-/** Null when there is no such directory. */
+/** Returns null if the directory does not exist. */
 async function identityOf(directory: string): Promise<string | null> {
   try {
     const { dev, ino } = await stat(directory)
@@ -255,7 +258,7 @@ async function viewOf(directory: string, parts: readonly string[]): Promise<Fold
     try {
       hashes.set(part, hashBytes(await readFile(part)))
     } catch (error) {
-      // It is not what it was, and whoever loads it will say why.
+      // The error code counts as a change, and the loader will report the cause.
       hashes.set(part, `${(error as NodeJS.ErrnoException).code}`)
     }
   }
