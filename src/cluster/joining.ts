@@ -1,4 +1,4 @@
-// Joins a cluster: discovers members, and asks them until one admits this node. A node that was told how many nodes
+// Joins a cluster: discovers members, and asks them until one admits this node. A node that knows how many nodes
 // form the cluster also waits for the other empty nodes.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'

@@ -66,7 +66,7 @@ export interface Membership {
   heardLevel(peerId: string): number | undefined
   /** Asks a member for the level that its current release understands. Returns null if it does not answer in time. */
   askLevel(peerId: string, options: { readonly timeoutMs: number }): Promise<number | null>
-  /** Records the nodes that a joining node was told of, before its copy of the log has arrived. */
+  /** Records the nodes that a joining node received, before its copy of the log has arrived. */
   learn(nodes: readonly ClusterNode[]): void
   /** False for removed and unknown peers, whose Raft messages are ignored (rule R17). */
   maySpeak(peerId: string): boolean

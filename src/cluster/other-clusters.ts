@@ -51,7 +51,7 @@ export function createOtherClusters(init: {
   readonly log: Log
   readonly state: () => ClusterState
   readonly settings: () => ClusterSettings | undefined
-  /** Whether this node formed its cluster alone, because it was told of no other node. */
+  /** Whether this node formed its cluster alone, because it knew no other node. */
   readonly hasFormedAlone: () => boolean
   readonly secondCluster: SecondCluster
   /**
