@@ -1,16 +1,19 @@
-// Writes the placement of the partitions led here into the DHT: on election, when members come, and again before the
-// records grow old, because the DHT neither repeats nor replicates values by itself.
+// Writes the placement of the partitions led here to the DHT. It writes after an election, when members connect, and
+// before the records expire, because the DHT does not republish or replicate values automatically.
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { withDeadline } from '../time/waiting.ts'
 import { type PlacementRecord, placementKey, sealPlacementRecord } from './placement-record.ts'
 
-/** Elections come in bursts and are followed by transfers: wait for the dust to settle. */
+/** The debounce delay. Elections come in bursts and are followed by leadership transfers. */
 const settleMs = 700
-/** Holders forget a record after two days. To write one costs both sides some milliseconds, and there may be thousands. */
+/**
+ * Records expire after two days. Refreshes are rare because each write costs both sides a few milliseconds, and there
+ * may be thousands.
+ */
 const refreshMs = 6 * 60 * 60_000
-/** A record that nobody took is tried again after this long. */
+/** The delay before retrying a record that no peer stored. */
 const retryMs = 5000
 const putTimeoutMs = 5000
 
@@ -19,17 +22,17 @@ export interface AnnouncerInit {
   readonly clock: Clock
   readonly log: Log
   readonly scope: string
-  /** The record of a partition that is led here now; undefined when it is not. */
+  /** Returns the record of a partition, or undefined if this node does not lead it. */
   readonly recordOf: (partition: number) => PlacementRecord | undefined
   readonly partitions: () => readonly number[]
-  /** Members that are connected, and so hold records. Clients come and go, and hold none. */
+  /** The connected members, which store records. Clients store none. */
   readonly holders: () => readonly string[]
 }
 
 export interface Announcer {
-  /** The partition has a new leader here, or new replicas. */
+  /** Call this when the partition has a new leader here, or new replicas. */
   announce(partition: number): void
-  /** There may be other holders now. */
+  /** Call this when the set of connected members may have changed. */
   holdersChanged(): void
   start(): void
   stop(): void
@@ -41,7 +44,9 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
   let knownHolders: readonly string[] = []
   let cancelRun: Cancel | undefined
   let cancelRefresh: Cancel = () => {}
-  /** Holders refuse what was issued before what they hold: also when the clock of this machine is set back. */
+  /**
+   * Peers refuse a record that is older than their own, so the issue time must increase even if the clock is set back.
+   */
   let lastIssuedAtMs = 0
   let isRunning = false
   let isStopped = false
@@ -54,7 +59,7 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
     })
   }
 
-  /** One at a time: the DHT is no hot path, and must not become one. */
+  /** Writes one record at a time, so that the DHT never becomes a hot path. */
   async function run(): Promise<void> {
     isRunning = true
     const failed: number[] = []
@@ -68,7 +73,7 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
     if (waiting.size > 0) schedule(failed.length > 0 ? retryMs : settleMs)
   }
 
-  /** True when there is nothing more to do for now. */
+  /** Returns false if the write must be retried. */
   async function put(partition: number): Promise<boolean> {
     const record = init.recordOf(partition)
     if (record === undefined) return true
@@ -80,7 +85,7 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
       const { acknowledged } = await withDeadline(clock, putTimeoutMs, signal =>
         mesh.putRecord(key, value, { signal }),
       )
-      // Alone, nobody else can take it; our own copy serves those who ask us.
+      // A node without peers needs no acknowledgement. Its own copy answers lookups.
       return acknowledged > 0 || mesh.connectedPeers().length === 0
     } catch (error) {
       if (!isStopped)

@@ -1,26 +1,27 @@
-// Who leads what, as far as this node knows: its own groups first, then what others said. A hint with a term.
+// The known leader of each partition, from the local Raft groups and from what peers report. An entry is only a hint,
+// and carries its term.
 
 export interface KnownLeader {
-  /** Peer id; null when nobody is known to lead. */
+  /** The leader's peer id, or null if no leader is known. */
   readonly leader: string | null
   readonly term: number
 }
 
 export interface LeaderTableInit {
-  /** What consensus says here; undefined when this node has no replica of the partition. */
+  /** The view of the local Raft group, or undefined if this node has no replica of the partition. */
   readonly fromConsensus: (partition: number) => KnownLeader | undefined
 }
 
 export interface LeaderTable {
   leaderOf(partition: number): KnownLeader
-  /** Takes what a peer or a record says; older terms change nothing. */
+  /** Records a hint from a peer or a DHT record. Hints with an older term are ignored. */
   learn(partition: number, known: KnownLeader): void
-  /** This peer did not answer as the leader. */
+  /** Discards the hint for this leader, because it did not answer as the leader. */
   forget(partition: number, leader: string): void
-  /** Consensus here has news. */
+  /** Call this when the local Raft group's view has changed. */
   changed(partition: number): void
   onChange(listener: (partition: number) => void): void
-  /** Grows when a leader may be another, or not known any more. */
+  /** Increases whenever a leader may have changed or become unknown. */
   revision(): number
 }
 
@@ -28,7 +29,7 @@ export function createLeaderTable(init: LeaderTableInit): LeaderTable {
   const learned = new Map<number, KnownLeader>()
   const listeners: ((partition: number) => void)[] = []
   let revision = 0
-  const tell = (partition: number): void => {
+  const notify = (partition: number): void => {
     revision += 1
     for (const listener of listeners) listener(partition)
   }
@@ -47,7 +48,7 @@ export function createLeaderTable(init: LeaderTableInit): LeaderTable {
       if (before !== undefined && before.term > known.term) return
       if (before?.term === known.term && (known.leader === null || before.leader === known.leader)) return
       learned.set(partition, known)
-      tell(partition)
+      notify(partition)
     },
     forget(partition, leader) {
       const known = learned.get(partition)
@@ -55,7 +56,7 @@ export function createLeaderTable(init: LeaderTableInit): LeaderTable {
       learned.set(partition, { leader: null, term: known.term })
       revision += 1
     },
-    changed: tell,
+    changed: notify,
     onChange: listener => listeners.push(listener),
     revision: () => revision,
   }

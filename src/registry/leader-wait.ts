@@ -1,10 +1,13 @@
-// A change of leader takes some milliseconds: a replica that is asked meanwhile answers when it is over. Whoever asked
-// then follows one redirect, where polling would cost several and find the new leader later.
+// Holds a request on a replica during a change of leader, which takes a few milliseconds. The caller then follows a
+// single redirect, whereas polling would cost several and find the new leader later.
 import type { Clock } from '../core/clock.ts'
 import { type GlynError, hasCode } from '../core/errors.ts'
 import type { LeaderTable } from './leader-table.ts'
 
-/** More than a transfer takes. An election after a crash is longer: whoever asks tries another replica meanwhile. */
+/**
+ * This is longer than a leadership transfer. An election after a crash takes longer still, and the caller tries another
+ * replica meanwhile.
+ */
 const waitMsMax = 200
 
 export interface LeaderWaitInit {
@@ -14,14 +17,14 @@ export interface LeaderWaitInit {
 }
 
 export interface LeaderWait {
-  /** Runs the action again, for a bounded time, as long as it says NOT_LEADER without the name of one. */
+  /** Retries the action for a bounded time, while it throws NOT_LEADER without naming a leader. */
   run<T>(partition: number, action: () => Promise<T>): Promise<T>
-  /** Requests that wait. A graceful stop ends when there are none: each is told where to go. */
+  /** The number of waiting requests. A graceful stop waits for zero, so that each of them gets its redirect. */
   waiting(): number
 }
 
 export function createLeaderWait({ table, clock, isReplica }: LeaderWaitInit): LeaderWait {
-  /** Those who wait for news of a partition. */
+  /** The waiters for a change of leader, by partition. */
   const waiting = new Map<number, Set<() => void>>()
   let count = 0
   table.onChange(partition => {
@@ -30,8 +33,8 @@ export function createLeaderWait({ table, clock, isReplica }: LeaderWaitInit): L
     for (const wake of woken ?? []) wake()
   })
 
-  /** Resolves at the next news of the partition, at the latest after so long. */
-  function news(partition: number, timeoutMs: number): Promise<void> {
+  /** Resolves at the partition's next change, or after the timeout. */
+  function nextChange(partition: number, timeoutMs: number): Promise<void> {
     return new Promise(resolve => {
       const set = waiting.get(partition) ?? new Set()
       waiting.set(partition, set)
@@ -55,7 +58,7 @@ export function createLeaderWait({ table, clock, isReplica }: LeaderWaitInit): L
           const left = deadline - clock.now()
           if (left <= 0 || !isLeaderless(error) || !isReplica(partition)) throw error
           count += 1
-          await news(partition, left)
+          await nextChange(partition, left)
           count -= 1
         }
       }

@@ -1,5 +1,5 @@
-// What the DHT holds of a partition: who leads it and where, signed by that leader (placement-record.proto).
-// A hint with a term: the truth is the partition's log.
+// The DHT record of a partition: its leader and that leader's addresses, signed by the leader (see
+// placement-record.proto). It is only a hint with a term, and the partition's log is authoritative.
 import { type PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
 import { type Mesh, meshNames, type RecordRules } from '../mesh/mesh.ts'
@@ -9,13 +9,13 @@ export interface PlacementRecord {
   readonly clusterId: string
   readonly partition: number
   readonly term: number
-  /** Peer id of the signer. */
+  /** The peer id of the leader, which signs the record. */
   readonly leader: string
-  /** Multiaddrs of the leader, with `/p2p/<peer id>`. */
+  /** The leader's multiaddrs, with `/p2p/<peer id>`. */
   readonly addresses: readonly string[]
-  /** Peer ids of all replicas. */
+  /** The peer ids of all replicas. */
   readonly replicas: readonly string[]
-  /** Milliseconds since 1970 UTC on the leader: orders the records of one term, and tells their age. */
+  /** The leader's wall time in milliseconds since 1970 UTC. It orders the records of one term and gives their age. */
   readonly issuedAtMs: number
 }
 
@@ -30,7 +30,7 @@ export async function sealPlacementRecord(record: PlacementRecord, mesh: Mesh): 
   return writer.finish()
 }
 
-/** Checks form, key and signature. Throws INVALID_ARGUMENT that says which of them is wrong. */
+/** Verifies the format, key and signature of a record. Throws INVALID_ARGUMENT with the reason. */
 export async function openPlacementRecord(
   key: string,
   value: Uint8Array,
@@ -38,28 +38,27 @@ export async function openPlacementRecord(
 ): Promise<PlacementRecord> {
   const { content, signature } = split(value)
   const record = decodeContent(content)
-  const complain = (what: string): never => {
+  const fail = (what: string): never => {
     throw new GlynError('INVALID_ARGUMENT', `record ${key}: ${what}`)
   }
-  if (key !== placementKey(by.scope, record.partition)) complain(`it speaks of partition ${record.partition}`)
-  if (record.leader === '' || record.term < 1) complain('it names no leader or no term')
-  if (!(await by.mesh.verify(record.leader, content, signature)))
-    complain(`it is not signed by ${record.leader}`)
+  if (key !== placementKey(by.scope, record.partition)) fail(`it speaks of partition ${record.partition}`)
+  if (record.leader === '' || record.term < 1) fail('it names no leader or no term')
+  if (!(await by.mesh.verify(record.leader, content, signature))) fail(`it is not signed by ${record.leader}`)
   return record
 }
 
-/** True when `a` is to be preferred to `b`. */
+/** Whether `a` supersedes `b`. */
 export const isNewer = (
   a: Pick<PlacementRecord, 'term' | 'issuedAtMs'>,
   b: Pick<PlacementRecord, 'term' | 'issuedAtMs'>,
 ): boolean => a.term > b.term || (a.term === b.term && a.issuedAtMs > b.issuedAtMs)
 
-/** The rules under which this node stores records: signed, and never older than the one it holds. */
+/** The rules for storing a record: it must be signed, and must not be older than the stored one. */
 export function placementRecordRules(init: {
   readonly scope: string
   readonly mesh: Mesh
   readonly partitionsMax: number
-  /** False for a leader that cannot be one: a signature proves who wrote a record, not that it may. */
+  /** Returns false for a peer that cannot be a leader. A signature proves the author, but not its authority. */
   readonly mayLead?: (record: PlacementRecord) => boolean
 }): RecordRules {
   const held = new Map<string, Pick<PlacementRecord, 'term' | 'issuedAtMs'>>()
@@ -89,9 +88,9 @@ export function placementRecordRules(init: {
     select(_key, values) {
       const records = values.map(value => decodeContent(split(value).content))
       let best = 0
-      records.forEach((record, place) => {
+      records.forEach((record, index) => {
         const champion = records[best]
-        if (champion !== undefined && isNewer(record, champion)) best = place
+        if (champion !== undefined && isNewer(record, champion)) best = index
       })
       return best
     },

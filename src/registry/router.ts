@@ -1,5 +1,5 @@
-// Brings a request to the leader of a partition: follows redirects, waits out elections, tries again until a deadline.
-// Requests carry a command id or only read, so that trying again is always safe.
+// Routes a request to the leader of a partition. It follows redirects, waits for elections, and retries until a
+// deadline. Retries are safe, because a request either carries a command id or only reads.
 
 import type { Cancel, Clock, Random } from '../core/clock.ts'
 import { GlynError, hasCode, isGlynError, mayHaveArrived } from '../core/errors.ts'
@@ -7,14 +7,14 @@ import { nativeMicrotask } from '../time/native-timers.ts'
 import { type Attempt, backoffMs } from '../time/waiting.ts'
 import type { LeaderTable } from './leader-table.ts'
 
-/** Longest wait for one answer; a frozen leader is given up earlier when another is elected. */
+/** The deadline of one attempt. A frozen leader is abandoned earlier if another one is elected. */
 const attemptMsMax = 3000
-/** Redirects that are followed without a pause. */
+/** The number of redirects that are followed without a backoff. */
 const redirectsMax = 3
 const backoff = { backoffMsMin: 15, backoffMsMax: 250 }
 /**
- * Requests that wait, wherever their answers come from. A leader takes a quarter of that at once, and the others come to their turn by
- * trying again. 150,000 did so within a minute; more than this fit into the memory of no node.
+ * The default limit of pending requests, local or remote. A leader accepts a quarter of this at once, and the rest get
+ * through by retrying, as 150,000 did within a minute. More would not fit in a node's memory.
  */
 const waitingMaxDefault = 200_000
 
@@ -23,11 +23,14 @@ export interface RouterInit {
   readonly table: LeaderTable
   readonly clock: Clock
   readonly random: Random
-  /** Peers worth asking when nobody is known to lead: the wanted replicas, the preferred leader first. */
+  /** The peers to ask if no leader is known: the desired replicas, with the preferred leader first. */
   readonly candidates: (partition: number) => readonly string[]
-  /** More are refused. 200,000 when left out. */
+  /** Requests beyond this limit are refused. Defaults to 200,000. */
   readonly waitingMax?: number
-  /** Who is missing of a partition that nobody answers for, in words and as details of the error; null for nobody. */
+  /**
+   * Describes the missing replicas of an unreachable partition, for the error's text and details. Null if none is
+   * missing.
+   */
   readonly missing?: (partition: number) => { readonly text: string; readonly details: object } | null
 }
 
@@ -42,21 +45,24 @@ export interface Route<T> {
 }
 
 export interface Router {
-  /** Throws UNAVAILABLE after the deadline, with the last reason; every failure that is not worth a retry; and OVERLOADED, at once, when too many wait. */
+  /**
+   * Throws UNAVAILABLE with the last reason after the deadline, and OVERLOADED immediately if too many requests are
+   * pending. Rethrows any error that is not retryable.
+   */
   route<T>(route: Route<T>): Promise<T>
-  /** Requests that wait for their answer, wherever that comes from. A graceful stop waits until there are none. */
+  /** The number of pending requests, local or remote. A graceful stop waits for zero. */
   underWay(): number
   stop(): void
 }
 
 export function createRouter(init: RouterInit): Router {
   const { table, clock, waitingMax = waitingMaxDefault } = init
-  /** By partition. The set of one that nobody waits for is empty. */
+  /** The pending requests by partition. A set may be empty. */
   const requests = new Map<number, Set<Waiting>>()
-  /** For the wait that would end first. Most are over long before that, so it is rarely set. */
+  /** One timer for the earliest deadline. Most requests finish long before it, so it is rarely set. */
   let alarm: { readonly at: number; readonly cancel: Cancel } | undefined
   let isStopped = false
-  let underWay = 0
+  let pending = 0
 
   table.onChange(partition => {
     for (const request of requests.get(partition) ?? []) request.leaderChanged()
@@ -65,10 +71,10 @@ export function createRouter(init: RouterInit): Router {
   function setAlarm(at: number): void {
     if (alarm !== undefined && alarm.at <= at) return
     alarm?.cancel()
-    alarm = { at, cancel: clock.after(at - clock.now(), endLate) }
+    alarm = { at, cancel: clock.after(at - clock.now(), expireRequests) }
   }
 
-  function endLate(): void {
+  function expireRequests(): void {
     alarm = undefined
     const now = clock.now()
     for (const request of [...requests.values()].flatMap(set => [...set]))
@@ -82,8 +88,8 @@ export function createRouter(init: RouterInit): Router {
     isStopped: () => isStopped,
     ended(partition, request) {
       requests.get(partition)?.delete(request)
-      underWay -= 1
-      if (underWay > 0) return
+      pending -= 1
+      if (pending > 0) return
       alarm?.cancel()
       alarm = undefined
     },
@@ -91,8 +97,8 @@ export function createRouter(init: RouterInit): Router {
 
   return {
     route<T>(route: Route<T>) {
-      if (underWay >= waitingMax) {
-        const text = `${underWay} commands and reads wait on this node for their answers; allowed: ${waitingMax}`
+      if (pending >= waitingMax) {
+        const text = `${pending} commands and reads wait on this node for their answers; allowed: ${waitingMax}`
         return Promise.reject(new GlynError('OVERLOADED', text))
       }
       return new Promise<T>((resolve, reject) => {
@@ -101,21 +107,21 @@ export function createRouter(init: RouterInit): Router {
         const others = requests.get(route.partition)
         if (others === undefined) requests.set(route.partition, new Set([request]))
         else others.add(request)
-        underWay += 1
+        pending += 1
         request.ask(now)
       })
     },
-    underWay: () => underWay,
+    underWay: () => pending,
     stop() {
       isStopped = true
     },
   }
 }
 
-/** What a request needs of its router. */
+/** The router state that requests use. */
 interface Shared extends RouterInit {
   readonly isStopped: () => boolean
-  /** At this time, `late` of all whose wait is over is called. */
+  /** Schedules a call of `onTimeout` on every request whose step has expired by this time. */
   readonly setAlarm: (at: number) => void
   readonly ended: (partition: number, request: Waiting) => void
 }
@@ -129,11 +135,11 @@ interface Waiting {
 type Settle<T> = Pick<PromiseWithResolvers<T>, 'resolve' | 'reject'>
 
 /**
- * One request until it is answered: attempts, and pauses between them. Every command is one, and nearly all are answered by their first
- * attempt. A loop that awaits each step, with a timer for it, leaves twice the garbage.
+ * The state machine of one request: attempts, with backoff between them. Every command creates one, and nearly all
+ * succeed on the first attempt. An async loop with a timer per step would create twice the garbage.
  */
 class Request<T> implements Waiting {
-  /** The attempt or the pause under way is over then at the latest. */
+  /** The deadline of the current attempt or backoff. */
   endsAt = 0
   readonly #shared: Shared
   readonly #route: Route<T>
@@ -144,7 +150,7 @@ class Request<T> implements Waiting {
   #stepMs = 0
   #failures = 0
   #isRetry = false
-  /** Who is asked. */
+  /** The peer of the current attempt. */
   #target: string | undefined
   #last: GlynError | undefined
 
@@ -155,12 +161,12 @@ class Request<T> implements Waiting {
     this.#deadline = now + route.timeoutMs
     const { signal } = route
     if (signal === undefined) return
-    // That the caller gives up says nothing about the leader.
+    // An abort says nothing about the leader, so it does not count as a failed attempt.
     this.#onAbort = () => this.#reject(abortedBy(signal))
     signal.addEventListener('abort', this.#onAbort)
   }
 
-  /** Whoever leads, or who may know who does. */
+  /** Sends an attempt to the known leader, or else to a replica that may know the leader. */
   ask(now = this.#shared.clock.now()): void {
     const { table, self, candidates } = this.#shared
     const { partition } = this.#route
@@ -205,7 +211,7 @@ class Request<T> implements Waiting {
     else if (this.#step === 'asking') this.#failed(new GlynError('TIMEOUT', text))
   }
 
-  /** Does nothing at once: the news may come from the middle of anything. */
+  /** Defers its work to a microtask, because the notification may come from the middle of any operation. */
   leaderChanged(): void {
     if (this.#step === 'pausing') {
       this.#soon(() => this.ask())
@@ -240,7 +246,7 @@ class Request<T> implements Waiting {
     this.#shared.setAlarm(this.endsAt)
   }
 
-  /** What comes after the attempt was given up counts for nothing. */
+  /** The result of an abandoned attempt is ignored. */
   #isAsking(number: number): boolean {
     return this.#step === 'asking' && this.#failures === number
   }
@@ -251,7 +257,7 @@ class Request<T> implements Waiting {
     const target = this.#target
     this.#end()
     this.#outcome.resolve(value)
-    // Who answers leads. Requests that still wait for another one are told, too.
+    // The peer that answered is the leader. Recording that also redirects the requests that wait for another peer.
     if (target !== undefined && target !== known && target !== self)
       table.learn(partition, { leader: target, term: table.leaderOf(partition).term })
   }
@@ -265,7 +271,7 @@ class Request<T> implements Waiting {
     const { table, clock, random } = this.#shared
     const { partition } = this.#route
     const target = this.#target
-    if (!this.#saysLess(error)) this.#last = error
+    if (!this.#isLessInformative(error)) this.#last = error
     this.#failures += 1
     if (target !== undefined) {
       this.#isRetry ||= mayHaveArrived(error)
@@ -281,8 +287,11 @@ class Request<T> implements Waiting {
     this.#begin('pausing', Math.min(left, backoffMs(this.#failures, backoff, random)), now)
   }
 
-  /** That the last attempt had no time left says less than the reason before. But OVERLOADED is thrown as it is, and would hide that it may have arrived. */
-  #saysLess({ code }: GlynError): boolean {
+  /**
+   * Whether this error is less informative than the previous one, as when the last attempt had no time left. An earlier
+   * OVERLOADED is never kept, because it is thrown unchanged and would hide that the request may have arrived.
+   */
+  #isLessInformative({ code }: GlynError): boolean {
     if (code !== 'TIMEOUT' || this.#last === undefined || this.#last.code === 'OVERLOADED') return false
     return this.#last.code === 'QUERY_LAGGING' || this.#stepMs < backoff.backoffMsMax
   }
