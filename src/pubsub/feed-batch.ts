@@ -1,4 +1,4 @@
-// Events that come together, and what is made of them for those who read them: each form once, however many want it.
+// A batch of events with cached representations. Each representation is computed once, however many readers want it.
 import type { AggregateKey } from '../core/command.ts'
 import type { EventBatch, EventEnvelope } from '../core/event.ts'
 import { formatOpen } from '../core/event-cursor.ts'
@@ -13,20 +13,26 @@ import type { StoredEvent } from '../core/record.ts'
 import { createMovingToken } from '../core/token.ts'
 import { toExactEnvelope } from '../store/event-envelope.ts'
 
-/** Forms that are kept: whoever wants another one has it made anew. */
+/** The maximum number of cached representations. Further ones are recomputed for each reader. */
 const formsMax = 100
 
 export interface FeedBatch extends EventBatch {
-  /** Others read the same objects. */
+  /** Whether other readers receive the same objects. */
   readonly isShared: boolean
-  /** Of a reader that has got nothing of this batch, and of one that has got all. */
+  /** A reader's positions before and after this batch. */
   readonly before: Positions
   readonly after: Positions
-  /** What is behind its tokens: see `orderOf`. */
+  /** The suffix of the batch's position tokens. See `orderOf`. */
   readonly order: string
-  /** What passes a filter; the places count what does not, too. Made once for all who give the same filter. */
+  /**
+   * Returns the events that pass a filter. Their position tokens still count the other events. The result is cached per
+   * filter.
+   */
   select(filter: EventFilter, renamed?: RenamedTypes): FeedBatch
-  /** The events of one aggregate, with places that name no other partition. Made once for all who follow it. */
+  /**
+   * Returns the events of one aggregate, with position tokens for its partition only. The result is cached per
+   * aggregate.
+   */
   ofAggregate(followed: FollowedAggregate): FeedBatch
 }
 
@@ -41,24 +47,27 @@ export const isEventOf = (
 ): boolean => row.aggregateId === id && row.aggregateType === type
 
 export interface FeedBatchInit {
-  /** Whole entries, in the order of reading. */
+  /** Whole entries, in reading order. */
   readonly rows: readonly StoredEvent[]
-  /** Of the reader, before and after. Neither changes any more. */
+  /** The reader's positions before and after the batch. The caller must not modify them later. */
   readonly before: Positions
   readonly after: Positions
-  /** Where entries of other partitions were cut: what follows each token. */
+  /** A suffix for each token that records the partly read entries of other partitions. */
   readonly open?: string
-  /** Its places are those of this order: see `orderOf`. */
+  /** The global order that the position tokens refer to. See `orderOf`. */
   readonly order?: string
   readonly isPacked: boolean
-  /** All members read places between the parts of an event. Else it comes again from the first: see {@link partsLevel}. */
+  /**
+   * Whether all members understand tokens between the parts of an event. If not, a reader resumes at the event's first
+   * part. See {@link partsLevel}.
+   */
   readonly hasParts?: boolean
   readonly isShared?: boolean
 }
 
 export function createFeedBatch(init: FeedBatchInit): FeedBatch {
   const { rows, before, after, order = '', isPacked, hasParts = false, isShared = false } = init
-  const behind = `${order}${init.open ?? ''}`
+  const suffix = `${order}${init.open ?? ''}`
   const batch = withForms({
     isShared,
     before,
@@ -71,14 +80,14 @@ export function createFeedBatch(init: FeedBatchInit): FeedBatch {
         const next = rows[at + 1]
         const isWhole = next?.index !== index || next.partition !== partition
         if (isWhole) token.move(partition, index)
-        const place =
+        const openEntry =
           next?.offset === offset
             ? { index, seen: offset, parts: hasParts ? part : 0 }
             : { index, seen: offset + 1, parts: 0 }
-        return `${token.text()}${behind}${isWhole ? '' : formatOpen(new Map([[partition, place]]))}`
+        return `${token.text()}${suffix}${isWhole ? '' : formatOpen(new Map([[partition, openEntry]]))}`
       })
     },
-    end: () => `${createMovingToken(after, { isPacked }).text()}${behind}`,
+    end: () => `${createMovingToken(after, { isPacked }).text()}${suffix}`,
     ofAggregate({ partition, type, id, fromSequence }) {
       const from = (first: number): FeedBatch =>
         createFeedBatch({
@@ -94,7 +103,7 @@ export function createFeedBatch(init: FeedBatchInit): FeedBatch {
   return batch
 }
 
-/** What costs something is made when somebody asks for it. */
+/** Computes the expensive representations lazily. */
 function withForms(
   init: Pick<FeedBatch, 'isShared' | 'before' | 'after' | 'order' | 'ofAggregate'> & {
     events(): readonly EventEnvelope[]
@@ -104,7 +113,7 @@ function withForms(
 ): FeedBatch {
   const { isShared, before, after, order, ofAggregate } = init
   let events: readonly EventEnvelope[] | undefined
-  let places: readonly string[] | undefined
+  let tokens: readonly string[] | undefined
   let end: string | undefined
   const forms = new Map<string, unknown>()
   const batch: FeedBatch = {
@@ -118,8 +127,8 @@ function withForms(
       return events
     },
     get places() {
-      places ??= init.places()
-      return places
+      tokens ??= init.places()
+      return tokens
     },
     get end() {
       end ??= init.end()
@@ -145,6 +154,6 @@ function withForms(
   return batch
 }
 
-/** What {@link passesFilter} looks at. The aggregate was chosen before. */
+/** The fields that {@link passesFilter} uses. The aggregate was already selected. */
 const selectionOf = (filter: SubscriptionFilter): string =>
   JSON.stringify({ ...filter, aggregateId: undefined, fromSequence: undefined })

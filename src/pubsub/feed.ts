@@ -1,5 +1,6 @@
-// Turns hints into the truth: knows how far every partition is, and hands out committed events in order, each once,
-// from the local replica or, without one, from what gossip brought or a replica elsewhere.
+// The feed of committed events. It tracks the head of every partition, and delivers events in order, each exactly once.
+// They come from the local replica if there is one, and otherwise from gossip or a remote replica. Gossip is only a
+// hint, and may be lost.
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
@@ -20,16 +21,16 @@ import { decodeEntries, encodeEntries, type TopicMessage } from './topic-message
 
 const fetchMethod = 'feed.fetch'
 const headsMethod = 'feed.heads'
-/** A lost last message is noticed after this long. */
+/** The polling interval for heads, which detects a lost final gossip message. */
 const watchdogMs = 1000
 const fetchTimeoutMs = 5000
-/** A local replica that is behind is waited for this long, then another is asked. */
+/** How long a read waits for a lagging local replica before it asks another. */
 const catchUpMs = 500
-/** Bytes of entries in one answer to a fetch. */
+/** The maximum size of the entries in one answer to a fetch. */
 const fetchBytesMax = 1024 * 1024
-/** Events in an answer to a fetch with a filter. */
+/** The maximum number of events in an answer to a filtered fetch. */
 const fetchEventsMax = 100
-/** Entries that the store looks through at once for what a filter lets pass: about a millisecond. */
+/** The maximum number of entries that one filtered read scans, which takes about a millisecond. */
 const filteredEntriesMax = 2000
 
 export interface FeedInit {
@@ -41,18 +42,18 @@ export interface FeedInit {
   readonly partitions: () => readonly number[]
   /** True when this node holds a replica that follows the log. */
   readonly isLocal: (partition: number) => boolean
-  /** Peers that should hold a replica, the likely leader first. */
+  /** The peers that should hold a replica, with the likely leader first. */
   readonly replicasOf: (partition: number) => readonly string[]
-  /** Throws unless it is one. */
+  /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
   readonly isConnected: (peerId: string) => boolean
-  /** Who leads a partition, as far as this node knows: told to nodes without a replica together with the heads. */
+  /** The known leader of a partition. It is sent along with the heads to nodes without a replica. */
   readonly leaderOf: (partition: number) => KnownLeader
   readonly onLeader: (partition: number, known: KnownLeader) => void
 }
 
 interface KnownLeader {
-  /** Peer id. */
+  /** The leader's peer id. */
   readonly leader: string | null
   readonly term: number
 }
@@ -60,12 +61,12 @@ interface KnownLeader {
 export interface Feed {
   heads(): ReadonlyMap<number, number>
   onAdvance(listener: () => void): () => void
-  /** How far the local replica's log is committed; 0 without one. */
+  /** The commit index of the local replica, or 0 if there is none. */
   readableThrough(partition: number): number
   /**
-   * With `filter`, events that it keeps out may be left out, as far as the store can tell them apart at little cost.
-   * On a shared store the answer names the entry at `throughIndex`. With the next read it is compared, which throws
-   * HISTORY_TRUNCATED when the store has lost it.
+   * Reads committed events. With `filter`, the store may omit the excluded events that it can identify cheaply. On a
+   * shared store, the result identifies the entry at `throughIndex`. The next read verifies it, and throws
+   * HISTORY_TRUNCATED if the store has lost it.
    */
   read(
     partition: number,
@@ -74,7 +75,9 @@ export interface Feed {
       readonly limit: number
       readonly last?: EntryRef | undefined
       readonly filter?: SubscriptionFilter | undefined
-      /** With what glyn-node stores for itself, which readers are not given else. Not on a shared store. */
+      /**
+       * Includes glyn-node's internal events, which are normally hidden from readers. Not supported on a shared store.
+       */
       readonly withOwn?: boolean | undefined
     },
     options: { readonly signal: AbortSignal },
@@ -83,21 +86,24 @@ export interface Feed {
     readonly throughIndex: number
     readonly last?: EntryRef
   }>
-  /** Only on a shared store: asks it for its last indexes. */
+  /** Only on a shared store: fetches the current heads from the store. */
   refresh?(): Promise<ReadonlyMap<number, number>>
-  /** Only on a shared store: it lost entries. Returns how to stop listening. */
+  /** Only on a shared store: reports that the store has lost entries. Returns an unsubscribe function. */
   onTruncated?(listener: (truncation: Truncation) => void): () => void
-  /** The partition is committed through this index, also where the replica here is still behind. */
+  /** Records that the partition is committed up to this index, even if the local replica still lags. */
   updateHead(partition: number, index: number): void
-  /** The local replica has committed through this index. */
+  /** Records that the local replica has committed up to this index. */
   committed(partition: number, index: number): void
-  /** A message of the topic, from a member. */
+  /** Handles a topic message from a member. */
   receive(message: TopicMessage): void
   start(): void
   stop(): void
 }
 
-/** Undefined when no replica can be read now, or a key is not here: `onFailure` learns why, and the caller comes back later. */
+/**
+ * Returns undefined on a transient failure, such as an unreachable replica or a missing key. `onFailure` receives the
+ * cause, and the caller should retry later.
+ */
 export async function unlessPassing<Result>(
   read: () => Promise<Result>,
   {
@@ -108,7 +114,7 @@ export async function unlessPassing<Result>(
   try {
     return await read()
   } catch (error) {
-    const isPassing = hasCode(
+    const isTransient = hasCode(
       error,
       'UNAVAILABLE',
       'TIMEOUT',
@@ -116,16 +122,16 @@ export async function unlessPassing<Result>(
       'OUTCOME_UNKNOWN',
       'KEY_UNAVAILABLE',
     )
-    if (!signal.aborted && !isPassing) throw error
+    if (!signal.aborted && !isTransient) throw error
     onFailure?.(error)
     return undefined
   }
 }
 
-/** See {@link unlessPassing}. */
+/** Reads one page, or returns undefined on a transient failure. See {@link unlessTransient}. */
 export async function readPage(
   feed: Pick<Feed, 'read'>,
-  place: {
+  request: {
     readonly partition: number
     readonly afterIndex: number
     readonly limit: number
@@ -134,25 +140,25 @@ export async function readPage(
   },
   onFailure?: (error: unknown) => void,
 ): Promise<Awaited<ReturnType<Feed['read']>> | undefined> {
-  const { partition, signal, ...range } = place
+  const { partition, signal, ...range } = request
   return await unlessPassing(() => feed.read(partition, range, { signal }), { signal, onFailure })
 }
 
 export function createFeed(init: FeedInit): Feed {
   const { store, rpc, clock, log } = init
-  /** Committed in the local replica. */
+  /** The commit indexes of the local replicas. */
   const local = new Map<number, number>()
-  /** Heard from others. */
+  /** The heads that other nodes reported. */
   const remoteHeads = new Map<number, number>()
-  /** What readers were told. It never goes back, also when a partition becomes local and its replica still catches up. */
-  const told = new Map<number, number>()
+  /** The heads that were reported to readers. They never decrease, even while a new local replica is catching up. */
+  const reportedHeads = new Map<number, number>()
   const recent = new RecentEntries()
   const listeners = new Set<() => void>()
-  const tellListeners = oncePerTurn(clock, () => {
+  const notifyListeners = oncePerTurn(clock, () => {
     for (const listener of [...listeners]) listener()
   })
-  const notice = (): void => {
-    if (listeners.size > 0) tellListeners()
+  const notifyAdvance = (): void => {
+    if (listeners.size > 0) notifyListeners()
   }
   let cancelWatchdog: Cancel = () => {}
   let watched = 0
@@ -160,31 +166,33 @@ export function createFeed(init: FeedInit): Feed {
   function updateRemoteHead(partition: number, index: number): void {
     if (index <= (remoteHeads.get(partition) ?? 0)) return
     remoteHeads.set(partition, index)
-    if (!init.isLocal(partition)) notice()
+    if (!init.isLocal(partition)) notifyAdvance()
   }
 
   function headOf(partition: number): number {
     const here = local.get(partition) ?? 0
     const head = init.isLocal(partition) ? here : Math.max(here, remoteHeads.get(partition) ?? 0)
-    const before = told.get(partition) ?? 0
-    if (head > before) told.set(partition, head)
+    const before = reportedHeads.get(partition) ?? 0
+    if (head > before) reportedHeads.set(partition, head)
     return Math.max(head, before)
   }
 
-  /** Resolves when the local replica has committed beyond `afterIndex`, or soon after, or when the signal is aborted. */
+  /**
+   * Resolves when the local replica has committed beyond `afterIndex`, after `catchUpMs`, or when the signal aborts.
+   */
   function whenLocal(partition: number, afterIndex: number, signal: AbortSignal): Promise<void> {
     return new Promise<void>(resolve => {
       const end = (): void => {
-        listeners.delete(look)
+        listeners.delete(check)
         cancel()
         signal.removeEventListener('abort', end)
         resolve()
       }
-      const look = (): void => {
+      const check = (): void => {
         if ((local.get(partition) ?? 0) > afterIndex) end()
       }
       const cancel = clock.after(catchUpMs, end)
-      listeners.add(look)
+      listeners.add(check)
       signal.addEventListener('abort', end)
     })
   }
@@ -200,7 +208,7 @@ export function createFeed(init: FeedInit): Feed {
   ): Page {
     const committed = local.get(partition) ?? 0
     const { filter } = range
-    // The events of one aggregate have an index.
+    // A filter for one aggregate is fast, because it uses a database index.
     const isQuick = filter === undefined || filter.aggregateId !== undefined
     const throughIndex = isQuick ? committed : Math.min(committed, range.afterIndex + filteredEntriesMax)
     const { afterIndex } = range
@@ -250,7 +258,9 @@ export function createFeed(init: FeedInit): Feed {
     )
   }
 
-  /** Those that the filter lets pass, and the last one that was looked at, which tells how far the answer goes. */
+  /**
+   * Returns the entries that pass the filter, plus the last scanned entry, which marks the end of the covered range.
+   */
   function chosenEntries(
     partition: number,
     range: Pick<FetchRequest, 'afterIndex' | 'withOwn'> & { readonly filter: SubscriptionFilter },
@@ -294,7 +304,9 @@ export function createFeed(init: FeedInit): Feed {
     return encodeJson(heads)
   })
 
-  /** Asks one replica holder a second how far it is, in turn; only for partitions that are not held here. */
+  /**
+   * Asks one replica holder per second for its heads, round-robin. It covers only partitions without a local replica.
+   */
   function watch(): void {
     const remote = init.partitions().filter(partition => !init.isLocal(partition))
     const peers = [...new Set(remote.flatMap(partition => init.replicasOf(partition)))].filter(
@@ -317,7 +329,7 @@ export function createFeed(init: FeedInit): Feed {
   function scheduleWatchdog(): void {
     cancelWatchdog = clock.after(watchdogMs, () => {
       watch()
-      notice()
+      notifyAdvance()
       scheduleWatchdog()
     })
   }
@@ -331,20 +343,21 @@ export function createFeed(init: FeedInit): Feed {
     readableThrough: partition => local.get(partition) ?? 0,
     async read(partition, range, { signal }) {
       if (range.afterIndex >= headOf(partition)) return { events: [], throughIndex: range.afterIndex }
-      const hasIt = (): boolean => (local.get(partition) ?? 0) > range.afterIndex
-      if (!hasIt() && init.isLocal(partition)) await whenLocal(partition, range.afterIndex, signal)
-      return hasIt()
+      const isAvailableLocally = (): boolean => (local.get(partition) ?? 0) > range.afterIndex
+      if (!isAvailableLocally() && init.isLocal(partition))
+        await whenLocal(partition, range.afterIndex, signal)
+      return isAvailableLocally()
         ? await readElsewhere(store, () => readLocal(partition, range))
         : await readRemote(partition, range, signal)
     },
     updateHead(partition, index) {
-      told.set(partition, Math.max(index, told.get(partition) ?? 0))
-      notice()
+      reportedHeads.set(partition, Math.max(index, reportedHeads.get(partition) ?? 0))
+      notifyAdvance()
     },
     committed(partition, index) {
       local.set(partition, index)
       store.committed?.(partition, index)
-      notice()
+      notifyAdvance()
     },
     receive(message) {
       for (const { partition, index } of message.heads) updateRemoteHead(partition, index)
@@ -359,7 +372,7 @@ export function createFeed(init: FeedInit): Feed {
   }
 }
 
-/** How far a partition is at a replica, and who leads it as far as that replica knows. */
+/** A replica's head of a partition, and the leader that it knows. */
 type HeadRow = [partition: number, index: number, leader: string | null, term: number]
 
 interface Page {
@@ -370,13 +383,13 @@ interface Page {
 interface FetchRequest {
   readonly partition: number
   readonly afterIndex: number
-  /** Members of 0.1.0 pass over it, and send all. */
+  /** Members of 0.1.0 ignore the filter and send everything. */
   readonly filter?: SubscriptionFilter | undefined
-  /** Only asked by those who know that the order of events is on, and so by nobody while a member of 0.3.0 is there. */
+  /** Set only if the global order is enabled, which cannot be the case while a member runs 0.3.0. */
   readonly withOwn?: boolean | undefined
 }
 
-/** Whole entries until about `limit` events. */
+/** Converts whole entries, up to about `limit` events. */
 function toPage(
   partition: number,
   entries: readonly Entry[],
@@ -395,9 +408,9 @@ function toPage(
   return { events, throughIndex }
 }
 
-// The last entries that gossip brought, of partitions without a local replica: contiguous runs, bounded.
+// A bounded cache of the latest contiguous entries that gossip delivered, for partitions without a local replica.
 
-/** Per partition. A reader that is further behind fetches. */
+/** The limits apply per partition. A reader that lags further fetches from a replica. */
 const entriesMax = 1000
 const bytesMax = 1024 * 1024
 
@@ -409,7 +422,7 @@ interface Run {
 class RecentEntries {
   readonly #runs = new Map<number, Run>()
 
-  /** Drops what is known already; what does not join on begins a new run. */
+  /** Ignores known entries, and starts a new run after a gap. */
   add(partition: number, entries: readonly Entry[]): void {
     const run = this.#runs.get(partition) ?? { entries: [], bytes: 0 }
     this.#runs.set(partition, run)
@@ -428,7 +441,7 @@ class RecentEntries {
     }
   }
 
-  /** The entries that follow `afterIndex` without a gap; empty when the first of them is not here. */
+  /** Returns the entries that directly follow `afterIndex`. Empty if the first of them is not cached. */
   after(partition: number, afterIndex: number): readonly Entry[] {
     const entries = this.#runs.get(partition)?.entries ?? []
     const first = entries[0]

@@ -1,6 +1,8 @@
-// The end of the log, read once for all who follow it. Whoever has read up to here takes what comes from a short list of the last
-// batches; whoever falls behind that reads the store again until it is back. Those who follow one aggregate are woken for its events
-// only, and as long as there are no others, only their partitions are read. Those who want all partitions in one order have a tail of their own.
+// Reads the end of the log once for all live followers. A follower that has caught up takes its batches from a short
+// list of recent ones. A follower that falls behind that list reads the store until it has caught up again.
+//
+// A follower of one aggregate is woken only for that aggregate's events. While all followers are of that kind, only
+// their partitions are read. Followers of the global order use a separate tail.
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -10,59 +12,63 @@ import { type Feed, readPage } from './feed.ts'
 import { createFeedBatch, type FeedBatch, type FollowedAggregate } from './feed-batch.ts'
 import type { Turns } from './turns.ts'
 
-/** Events read at a time from one partition. */
+/** The number of events to read at a time from one partition. */
 const pageEvents = 100
-/** A batch ends with the page that brings it here. */
+/** A batch ends with the page that reaches either limit. */
 const batchEvents = 1000
 const batchBytes = 1024 * 1024
-/** So many hold what was made of them for their readers; who comes later makes it anew. */
+/** The number of recent batches that keep their cached representations. A later reader recomputes them. */
 const withFormsMax = 20
-/** What is kept for those who are a little behind; one batch at least. */
+/** The limits of the batches that are kept for lagging followers. At least one batch is always kept. */
 const batchesMax = 500
 const bytesMax = 8 * 1024 * 1024
-/** Of an event beside its data. */
+/** The overhead of an event apart from its data. */
 const eventBytes = 500
-/** A partition that cannot be read is tried again after this long. */
+/** The delay before retrying a partition that could not be read. */
 const retryMs = 500
 /**
- * A batch costs each follower some 25 µs of the main thread, whatever is in it. So many followers get fewer and larger batches,
- * and half of the thread stays for everything else.
+ * A batch costs about 25 µs of the main thread per follower, regardless of its size. With more followers, batches are
+ * therefore fewer and larger, which leaves half of the thread for other work.
  */
 const gapMsMin = 2
 const gapMsPerFollower = 0.05
 
-/** What one follower sees. */
+/** One follower's view of the tail. */
 export interface TailSeat {
-  /** The number that the next batch will have, and the positions after all before it. */
+  /** Returns the number of the next batch, and the positions after all earlier batches. */
   end(): { readonly next: number; readonly positions: Positions }
-  /** The first batch from this number on that the follower wants. Undefined: it is still to come. Null: it is not kept any more. */
+  /**
+   * Returns the first batch from this number on that the follower wants. Undefined means that it does not exist yet,
+   * and null that it was evicted.
+   */
   batch(number: number): { readonly number: number; readonly batch: FeedBatch } | undefined | null
   leave(): void
 }
 
 export interface LiveTail {
   /**
-   * Calls `wake` when there is something new, of `followed` if that is given. Where nobody follows, nothing is read. `place`: of a follower in
-   * the order of all events; the tail begins at that of the first one.
+   * Calls `wake` when there are new events, only those of `followed` if that is set. Nothing is read while there are no
+   * followers. `start` is the position of a follower of the global order, and the tail begins at that of the first
+   * follower.
    */
-  follow(wake: () => void, followed?: FollowedAggregate, place?: Positions): TailSeat
-  /** What was read before is not shown any more: keys were destroyed, or the store lost events. */
+  follow(wake: () => void, followed?: FollowedAggregate, start?: Positions): TailSeat
+  /** Discards the cached batches, because keys were destroyed or the store lost events. */
   forget(): void
 }
 
-/** Who reads the tail, and which batch has something for it next. */
+/** A reader of the tail, and the next batch that concerns it. */
 interface Follower {
   wake(): void
-  /** Undefined: it wants all. */
+  /** Undefined if the follower wants all events. */
   readonly aggregate: string | undefined
-  /** Of one that wants an aggregate: the first batch with events of it that was not asked for yet. */
+  /** For a follower of one aggregate: the first batch with its events that it has not requested yet. */
   due: number | undefined
 }
 
 interface KeptBatch {
   batch: FeedBatch
   readonly bytes: number
-  /** By {@link keyOf}; empty when nobody followed a single aggregate. */
+  /** The aggregates in the batch, by {@link keyOf}. Empty if no follower wanted a single aggregate. */
   readonly aggregates: ReadonlySet<string>
   make(): FeedBatch
 }
@@ -76,11 +82,11 @@ export function createLiveTail(init: {
   readonly feed: Feed
   readonly clock: Clock
   readonly turns: Turns
-  /** All members read packed tokens, … */
+  /** Whether all members understand packed position tokens. */
   readonly isPacked: () => boolean
-  /** … and places between the parts of an event. */
+  /** Whether all members understand tokens between the parts of an event. */
   readonly hasParts?: () => boolean
-  /** Left out: each partition is in order. */
+  /** If omitted, events are ordered only within each partition. */
   readonly order?: {
     name(): Promise<string>
     readCuts(afterIndex: number, options: { readonly signal: AbortSignal }): Promise<EventPage>
@@ -93,23 +99,23 @@ export function createLiveTail(init: {
       readCuts: afterIndex => order.readCuts(afterIndex, reading),
       read: (partition, range) => feed.read(partition, range, reading),
     })
-  /** By what they want. */
+  /** The followers, grouped by the aggregate that they want. */
   const followers = new Map<string | undefined, Set<Follower>>()
-  const everybody = (): Follower[] => [...followers.values()].flatMap(group => [...group])
-  /** By the last batch. */
+  const allFollowers = (): Follower[] => [...followers.values()].flatMap(group => [...group])
+  /** The number of followers that the last batch woke. */
   let woken = 0
-  /** Partitions that are read; null: all. It grows as long as anybody follows. */
+  /** The partitions to read, or null for all. The set only grows while there are followers. */
   let wanted: Set<number> | null = new Set()
   let batches: KeptBatch[] = []
   let bytes = 0
-  /** Of the next batch; no number comes twice. */
+  /** The number of the next batch. Numbers are never reused. */
   let next = 0
-  /** Of the partitions that are read. */
+  /** The positions in the partitions that are read. */
   let positions: Positions = new Map()
-  /** Aborted when what is being read is not wanted any more. */
+  /** Aborted when the current read is no longer wanted. */
   let reading = new AbortController()
   let isReading = false
-  /** Where the last batch ended: the next one goes on behind it, so that no partition waits for ever. */
+  /** The partition in which the last batch ended. The next batch starts after it, so that no partition starves. */
   let lastPartition = 0
   let lastAt = Number.NEGATIVE_INFINITY
   let cancel: Cancel = () => {}
@@ -119,7 +125,7 @@ export function createLiveTail(init: {
   const wantedHeads = (): [partition: number, head: number][] =>
     [...feed.heads()].filter(([partition]) => wanted?.has(partition) ?? true)
 
-  /** Everybody looks for their place anew. */
+  /** Discards all batches, which makes every follower find its position again. */
   function forget(): void {
     reader?.forget()
     reading.abort()
@@ -129,13 +135,13 @@ export function createLiveTail(init: {
     const gone = next
     next += 1
     if (order === undefined) positions = new Map(wantedHeads())
-    for (const follower of everybody()) {
+    for (const follower of allFollowers()) {
       follower.due = gone
       follower.wake()
     }
   }
 
-  /** A partition that nobody has followed begins where it is now. */
+  /** Adds a partition to the tail. A new partition starts at its current head. */
   function want(partition: number | undefined): void {
     if (order !== undefined || wanted === null || (partition !== undefined && wanted.has(partition))) return
     if (partition === undefined) wanted = null
@@ -151,7 +157,7 @@ export function createLiveTail(init: {
     }
   }
 
-  function rest(): void {
+  function stopReading(): void {
     stopListening()
     cancel()
     isDue = false
@@ -163,28 +169,28 @@ export function createLiveTail(init: {
     if (isReading || isDue) return
     isDue = true
     const gapMs = Math.max(gapMsMin, woken * gapMsPerFollower)
-    const restMs = Math.max(waitMs, lastAt + gapMs - clock.now())
-    cancel = restMs > 0 ? clock.after(restMs, read) : clock.soon(read)
+    const delayMs = Math.max(waitMs, lastAt + gapMs - clock.now())
+    cancel = delayMs > 0 ? clock.after(delayMs, read) : clock.soon(read)
   }
 
   function read(): void {
     isDue = false
     isReading = true
     const { signal } = reading
-    const go = (waitMs: number | null): void => {
+    const finish = (waitMs: number | null): void => {
       isReading = false
       lastAt = clock.now()
       if (followers.size > 0 && waitMs !== null) schedule(waitMs)
     }
-    readBatch(signal).then(go, () => {
-      // Each follower meets by itself what stops it, and can say so.
+    readBatch(signal).then(finish, () => {
+      // Each follower then runs into the error in its own read, and can report it.
       const isUnwanted = signal.aborted
       if (!isUnwanted) forget()
-      go(isUnwanted ? 0 : retryMs)
+      finish(isUnwanted ? 0 : retryMs)
     })
   }
 
-  /** Resolves with how long to wait before the next one; null: until the feed advances. */
+  /** Resolves with the delay before the next batch, or with null to wait until the feed advances. */
   async function readBatch(signal: AbortSignal): Promise<number | null> {
     if (reader !== undefined) return await readInOrder(reader, signal)
     const after = new Map<number, number>()
@@ -243,9 +249,9 @@ export function createLiveTail(init: {
       ...{ isPacked: init.isPacked(), hasParts: init.hasParts?.() ?? false },
     }
     const make = (): FeedBatch => createFeedBatch(batchInit)
-    const isAnyoneChoosy = followers.size > Number(followers.has(undefined))
+    const hasAggregateFollowers = followers.size > Number(followers.has(undefined))
     const aggregates = new Set(
-      isAnyoneChoosy ? rows.map(row => keyOf(row.aggregateType, row.aggregateId)) : [],
+      hasAggregateFollowers ? rows.map(row => keyOf(row.aggregateType, row.aggregateId)) : [],
     )
     batches.push({ batch: make(), bytes: size, make, aggregates })
     const old = batches.at(-withFormsMax)
@@ -264,20 +270,22 @@ export function createLiveTail(init: {
     }
   }
 
-  /** Where the next batch for a follower is, from this number on. */
+  /** Returns the number of the follower's next batch, starting from `number`. */
   function findDue({ aggregate, due }: Follower, number: number): number | undefined {
     if (aggregate === undefined) return number < next ? number : undefined
     if (due === undefined || due >= number) return due
     const first = next - batches.length
-    // What is not kept any more may have had some.
+    // An evicted batch may have had events for this follower.
     if (number < first) return number
-    const place = batches.findIndex(({ aggregates }, at) => first + at >= number && aggregates.has(aggregate))
-    return place === -1 ? undefined : first + place
+    const offset = batches.findIndex(
+      ({ aggregates }, at) => first + at >= number && aggregates.has(aggregate),
+    )
+    return offset === -1 ? undefined : first + offset
   }
 
   return {
     forget,
-    follow(wake, followed, place) {
+    follow(wake, followed, start) {
       const aggregate = followed && keyOf(followed.type, followed.id)
       const follower: Follower = { wake, aggregate, due: undefined }
       const isFirst = followers.size === 0
@@ -285,9 +293,9 @@ export function createLiveTail(init: {
       followers.set(aggregate, group.add(follower))
       want(followed?.partition)
       if (isFirst) listen()
-      if (isFirst && reader !== undefined && place !== undefined) {
-        positions = place
-        reader.move(place)
+      if (isFirst && reader !== undefined && start !== undefined) {
+        positions = start
+        reader.move(start)
       }
       return {
         end: () => ({ next, positions }),
@@ -300,7 +308,7 @@ export function createLiveTail(init: {
         leave() {
           if (!group.delete(follower) || group.size > 0) return
           followers.delete(aggregate)
-          if (followers.size === 0) rest()
+          if (followers.size === 0) stopReading()
         },
       }
     },

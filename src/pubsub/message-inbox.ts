@@ -1,20 +1,20 @@
-// Messages for queries as they come in: each once, whatever the network repeats, and never one that cannot be read.
+// Receives published messages for queries. It drops duplicates and messages that cannot be parsed.
 import type { Log } from '../core/log.ts'
 import type { QueryMessage } from '../core/query-message.ts'
 import type { WireMessage } from './topic-message.ts'
 
-/** Ids remembered to know a message that comes again; gossip repeats within seconds, if at all. */
+/** The number of ids kept for deduplication. Gossip repeats a message within seconds, if at all. */
 const idsMax = 10_000
 
 export interface MessageInbox {
-  /** From a member, or from this node itself. */
+  /** Accepts messages from a member or from this node. */
   receive(publisher: string, messages: readonly WireMessage[]): void
-  /** Called for each message, in the order of coming. Returns how to stop. */
+  /** Calls the listener for each message, in arrival order. Returns an unsubscribe function. */
   onMessage(listener: (message: QueryMessage) => void): () => void
 }
 
 export function createMessageInbox({ log }: { readonly log: Log }): MessageInbox {
-  /** In the order of coming. */
+  /** The recent ids, in arrival order. */
   const seen = new Set<string>()
   const listeners = new Set<(message: QueryMessage) => void>()
 

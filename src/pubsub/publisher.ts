@@ -1,6 +1,8 @@
-// Tells the topic what the partitions led here have committed: few and full messages, because a signed message costs
-// about a millisecond of CPU on every node, and fewer still while only replicas listen, which know it from consensus.
-// Past the budget a message says only how far the partitions are. Messages to queries travel along.
+// Publishes the commits of the partitions led here on the gossip topic, together with messages to queries.
+//
+// It sends few, large messages, because a signed message costs every node about a millisecond of CPU time. It sends
+// even fewer while all subscribers are replicas, which learn of commits through Raft. Beyond the byte budget, a message
+// carries only the heads.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -9,20 +11,25 @@ import type { Entry } from '../raft/entry.ts'
 import { seldom } from '../time/seldom.ts'
 import { encodeTopicMessage, type PartitionEntries, type WireMessage } from './topic-message.ts'
 
-/** An idle node tells at once, a busy one at most so often. */
+/** An idle node publishes almost immediately, and a busy one at most once per `flushGapMs`. */
 const flushMsMin = 4
 const flushGapMs = 100
-/** And at most so often while all who listen know it already: who listens behind them, at another node, cannot be seen. */
+/**
+ * The interval while all direct subscribers already know the commits. Publishing must continue, because subscribers of
+ * other nodes are not visible here.
+ */
 const knownGapMs = 500
-/** Bytes of entries in one message at most, and how many come back in a second: some hundred small events. */
+/**
+ * A token bucket for entries: the most bytes per message, and the refill rate, which covers a few hundred small events.
+ */
 const budgetBytesMax = 48 * 1024
 const budgetBytesPerSecond = 64 * 1024
-/** With less than this left, nothing is read to see whether it fits. */
+/** With less budget than this, no entry is read to check whether it fits. */
 const entryBytesMin = 1024
-/** Of messages to queries in one flush, and of those that wait for theirs: about a second's worth. */
+/** The size limits for messages to queries: per flush, and for the queue, which holds about a second's worth. */
 const messagesBytesMax = 256 * 1024
 const waitingBytesMax = 2 * 1024 * 1024
-/** For the fields of a message beside its data and its names. */
+/** The overhead of a message apart from its data and names. */
 const messageBytesMin = 64
 
 export interface PublisherInit {
@@ -31,24 +38,29 @@ export interface PublisherInit {
   readonly log: Log
   readonly topic: string
   readonly clusterId: () => string
-  /** Entries from..to of a partition held here, at least one, within `bytesMax`; empty when it is held no more. */
+  /**
+   * Returns entries from..to of a local partition within `bytesMax`, but at least one. Empty if the partition is no
+   * longer stored here.
+   */
   readonly entries: (
     partition: number,
     range: { readonly from: number; readonly to: number; readonly bytesMax: number },
   ) => readonly Entry[]
-  /** True when consensus tells the peer what the partition, which is led here, has committed. */
+  /** Whether the peer learns of this partition's commits through Raft. The partition is led here. */
   readonly isTold: (partition: number, peerId: string) => boolean
 }
 
 export interface Publisher {
-  /** The partition is led here, and entries from..to were committed. Only ever called after the commit. */
+  /**
+   * Reports that entries from..to of a partition led here were committed. It must never be called before the commit.
+   */
   committed(
     partition: number,
     range: { readonly from: number; readonly to: number; readonly term: number },
   ): void
   /**
-   * Sends a message to queries with the next flush. Resolves when it is sent, with the number of peers that it was handed
-   * to; those pass it on. Throws OVERLOADED when too many wait, SHUTTING_DOWN, and what the mesh throws.
+   * Sends a message to queries with the next flush. Resolves with the number of direct recipients, which forward it.
+   * Throws OVERLOADED if the queue is full, SHUTTING_DOWN, and the mesh's errors.
    */
   publish(message: WireMessage): Promise<number>
   stop(): void
@@ -71,15 +83,15 @@ export function createPublisher(init: PublisherInit): Publisher {
   let messages: Waiting[] = []
   let waitingBytes = 0
 
-  /** The oldest, as many as one flush takes; one at least, if there is any. */
+  /** Takes the oldest messages that fit in one flush, and at least one if any is waiting. */
   function takeMessages(): readonly Waiting[] {
     let bytes = 0
-    const end = messages.findIndex(waits => {
-      bytes += waits.bytes
+    const end = messages.findIndex(queued => {
+      bytes += queued.bytes
       return bytes > messagesBytesMax
     })
     const taken = messages.splice(0, end === -1 ? messages.length : Math.max(1, end))
-    for (const waits of taken) waitingBytes -= waits.bytes
+    for (const queued of taken) waitingBytes -= queued.bytes
     return taken
   }
 
@@ -92,7 +104,9 @@ export function createPublisher(init: PublisherInit): Publisher {
       .subscribers(init.topic)
       .every(peerId => [...waiting.keys()].every(partition => init.isTold(partition, peerId)))
 
-  /** None where history is damaged: the head is told all the same, and whoever fetches them finds another replica. */
+  /**
+   * Returns no entries if the history is damaged. The head is still published, and readers fetch from another replica.
+   */
   const readable: PublisherInit['entries'] = (partition, range) => {
     try {
       return init.entries(partition, range)
@@ -114,7 +128,7 @@ export function createPublisher(init: PublisherInit): Publisher {
     lastFlushAt = now
     const ranges = waiting
     waiting = new Map()
-    // Who comes later asks for heads, and fetches.
+    // A later subscriber asks for the heads and fetches the entries.
     if (messages.length === 0 && mesh.subscribers(init.topic).length === 0) return
     const heads = [...ranges].map(([partition, { to, term }]) => ({ partition, term, index: to }))
     const groups: PartitionEntries[] = []
@@ -122,7 +136,7 @@ export function createPublisher(init: PublisherInit): Publisher {
       if (budgetBytes < entryBytesMin) break
       const entries = readable(partition, { from, to, bytesMax: budgetBytes })
       const bytes = entries.reduce((sum, entry) => sum + entry.payload.length + 64, 0)
-      // The read yields at least one entry, which may be larger than what is left.
+      // The read returns at least one entry, which may exceed the remaining budget.
       if (entries.length === 0 || bytes > budgetBytes) continue
       budgetBytes -= bytes
       groups.push({ partition, entries })
@@ -132,19 +146,19 @@ export function createPublisher(init: PublisherInit): Publisher {
       clusterId: init.clusterId(),
       heads,
       groups,
-      messages: taken.map(waits => waits.message),
+      messages: taken.map(queued => queued.message),
     })
     mesh.publish(init.topic, message).then(
       ({ recipients }) => {
-        for (const waits of taken) waits.resolve(recipients)
+        for (const queued of taken) queued.resolve(recipients)
       },
       (error: unknown) => {
-        // Gossip only wakes: readers find out by their watchdog, and fetch.
+        // Gossip only wakes readers. They also find new entries through their watchdog, and fetch them.
         seldom(log, clock, 'pubsub: publish').warn(
           { topic: init.topic, bytes: message.length, error: String(error) },
           'pubsub: a message could not be published',
         )
-        for (const waits of taken) waits.reject(error)
+        for (const queued of taken) queued.reject(error)
       },
     )
     if (messages.length > 0) schedule()
@@ -153,7 +167,7 @@ export function createPublisher(init: PublisherInit): Publisher {
   return {
     committed(partition, { from, to, term }) {
       if (isStopped) return
-      // Who comes later asks for heads: a node alone is not woken for nobody.
+      // A node without subscribers sets no timer. A later subscriber asks for the heads.
       if (cancel === undefined && mesh.subscribers(init.topic).length === 0) return
       const known = waiting.get(partition)
       if (known !== undefined && known.to + 1 === from) {
@@ -168,7 +182,7 @@ export function createPublisher(init: PublisherInit): Publisher {
       if (isStopped) return Promise.reject(stopping())
       const { data, type, aggregate } = message
       const names = type.length + (aggregate === null ? 0 : aggregate.type.length + aggregate.id.length)
-      // UTF-8 takes three bytes for a unit of UTF-16 at most.
+      // UTF-8 needs at most three bytes per UTF-16 code unit.
       const bytes = 3 * (data.length + names) + messageBytesMin
       if (waitingBytes + bytes > waitingBytesMax) {
         const text = `${messages.length} messages wait to be published, with ${waitingBytes} bytes; allowed: ${waitingBytesMax}`
@@ -184,7 +198,7 @@ export function createPublisher(init: PublisherInit): Publisher {
     stop() {
       isStopped = true
       cancel?.()
-      for (const waits of messages) waits.reject(stopping())
+      for (const queued of messages) queued.reject(stopping())
       messages = []
     },
   }

@@ -1,4 +1,4 @@
-// The feed of a node on a shared store: every node reads the store itself. What others say of it only makes it look.
+// The feed of a node on a shared store. Every node reads the store directly, and gossip only triggers an earlier poll.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -14,13 +14,15 @@ import {
 import { oncePerTurn, pause } from '../time/waiting.ts'
 import type { Feed } from './feed.ts'
 
-/** So often the store is asked how far it is: nothing depends on gossip, and others write to the store, too. */
-const lookMs = 1000
-/** Hints that come together make one question. */
+/**
+ * The interval for polling the store's heads. Nothing depends on gossip, and other programs also write to the store.
+ */
+const pollIntervalMs = 1000
+/** Hints within this time are combined into one poll. */
 const hintMs = 5
-/** A store that does not show what it said it has is asked again after this long. */
+/** The delay before a retry if the store does not return the entries that its head promised. */
 const emptyPageMs = 100
-/** Pages that several queries read one after the other. */
+/** The number of cached pages. Several queries often read the same page in succession. */
 const pagesMax = 32
 
 export interface SharedFeedInit {
@@ -29,11 +31,11 @@ export interface SharedFeedInit {
   readonly log: Log
   /** Every data partition. */
   readonly partitions: () => readonly number[]
-  /** The partition is further than before. */
+  /** Called when a partition has advanced. */
   readonly onHead: (partition: number, index: number) => void
-  /** How far the node had read when it ran last. */
+  /** The newest entries that the node had read in its previous run. */
   readonly newestRead: ReadonlyMap<number, ReadEntry>
-  /** Keeps it: called every second at most, and at the end. */
+  /** Stores the newest read entries. It is called at most once per second, and on stop. */
   readonly saveNewestRead: (newest: ReadonlyMap<number, ReadEntry>) => void
 }
 
@@ -41,9 +43,9 @@ export interface SharedFeed extends Feed {
   readonly log: SharedLog
   onTruncated(listener: (truncation: Truncation) => void): () => void
   headOf(partition: number): number
-  /** This node appended through this index. */
+  /** Records that this node has appended up to this index. */
   appended(partition: number, index: number): void
-  /** Asks the store. Resolves with heads as they were at some moment after the call. */
+  /** Polls the store, and resolves with the heads as of some moment after the call. */
   refresh(): Promise<ReadonlyMap<number, number>>
 }
 
@@ -56,16 +58,16 @@ interface Page {
 export function createSharedFeed(init: SharedFeedInit): SharedFeed {
   const { clock } = init
   const listeners = new Set<() => void>()
-  const tellListeners = oncePerTurn(clock, () => {
+  const notifyListeners = oncePerTurn(clock, () => {
     for (const listener of [...listeners]) listener()
   })
-  const notice = (): void => {
-    if (listeners.size > 0) tellListeners()
+  const notifyAdvance = (): void => {
+    if (listeners.size > 0) notifyListeners()
   }
   const lossListeners = new Set<(truncation: Truncation) => void>()
-  /** By where it begins; as the partition was when it was read. */
+  /** The cached pages by range, each with the partition's head at the time of the read. */
   const pages = new Map<string, { readonly head: number; readonly page: Promise<Page> }>()
-  let cancelLook: Cancel = () => {}
+  let cancelPoll: Cancel = () => {}
   let hint: Cancel | undefined
   let saved = ''
 
@@ -73,12 +75,12 @@ export function createSharedFeed(init: SharedFeedInit): SharedFeed {
     ...init,
     onHead(partition, index) {
       init.onHead(partition, index)
-      notice()
+      notifyAdvance()
     },
     onTruncated(truncation) {
       pages.clear()
       for (const listener of [...lossListeners]) listener(truncation)
-      notice()
+      notifyAdvance()
     },
   })
 
@@ -89,11 +91,11 @@ export function createSharedFeed(init: SharedFeedInit): SharedFeed {
     saved = text
   }
 
-  function scheduleLook(): void {
-    cancelLook = clock.after(lookMs, () => {
+  function schedulePoll(): void {
+    cancelPoll = clock.after(pollIntervalMs, () => {
       log.look()
       save()
-      scheduleLook()
+      schedulePoll()
     })
   }
 
@@ -147,8 +149,8 @@ export function createSharedFeed(init: SharedFeedInit): SharedFeed {
     },
     committed() {},
     appended: log.learn,
-    receive({ heads: told }) {
-      if (hint !== undefined || !told.some(({ partition, index }) => index > log.headOf(partition))) return
+    receive({ heads }) {
+      if (hint !== undefined || !heads.some(({ partition, index }) => index > log.headOf(partition))) return
       hint = clock.after(hintMs, () => {
         hint = undefined
         log.look()
@@ -157,11 +159,11 @@ export function createSharedFeed(init: SharedFeedInit): SharedFeed {
     refresh: log.refresh,
     start() {
       log.look()
-      scheduleLook()
+      schedulePoll()
     },
     stop() {
       save()
-      cancelLook()
+      cancelPoll()
       hint?.()
       listeners.clear()
       lossListeners.clear()

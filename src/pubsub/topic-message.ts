@@ -1,5 +1,6 @@
-// What travels on the gossipsub topic: committed entries while the budget lasts, how far the partitions are, and messages
-// to queries (proto/pubsub/topic-message.proto). Others may read it, so the form is published and only ever grows.
+// The message format of the gossipsub topic (proto/pubsub/topic-message.proto): partition heads, committed entries
+// within the budget, and messages to queries. Other programs may read it, so the format is public and may only be
+// extended.
 import { type PbfReader, PbfWriter } from 'pbf'
 import type { AggregateKey } from '../core/command.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -15,11 +16,11 @@ export interface PartitionHead {
 
 export interface PartitionEntries {
   readonly partition: number
-  /** Committed, contiguous, ascending. */
+  /** Committed entries, contiguous and in ascending order. */
   readonly entries: readonly Entry[]
 }
 
-/** A message to queries: published by a user of a node, and stored nowhere. */
+/** A message that a client publishes to queries. It is not stored. */
 export interface WireMessage {
   readonly id: string
   readonly type: string
@@ -47,7 +48,7 @@ export function encodeTopicMessage(message: TopicMessage): Uint8Array {
   return writer.finish()
 }
 
-/** Throws INVALID_ARGUMENT for bytes that are not such a message. Unknown fields are passed over. */
+/** Throws INVALID_ARGUMENT if the bytes are not a topic message. Unknown fields are ignored. */
 export function decodeTopicMessage(bytes: Uint8Array): TopicMessage {
   return readProtobuf('a topic message', bytes, readTopicMessage)
 }
@@ -68,14 +69,14 @@ function readTopicMessage(reader: PbfReader): TopicMessage {
   }, message)
 }
 
-/** Also the answer to a fetch: the entries after an index, as far as they go. */
+/** Encodes a group of entries. This is also the format of the answer to a fetch. */
 export function encodeEntries(group: PartitionEntries): Uint8Array {
   const writer = new PbfWriter()
   writeGroup(group, writer)
   return writer.finish()
 }
 
-/** Throws INVALID_ARGUMENT for bytes that are not such a group. */
+/** Throws INVALID_ARGUMENT if the bytes are not a group of entries. */
 export function decodeEntries(bytes: Uint8Array): PartitionEntries {
   return readProtobuf('a group of entries', bytes, reader =>
     reader.readFields(readGroup, { partition: 0, entries: [] as Entry[] }),

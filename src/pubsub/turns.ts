@@ -1,18 +1,21 @@
-// Readers that always want more would keep the thread for themselves: then leaderships are lost, and commands wait for seconds.
-// So all of them together work for a moment, and let everything else have its turn.
+// Time slices for readers on the main thread. Readers that always want more would monopolize it, so that leaderships
+// are lost and commands wait for seconds. All readers therefore share one short slice, and then yield.
 import type { Clock } from '../core/clock.ts'
 
 const turnMsMax = 0.5
-/** A command needs several turns of the loop, and none of them shall find a reader at work: so readers rest while there are commands. */
-const restMs = 4
+/**
+ * The pause between slices while commands are in flight. A command needs several event loop turns, and no reader should
+ * delay them.
+ */
+const pauseMs = 4
 
 export interface Turns {
   isOver(): boolean
-  /** Resolves when everything else had its turn. Whoever has waited longest goes first. */
+  /** Resolves after other work has had its turn. Waiters resume in the order in which they arrived. */
   next(): Promise<void>
 }
 
-/** `isBusy`: commands are under way. */
+/** `isBusy` returns whether commands are in flight. */
 export function createTurns(clock: Clock, isBusy: () => boolean = () => false): Turns {
   let beganMs = clock.now()
   let next: Promise<void> | undefined
@@ -25,7 +28,7 @@ export function createTurns(clock: Clock, isBusy: () => boolean = () => false): 
           beganMs = clock.now()
           resolve()
         }
-        if (isBusy()) clock.after(restMs, begin)
+        if (isBusy()) clock.after(pauseMs, begin)
         else clock.soon(begin)
       })
       return next
