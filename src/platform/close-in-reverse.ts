@@ -1,6 +1,6 @@
-// What was opened is closed in the reverse order, each thing despite the failures of the others.
+// Closes resources in the reverse order of opening, even if some of them fail to close.
 
-/** Empties the list. Throws the first failure once everything was asked to close. */
+/** Empties the list. Throws the first failure after every closer has run. */
 export async function closeInReverse(closers: (() => Promise<void> | void)[]): Promise<void> {
   const failures: unknown[] = []
   for (const close of closers.splice(0).reverse()) {

@@ -1,4 +1,4 @@
-// What a node keeps on disk, the database first, then the key — and checked to belong together.
+// Opens a node's data directory: first the database, then the identity key. It checks that the two belong together.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { GlynError } from '../core/errors.ts'
@@ -19,13 +19,15 @@ import { closeInReverse } from './close-in-reverse.ts'
 import { refuseHalfRestored } from './restoring.ts'
 
 export interface DataDirectory {
-  /** Null in memory. */
+  /** Null if the node runs in memory. */
   readonly path: string | null
   readonly databasePath: string | null
   readonly identity: Identity
   readonly store: LocalStore
   readonly keys: KeyStore
-  /** Guards the locks on one more database, which this process has open and closes first. */
+  /**
+   * Protects the locks of one more database. This process must have it open, and must close it before the directory.
+   */
   keep(database: string): Promise<void>
   close(): Promise<void>
 }
@@ -33,18 +35,18 @@ export interface DataDirectory {
 export const peerIdSetting = 'peer-id'
 const keysSetting = 'subject-keys'
 
-/** Throws ALREADY_RUNNING, IDENTITY_MISMATCH, and what the store throws. */
+/** Throws ALREADY_RUNNING, IDENTITY_MISMATCH, and the store's errors. */
 export async function openDataDirectory(
   path: string | null,
   log: Log,
   options: {
-    /** Held by the caller, who releases it. */
+    /** A lock that the caller already holds and will release. */
     readonly lock?: DirectoryLock
-    /** The caller is the restore itself. */
+    /** Set by the restore itself, which may open a half-restored directory. */
     readonly isRestoring?: boolean
     /**
-     * For a process that runs code of others, too: its locks are held twice. It hears when another process has taken the directory
-     * all the same, and acknowledges nothing from then on.
+     * Set this in a process that also runs third-party code, so that its locks are held twice. It is called if another
+     * process takes the directory regardless, and the node must acknowledge nothing from then on.
      */
     readonly onTaken?: (error: Error) => void
     readonly packing?: PackingOptions
@@ -111,7 +113,7 @@ function keepLock(
   })
 }
 
-/** Events whose keys are lost are lost: a node that had keys does not start without them. */
+/** Encrypted events are unreadable without their keys, so a node that had keys refuses to start without them. */
 async function openKeys(
   path: string,
   { store, keeper }: { readonly store: LocalStore; readonly keeper: LockKeeper },
@@ -123,7 +125,7 @@ async function openKeys(
         'Put keys.db and keys.bin back, or let this node join again with an empty directory: other nodes have all keys',
     )
   }
-  const isThere = hasKeyFiles(path)
+  const hadKeyFiles = hasKeyFiles(path)
   const keys = await openSqliteKeyStore({
     directory: path,
     async onCreate() {
@@ -131,11 +133,14 @@ async function openKeys(
       await keeper.keep(keyDatabasePath(path))
     },
   })
-  if (isThere) await keeper.keep(keyDatabasePath(path))
+  if (hadKeyFiles) await keeper.keep(keyDatabasePath(path))
   return keys
 }
 
-/** The key that belongs to the database. A new database is written first, so that a crash between the two is harmless. */
+/**
+ * Returns the identity that belongs to the database. A new database is created before its key, so a crash between the
+ * two is harmless.
+ */
 async function identityOf(
   path: string,
   found: { readonly keyPath: string; readonly hasKey: boolean; readonly store: LocalStore },
@@ -159,7 +164,7 @@ async function identityOf(
   return identity
 }
 
-/** A node that forgot its votes must never come back under its old name (rule R9). */
+/** A node that has lost its votes must never return under its old identity (rule R9). */
 const lostDatabase = (path: string): GlynError =>
   new GlynError(
     'IDENTITY_MISMATCH',

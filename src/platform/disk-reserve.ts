@@ -1,6 +1,6 @@
-// A disk that is full must not take the last word from a node. Some room is kept for that in a file, which is given free when the disk is
-// full. What is left then is no room to start again: a node that took its leaderships back would fail a moment later, each time that its
-// supervisor starts it. So a start waits until there is more.
+// Reserves disk space in a file, which is deleted when the disk is full so that the node can still record why it stops.
+// That space is not enough to run again: a restarted node would take back its leaderships and fail at once, every time.
+// A start therefore waits until more space is free.
 import { randomFillSync } from 'node:crypto'
 import { rmSync, statSync } from 'node:fs'
 import { open } from 'node:fs/promises'
@@ -14,35 +14,38 @@ import { type DiskSpace, diskOf, diskUnder } from './disk-space.ts'
 
 export const reserveName = 'disk.reserve'
 const reserveBytesMax = 8 * 1024 * 1024
-/** Of a small disk no more than this share. */
+/** On a small disk, the reserve is at most this share. */
 const reserveShare = 1 / 64
-/** A start needs so many times the reserve. */
+/** A start needs this many times the size of the reserve. */
 const startReserves = 4
-/** Nodes that live shorter, in tests mostly, write none. */
+/** The delay before the reserve is written. Short-lived nodes, mostly in tests, write none. */
 const keepAfterMs = 10_000
 const chunkBytes = 1024 * 1024
-const lookMs = 1000
-const tellMsMin = 60_000
-const tellMsMax = 3600_000
+const pollIntervalMs = 1000
+const reportIntervalMsMin = 60_000
+const reportIntervalMsMax = 3600_000
 
 const reserveBytesOn = ({ totalBytes }: Pick<DiskSpace, 'totalBytes'>): number =>
   Math.min(reserveBytesMax, Math.floor(totalBytes * reserveShare))
 
 const inMiB = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(bytes < 10 * 1024 ** 2 ? 1 : 0)} MiB`
 
-/** Resolves at once where there is room, or the system does not tell. Throws the reason of the signal, and ALREADY_RUNNING. */
+/**
+ * Waits for enough free space to start. Resolves immediately if the system does not report free space. Throws the
+ * signal's reason, and ALREADY_RUNNING.
+ */
 export async function waitForRoom(
   directory: string | null,
   init: {
     readonly clock: Clock
     readonly log: Log
     readonly signal: AbortSignal
-    /** Answers callers of the node meanwhile. */
+    /** Receives the progress text, with which the node answers its callers meanwhile. */
     readonly onProgress: ((text: string) => void) | undefined
   },
 ): Promise<void> {
   const { clock, log, signal, onProgress } = init
-  const missing = (): string | null => {
+  const describeShortage = (): string | null => {
     const disk = directory === null ? null : diskUnder(directory)
     if (disk === null) return null
     const neededBytes = startReserves * reserveBytesOn(disk)
@@ -50,21 +53,22 @@ export async function waitForRoom(
     if (freeBytes >= neededBytes) return null
     return `waiting for room on the disk of ${disk.path}: ${inMiB(freeBytes)} are free, and a start needs ${inMiB(neededBytes)}. Make room or enlarge it: this node goes on by itself then`
   }
-  if (directory === null || missing() === null) return
-  // Who speaks for this folder has it.
+  if (directory === null || describeShortage() === null) return
+  // A process that reports on behalf of this directory must hold its lock.
   const lock = lockUnlessFull(directory)
   try {
-    const tell = lock === null || onProgress === undefined ? (text: string) => log.warn({}, text) : onProgress
-    let tellAtMs = clock.now()
-    let everyMs = tellMsMin
-    for (let text = missing(); text !== null; text = missing()) {
+    const report =
+      lock === null || onProgress === undefined ? (text: string) => log.warn({}, text) : onProgress
+    let reportAtMs = clock.now()
+    let intervalMs = reportIntervalMsMin
+    for (let text = describeShortage(); text !== null; text = describeShortage()) {
       signal.throwIfAborted()
-      if (clock.now() >= tellAtMs) {
-        tell(text)
-        tellAtMs = clock.now() + everyMs
-        everyMs = Math.min(2 * everyMs, tellMsMax)
+      if (clock.now() >= reportAtMs) {
+        report(text)
+        reportAtMs = clock.now() + intervalMs
+        intervalMs = Math.min(2 * intervalMs, reportIntervalMsMax)
       }
-      await pause(clock, lookMs, signal)
+      await pause(clock, pollIntervalMs, signal)
     }
   } finally {
     lock?.release()
@@ -80,7 +84,7 @@ function lockUnlessFull(directory: string): DirectoryLock | null {
   }
 }
 
-/** Writes the reserve after some seconds, if there is room. Returns how to stop that. */
+/** Writes the reserve after a few seconds, if there is enough space. Returns a function that cancels this. */
 export function keepReserve(
   directory: string | null,
   { clock, log }: { readonly clock: Clock; readonly log: Log },
@@ -104,7 +108,7 @@ async function writeReserve(directory: string): Promise<void> {
   if (reservedBytes(directory) >= bytes || disk.freeBytes < startReserves * bytes) return
   const file = await open(join(directory, reserveName), 'w', 0o600)
   try {
-    // By chance: a file system that compresses would keep no room for zeros.
+    // The data is random, because a compressing file system would reserve no space for zeros.
     const chunk = randomFillSync(Buffer.alloc(Math.min(chunkBytes, bytes)))
     for (let left = bytes; left > 0; left -= chunk.length)
       await file.write(chunk, 0, Math.min(left, chunk.length))
@@ -114,7 +118,7 @@ async function writeReserve(directory: string): Promise<void> {
   }
 }
 
-/** Returns how many bytes are free now that were not. */
+/** Deletes the reserve, and returns the number of bytes that this freed. */
 export function freeReserve(directory: string | null): number {
   if (directory === null) return 0
   try {
@@ -122,7 +126,7 @@ export function freeReserve(directory: string | null): number {
     rmSync(join(directory, reserveName), { force: true })
     return bytes
   } catch {
-    // The disk does not only lack room, and the node ends for that: what it says of its store matters more.
+    // The disk has worse problems than lack of space. The node is stopping anyway, and the store's error matters more.
     return 0
   }
 }

@@ -1,4 +1,4 @@
-// How much room there is where a folder lies.
+// Reports the free and total space of the disk that holds a folder.
 import { existsSync, statfsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 
@@ -8,7 +8,7 @@ export interface DiskSpace {
   readonly totalBytes: number
 }
 
-/** Null in memory, and where the system does not tell: then nothing is said about the disk. */
+/** Returns null for a node in memory, or if the system does not report the space. */
 export function diskOf(path: string | null): DiskSpace | null {
   if (path === null) return null
   try {
@@ -19,7 +19,7 @@ export function diskOf(path: string | null): DiskSpace | null {
   }
 }
 
-/** The same for a folder that may not be there yet. */
+/** Like `diskOf`, for a folder that may not exist yet. */
 export function diskUnder(path: string): DiskSpace | null {
   let folder = resolve(path)
   while (!existsSync(folder) && dirname(folder) !== folder) folder = dirname(folder)

@@ -1,4 +1,4 @@
-// Reads the cluster state from a controller's log that no node runs.
+// Reads the cluster state from the controller's log of a node that is not running.
 import {
   applyControllerCommand,
   type ClusterState,
@@ -10,7 +10,7 @@ import { decodeRecord } from '../store/record-codec.ts'
 
 const pageBytesMax = 1024 * 1024
 
-/** Of everything up to `lastIndex`, committed or not. `sequence` is that of the last command. */
+/** Applies every entry up to `lastIndex`, committed or not. `sequence` is that of the last command. */
 export function foldController(
   log: LogReader,
   lastIndex: number,

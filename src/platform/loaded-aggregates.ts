@@ -1,4 +1,4 @@
-// The aggregates of a node: those of the config directory and those given in code, each with the name of its code.
+// Collects a node's aggregates from the config directory and from code, each with an id that identifies its code.
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
@@ -9,19 +9,19 @@ import type { CodePart } from '../plugin/plugin-parts.ts'
 
 export interface LoadedAggregates {
   readonly bindings: Map<string, AggregateBinding>
-  /** By type, the hashes of aggregates whose code lies partly elsewhere in the project; see `LoadedPlugin`. */
+  /** The hashes, by type, of aggregates that import linked code from elsewhere in the project. See `LoadedPlugin`. */
   readonly linked: ReadonlyMap<string, { readonly contentHash: string; readonly linkedHash: string }>
-  /** Files that were not loaded, a line each: path and cause. */
+  /** One line with the path and the cause for each file that was not loaded. */
   readonly problems: readonly string[]
-  /** All files that were read, with what they import by relative paths. */
+  /** All files that were read, including their relative imports. */
   readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
 }
 
-/** Throws INVALID_ARGUMENT when an aggregate given in code is malformed, or two have one type. */
+/** Throws INVALID_ARGUMENT if an aggregate passed in code is malformed, or if two have the same type. */
 export async function gatherAggregates(init: {
   readonly configDirectory: string | null
   readonly aggregates: readonly AnyAggregate[]
-  /** Loads the files anew, and not as they were when this process loaded them first. See `PluginFile`. */
+  /** Reloads the files instead of using the modules that this process loaded first. See `PluginFile`. */
   readonly generation?: string
 }): Promise<LoadedAggregates> {
   const bindings = new Map<string, AggregateBinding>()
@@ -54,18 +54,18 @@ export async function gatherAggregates(init: {
   return { bindings, linked, problems, parts: folder.parts }
 }
 
-/** The `steps` of a type that was renamed stand a level deeper. */
+/** The `steps` of a renamed type are nested one level deeper. */
 const functionsIn = (value: unknown): unknown =>
   typeof value === 'object' && value !== null ? Object.values(value) : value
 
-/** Names the code of an aggregate, so that a snapshot of other code is not used. */
+/** Hashes the code of an aggregate, so that a snapshot made by other code is not used. */
 function sourceHash(definition: AnyAggregate): string {
   const chains = Object.entries((definition.upcast ?? {}) as Readonly<Record<string, object>>)
   const text = [
     definition.handle,
     definition.apply,
     JSON.stringify(definition.emptyState),
-    // Added later: the code of an aggregate without it keeps its name.
+    // This field was added in a later release. An aggregate without it must keep its hash.
     ...(definition.forgotten === undefined ? [] : [definition.forgotten]),
     ...chains.flatMap(([type, chain]) => [type, ...Object.values(chain ?? {}).flatMap(functionsIn)]),
   ]

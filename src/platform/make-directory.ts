@@ -1,2 +1,2 @@
-// For the command line, which knows the node only.
+// A re-export for the command line, which may not import the store directly.
 export { makeDirectory } from '../store/make-directory.ts'

@@ -1,14 +1,16 @@
-// The name of an aggregate's code, by which snapshots are known, where rules lie elsewhere in the project: in a package of the same repository, or behind
-// `imports` of package.json.
+// Extends the code id of an aggregate, which identifies its snapshots, to cover linked code: rules in a package of the
+// same repository, or behind `imports` in package.json.
 import type { LocalStore } from '../store/store.ts'
 import type { LoadedAggregates } from './loaded-aggregates.ts'
 
 const linkedSetting = 'linkedCode'
 
 /**
- * Changes the names in `bindings`, so that a snapshot of other rules is not used. Earlier releases left those rules out of the name, and what they have
- * written stays good for the rules that lie there when a type is first seen. That is remembered, and only other rules get another name. `hasOlder`
- * false: snapshots that this node finds may be of any rules. A store that is only read remembers nothing.
+ * Updates the ids in `bindings`, so that a snapshot made with other linked code is not used.
+ *
+ * Earlier releases left linked code out of the id. Their snapshots stay valid for the code that is present when a type
+ * is first seen. That code is recorded, and only different code gets a new id. If `hasOlder` is false, existing
+ * snapshots may come from any code. A read-only store records nothing.
  */
 export async function nameLinkedCode(
   { bindings, linked }: Pick<LoadedAggregates, 'bindings' | 'linked'>,

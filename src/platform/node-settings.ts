@@ -1,4 +1,4 @@
-// What a node remembers of itself and its cluster beside the log: settings of the local store.
+// What a node stores about itself and its cluster outside the log, as settings of the local store.
 import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
 import { noPromise, type PromiseRecord } from '../cluster/forming.ts'
 import type { Log } from '../core/log.ts'
@@ -20,7 +20,7 @@ const readySetting = 'ready'
 const recoverySetting = 'recovery'
 const verificationSetting = 'archiveVerification'
 
-/** Undefined for a node that belongs to no cluster yet. */
+/** Returns undefined if the node belongs to no cluster yet. */
 export function readClusterSettings(store: Pick<LocalStore, 'settings'>): ClusterSettings | undefined {
   const text = store.settings().get(clusterSetting)
   return text === undefined ? undefined : (JSON.parse(text) as ClusterSettings)
@@ -30,12 +30,14 @@ export const clusterSettingsRow = (settings: ClusterSettings): Readonly<Record<s
   [clusterSetting]: JSON.stringify(settings),
 })
 
-/** Of a cluster that a node formed because it was told of no other one: maybe by mistake. */
+/** Marks a cluster that a node formed because it knew no other node, which may have been a mistake. */
 export const formedAloneRow = { [formedAloneSetting]: 'true' }
 export const hasFormedAlone = (store: Pick<LocalStore, 'settings'>): boolean =>
   store.settings().has(formedAloneSetting)
 
-/** Why the cluster of this node takes no commands: it was begun beside an older one. Undefined: it takes them. */
+/**
+ * Returns why this node refuses commands after forming a cluster next to an older one. Undefined if it accepts them.
+ */
 export const readSecondCluster = (store: Pick<LocalStore, 'settings'>): string | undefined =>
   store.settings().get(secondClusterSetting)
 
@@ -43,13 +45,15 @@ export async function rememberSecondCluster(store: LocalStore, reason: string): 
   await store.write({ partitions: [], snapshots: [], settings: { [secondClusterSetting]: reason } })
 }
 
-/** The cluster was meant to be one of its own: from now on nobody can say that it is a mistake. */
+/** Confirms that the cluster is intended, so that it is never treated as a mistake again. */
 export async function keepSecondCluster(store: LocalStore): Promise<void> {
   const settings = { [secondClusterSetting]: null, [formedAloneSetting]: null }
   await store.write({ partitions: [], snapshots: [], settings })
 }
 
-/** With the members as the joining node was told them: until its own copy of the log has come, it knows nobody else. */
+/**
+ * Also stores the members that the joining node received, because it knows no others until its copy of the log arrives.
+ */
 export async function writeClusterSettings(
   store: LocalStore,
   settings: ClusterSettings,
@@ -59,7 +63,7 @@ export async function writeClusterSettings(
   await store.write({ partitions: [], snapshots: [], settings: rows })
 }
 
-/** What a node that waits to form a cluster with others has promised them: see `cluster/forming.ts`. */
+/** Returns this node's promise in cluster formation. See `cluster/forming.ts`. */
 export function readPromise(store: Pick<LocalStore, 'settings'>): PromiseRecord {
   const text = store.settings().get(promiseSetting)
   return text === undefined ? noPromise : (JSON.parse(text) as PromiseRecord)
@@ -70,16 +74,21 @@ export async function rememberPromise(store: LocalStore, record: PromiseRecord):
   await store.write({ partitions: [], snapshots: [], settings })
 }
 
-/** Before a shared store is claimed: a start that is cut off after that finds that the claim was its own. */
+/**
+ * Call this before claiming a shared store, so that a node whose start is interrupted recognizes the claim as its own.
+ */
 export async function rememberForming(store: LocalStore, clusterId: string): Promise<void> {
   await store.write({ partitions: [], snapshots: [], settings: { [formingSetting]: clusterId } })
 }
 
-/** The cluster that this node formed, or was about to form, on a shared store. */
+/** Returns the cluster that this node formed, or was about to form, on a shared store. */
 export const readForming = (store: Pick<LocalStore, 'settings'>): string | undefined =>
   store.settings().get(formingSetting)
 
-/** How far this node has read a shared store, by partition: that may lose events while the node is stopped. */
+/**
+ * Returns the newest entry that this node has read in each partition of a shared store, which may lose events while the
+ * node is down.
+ */
 export const readNewestRead = (store: Pick<LocalStore, 'settings'>): ReadonlyMap<number, ReadEntry> =>
   new Map(JSON.parse(store.settings().get(newestReadSetting) ?? '[]') as [number, ReadEntry][])
 
@@ -91,22 +100,25 @@ export async function rememberNewestRead(
   await store.write({ partitions: [], snapshots: [], settings })
 }
 
-/** The members at the time when this node joined. */
+/** Returns the members at the time when this node joined. */
 export function readContacts(store: LocalStore): readonly ClusterNode[] {
   const text = store.settings().get(contactsSetting)
   return text === undefined ? [] : (JSON.parse(text) as readonly ClusterNode[])
 }
 
-/** That this identity was removed is remembered: a later start says so at once, also when nobody can be reached. */
+/** Records that this identity was removed, so that a later start fails at once, even if no member is reachable. */
 export async function rememberRemoval(store: LocalStore, clusterId: string): Promise<void> {
   await store.write({ partitions: [], snapshots: [], settings: { [removedSetting]: clusterId } })
 }
 
-/** The cluster that this identity was removed from; undefined while it belongs to one, or to none yet. */
+/** Returns the cluster that this identity was removed from, or undefined if it was never removed. */
 export const readRemoval = (store: Pick<LocalStore, 'settings'>): string | undefined =>
   store.settings().get(removedSetting)
 
-/** Where this node has seen the archive of its cluster: what is empty there later is another disk, or none. */
+/**
+ * Returns the location at which this node has seen its cluster's archive. If that is empty later, the disk is missing
+ * or was replaced.
+ */
 export const readSeenArchive = (store: Pick<LocalStore, 'settings'>): string | undefined =>
   store.settings().get(archiveSetting)
 
@@ -144,7 +156,7 @@ export async function moveArchive(store: LocalStore, location: string): Promise<
   await store.write({ partitions: [], snapshots: [], settings: { [archiveSetting]: location } })
 }
 
-/** This node has been ready once: it had its replicas, and its queries had caught up. */
+/** Records that this node has been ready once: it had its replicas, and its queries had caught up. */
 export async function rememberReady(store: LocalStore): Promise<void> {
   await store.write({ partitions: [], snapshots: [], settings: { [readySetting]: 'yes' } })
 }
@@ -152,11 +164,14 @@ export async function rememberReady(store: LocalStore): Promise<void> {
 export const isReadyBefore = (store: Pick<LocalStore, 'settings'>): boolean =>
   store.settings().has(readySetting)
 
-/** Names the history that queries read: the cluster's, until some of it was lost and the rest recovered. */
+/**
+ * Identifies the history that queries read. It is the cluster id, until a recovery that may have lost events changes
+ * it.
+ */
 export const readHistory = (store: LocalStore, clusterId: string): string =>
   store.settings().get(historySetting) ?? clusterId
 
-/** What this node was told when it joined is out of date then, too. */
+/** The settings after a recovery. The members that were stored at joining are obsolete, and are cleared. */
 export const recoveredHistoryRow = (
   clusterId: string,
   { timeMs, caller = 'somebody' }: { readonly timeMs: number; readonly caller?: string },
@@ -164,14 +179,15 @@ export const recoveredHistoryRow = (
   [recoverySetting]: JSON.stringify({ caller, time: new Date(timeMs).toISOString() }),
   [historySetting]: `${clusterId}, recovered ${new Date(timeMs).toISOString()}`,
   [contactsSetting]: null,
-  // On purpose this time.
+  // After a recovery, a cluster of one node is intended.
   [formedAloneSetting]: null,
   [secondClusterSetting]: null,
 })
 
 /**
- * With `/tcp/0` the system picks a port. The same one is asked for after a restart, so that the others find the node
- * where they left it. Keyed by the wish: another wish is a new choice.
+ * Returns the listen addresses of the last run. With `/tcp/0` the system picks a port, and the node requests the same
+ * one after a restart so that its peers find it. The result applies only if `wish`, the configured addresses, is
+ * unchanged.
  */
 export function rememberedListen(store: LocalStore, wish: readonly string[]): readonly string[] | undefined {
   const text = store.settings().get(listenSetting)
@@ -190,7 +206,7 @@ export async function rememberListen(
   await store.write({ partitions: [], snapshots: [], settings: { [listenSetting]: JSON.stringify(choice) } })
 }
 
-/** The audit of a recovery: nobody but the node has a log that is kept, so it tells of it at its next start, once. */
+/** Writes the audit record of a recovery, once, at the next start. Only a running node has a log that is kept. */
 export async function tellRecovery(store: LocalStore, log: Log): Promise<void> {
   const text = store.settings().get(recoverySetting)
   if (text === undefined) return

@@ -1,12 +1,12 @@
-// A data directory that a restore has begun and not finished says so in a file. It takes no node, ever: half a history would
-// look like a whole one.
+// A marker file identifies a data directory whose restore has not finished. No node may start on it, because a partial
+// history would look complete.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { GlynError } from '../core/errors.ts'
 
 export const restoringName = 'restoring.json'
 
-/** Throws STORE_CORRUPT for a directory with half a history. */
+/** Throws STORE_CORRUPT if the directory holds an unfinished restore. */
 export function refuseHalfRestored(directory: string): void {
   if (!existsSync(join(directory, restoringName))) return
   throw new GlynError(

@@ -1,2 +1,2 @@
-// The mesh secret for the command line, which the adapters of the mesh are not for.
+// A re-export of the mesh secret functions for the command line, which may not import the mesh adapters.
 export { createSwarmKey, parseSwarmKey } from '../mesh/libp2p/swarm-key.ts'

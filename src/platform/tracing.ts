@@ -1,5 +1,5 @@
-// Spans of OpenTelemetry, for programs that have its SDK. Where there is none, nothing is made, and the `traceparent` of a caller goes on
-// as it came: through commands, events and what they lead to.
+// Creates OpenTelemetry spans if the application has registered an SDK. Without one, no spans are created, and a
+// caller's `traceparent` propagates unchanged through commands, events and their effects.
 import { createRequire } from 'node:module'
 import type * as Api from '@opentelemetry/api'
 import type { CommandEnvelope } from '../core/command.ts'
@@ -7,9 +7,9 @@ import { isGlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { packageVersion } from './version.ts'
 
-/** The names of attributes begin so. */
+/** The prefix of attribute names. */
 const scope = 'glyn'
-/** Where an SDK is registered, for all copies of the API of this major version. */
+/** The global under which an SDK is registered, for all copies of this major version of the API. */
 const registry = Symbol.for('opentelemetry.js.api.1')
 
 interface Tracing {
@@ -20,10 +20,10 @@ interface Tracing {
 let api: typeof Api | undefined
 let known: Tracing | undefined
 
-/** Undefined until somebody has registered an SDK. The API has some forty files, which no start without one has to load. */
+/** Returns undefined until an SDK is registered. The API has about forty files, so it is loaded only then. */
 function findTracing(): Tracing | undefined {
   if (known !== undefined || !(registry in globalThis)) return known
-  // Not a bundled copy: it has to be that of the program around the node, or it may be too new for its SDK.
+  // This must be the application's copy. A bundled one might be too new for the application's SDK.
   api ??= createRequire(import.meta.url)('@opentelemetry/api') as typeof Api
   const provider = api.trace.getTracerProvider()
   const isIdle =
@@ -34,19 +34,19 @@ function findTracing(): Tracing | undefined {
 
 export const isTracing = (): boolean => findTracing() !== undefined
 
-interface SpanFacts {
+interface SpanOptions {
   readonly kind: 'entry' | 'leader' | 'handler'
-  /** W3C: `00-<trace id>-<span id>-<flags>`. */
+  /** A W3C trace parent: `00-<trace id>-<span id>-<flags>`. */
   readonly parent: string | undefined
   readonly attributes: Api.Attributes
 }
 
 const kinds = { entry: 'INTERNAL', leader: 'SERVER', handler: 'CONSUMER' } as const
 
-/** `act` gets the `traceparent` of the span, or that of its parent when nobody traces. */
+/** Runs `act` in a span. It receives the span's `traceparent`, or the parent's if tracing is off. */
 export function traced<Result>(
   name: string,
-  { kind, parent, attributes }: SpanFacts,
+  { kind, parent, attributes }: SpanOptions,
   act: (traceparent: string | undefined) => Promise<Result>,
 ): Promise<Result> {
   const tracing = findTracing()
@@ -54,7 +54,7 @@ export function traced<Result>(
   const { context, trace, SpanKind, SpanStatusCode } = tracing.api
   const active = context.active()
   const above = parseTraceparent(parent)
-  // Whoever traces the program itself has a span of the same trace that is nearer.
+  // If the application has an active span in the same trace, that span is the closer parent.
   const isNear = above === undefined || trace.getSpanContext(active)?.traceId === above.traceId
   const outer = isNear ? active : trace.setSpanContext(active, above)
   const span = tracing.tracer.startSpan(name, { kind: SpanKind[kinds[kind]], attributes }, outer)
@@ -72,7 +72,7 @@ export function traced<Result>(
   })
 }
 
-/** The span of a command, where it comes in or on its leader. `send` gets the command as it goes on. */
+/** Traces a command at its entry point or on its leader. `send` receives the command with the new trace parent. */
 export function tracedCommand(
   command: CommandEnvelope,
   where: 'entry' | 'leader',
@@ -80,7 +80,7 @@ export function tracedCommand(
 ): Promise<Outcome> {
   const { aggregate, metadata } = command
   const { traceparent: parent } = metadata
-  // What nodes do by themselves begins no traces.
+  // Commands that nodes issue internally start no traces.
   if (!isTracing() || (where === 'leader' && parent === undefined)) return send(command)
   const attributes = {
     [`${scope}.aggregate.type`]: aggregate.type,
@@ -98,13 +98,16 @@ export function tracedCommand(
   })
 }
 
-/** Events that were handled together. Each may be of another trace, so the span links to them, and is a trace of its own. */
+/**
+ * Events that were handled together. They may belong to different traces, so the span starts its own trace and links to
+ * them.
+ */
 export interface TracedBatch {
   readonly query: string
   readonly partition: number
   readonly events: number
   readonly tookMs: number
-  /** Of its events. */
+  /** The trace parents of the events. */
   readonly traceparents: readonly string[]
 }
 

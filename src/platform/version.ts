@@ -1,4 +1,4 @@
-// The version of this package and the one of Node.js that it needs, as its package.json says.
+// The version of this package and the Node.js version that it requires, from package.json.
 import { existsSync, readFileSync } from 'node:fs'
 import { ownFileUrl } from '../core/entry-points.ts'
 import { GlynError } from '../core/errors.ts'
@@ -9,7 +9,9 @@ interface Manifest {
   readonly engines: { readonly node: string }
 }
 
-/** Code that a bundler has put into another file finds nothing beside it: no manifest here, and later none of its threads. */
+/**
+ * Throws if this code was bundled into another file, where it would find neither the manifest nor its thread scripts.
+ */
 function readManifest(): Manifest {
   const file = ownFileUrl('../package.json')
   const manifest = existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Manifest) : undefined
@@ -24,7 +26,7 @@ const { version, engines } = readManifest()
 
 export const packageVersion: string = version
 
-/** Such as `22.18`. */
+/** The minimum Node.js version, such as `22.18`. */
 export const nodeVersionMin: string = engines.node.replace(/^>=/, '')
 
 export function isNodeNewEnough(found: string): boolean {
@@ -33,14 +35,17 @@ export function isNodeNewEnough(found: string): boolean {
   return major > majorMin || (major === majorMin && minor >= minorMin)
 }
 
-/** Throws INVALID_CONFIGURATION. Below it, files that are loaded next cannot be linked, and SQLite ends the process without a word. */
+/**
+ * Throws INVALID_CONFIGURATION for an older Node.js, on which later modules fail to link and SQLite crashes the process
+ * silently.
+ */
 export function assertNodeVersion(found: string = process.versions.node): void {
   if (isNodeNewEnough(found)) return
   const error = new GlynError(
     'INVALID_CONFIGURATION',
     `this is Node.js ${found} (${process.execPath}); allowed: ${nodeVersionMin} or newer`,
   )
-  // Mostly nobody catches it, and where it comes from helps nobody.
+  // This error is usually uncaught, and its stack trace would help no one.
   error.stack = `${error.name}: ${error.message}`
   throw error
 }
