@@ -4,7 +4,7 @@ import { hashOfToken } from '../../src/api/tokens-api.ts'
 import { applyControllerCommand, emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { createTokensApi } from '../../src/runtime/access-tokens.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { required } from './steering.ts'
+import { required } from '../support/steering.ts'
 
 /** Each member has its own API; the log takes one command after the other. */
 function form(members: number) {
