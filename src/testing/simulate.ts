@@ -21,6 +21,7 @@ import {
   witness,
 } from './default-setup.ts'
 import { billing, book, current, daybook, endAndCarry, keeper, porter, ticket } from './ending-setup.ts'
+import { confide, person } from './erasure-setup.ts'
 import type { SimulatedClient } from './simulator/client.ts'
 import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'
@@ -81,6 +82,10 @@ export interface SimulateOptions {
    * `ends`, `carry` and `keepFor` count without it: what is kept for 10 s or less has to go in the end.
    */
   readonly ends?: boolean
+  /** Workers of named consumers read all events, and fail at some of them. If only the seed is given, it decides. */
+  readonly consumers?: boolean
+  /** Clients also write personal data, and subjects are forgotten during the faults. Ignored with your own `aggregates`. If only the seed is given, it decides. */
+  readonly forgets?: boolean
   /** While clients work, wall clocks jump by seconds, hours and years. In some seeds with `ordered` when left out. */
   readonly clockJumps?: boolean
   /**
@@ -125,6 +130,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
       ...(plan.reacts ? [tally] : []),
       ...(plan.claims ? [member] : []),
       ...(plan.ends ? [ticket, book, daybook] : []),
+      ...(plan.forgets ? [person] : []),
     ],
     queries: options.queries ?? (options.aggregates === undefined ? queriesOf(plan) : []),
     agreeing: plan.ends && options.queries === undefined ? [current.name] : [],
@@ -153,10 +159,13 @@ function queriesOf({ ordered, ends }: SimulationPlan): readonly AnyQuery[] {
   return [{ ...totals, needsEnded: false }, ...others, ordered ? { ...current, order: 'cluster' } : current]
 }
 
-function workloadOf({ claims, ordered, ends }: SimulationPlan): SimulationInit['workload'] {
+function workloadOf({ claims, ordered, ends, forgets }: SimulationPlan): SimulationInit['workload'] {
   const adding = ordered ? addEverywhere : addLookAndAsk
   const others = claims ? takeNames : adding
-  return ends ? client => (client.dice.chance(0.7) ? endAndCarry(client) : others(client)) : others
+  return client => {
+    if (forgets && client.dice.chance(0.5)) return confide(client)
+    return ends && client.dice.chance(0.7) ? endAndCarry(client) : others(client)
+  }
 }
 
 /** Where a cluster is restored, this is enough to see whether it is as it was. */
@@ -262,6 +271,10 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     ends:
       options.aggregates === undefined &&
       (options.ends ?? (isUpToSeed(options) && dice.apart('what goes').chance(0.1))),
+    consumers: options.consumers ?? (isUpToSeed(options) && dice.apart('consumers').chance(0.25)),
+    forgets:
+      options.aggregates === undefined &&
+      (options.forgets ?? (isUpToSeed(options) && dice.apart('forgetting').chance(0.25))),
     restores: options.restores ?? (options.aggregates === undefined && dice.chance(0.3)),
   }
   return { ...plan, ...drawForOrder(options, { ...plan, isFree }, dice.apart('what disturbs the order')) }
@@ -272,7 +285,9 @@ const isUpToSeed = (options: SimulateOptions): boolean =>
 
 function drawForOrder(
   options: SimulateOptions,
-  plan: Pick<SimulationPlan, 'ordered' | 'reacts' | 'claims' | 'ends'> & { readonly isFree: boolean },
+  plan: Pick<SimulationPlan, 'ordered' | 'reacts' | 'claims' | 'ends' | 'consumers'> & {
+    readonly isFree: boolean
+  },
   dice: Dice,
 ): Pick<SimulationPlan, 'clockJumps' | 'upgrades' | 'standstill' | 'restorePoints'> {
   const { aggregates, handlers, processes, workload, invariants } = options
@@ -285,7 +300,7 @@ function drawForOrder(
     upgrades: draw('upgrades'),
     standstill: draw('standstill'),
     // Reactions and unique values need them.
-    restorePoints: !isOurs || plan.reacts || plan.claims || plan.ends || dice.chance(0.3),
+    restorePoints: !isOurs || plan.reacts || plan.claims || plan.ends || plan.consumers || dice.chance(0.3),
   }
 }
 

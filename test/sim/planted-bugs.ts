@@ -1,6 +1,7 @@
 // Bugs that others have had, each as a change of our own source. The simulator must find every one of them: that is how we
 // know that it sees. `npm run sim:bugs` plants them one after the other in a copy of the source.
 import type { SimulateOptions } from '../../src/testing/index.ts'
+import { featureBugs } from './planted-bugs-of-features.ts'
 
 export interface PlantedBug {
   readonly name: string
@@ -25,6 +26,8 @@ export interface PlantedBug {
     | 'restores'
     | 'ordered'
     | 'ends'
+    | 'consumers'
+    | 'forgets'
     | 'clockJumps'
     | 'upgrades'
     | 'standstill'
@@ -98,6 +101,7 @@ const stillWorld: PlantedBug['world'] = { ...causingWorld, seconds: 0, standstil
 const restoredOrderWorld: PlantedBug['world'] = { ...orderedWorld, seconds: 2, restores: true, faults: [] }
 
 export const plantedBugs: readonly PlantedBug[] = [
+  ...featureBugs,
   {
     name: 'cut-of-the-uncommitted',
     what: 'a cut names what is in the log of a replica, and not yet committed',

@@ -21,6 +21,8 @@ const world = {
 let search: Search = { foundBy: null, violation: null }
 for (let seed = 1; seed <= seeds && search.foundBy === null; seed += 1) {
   const report = await simulate({ seed, ...world })
+  if (/ReferenceError|\b\w+ is not defined\b/.test([report.violation, ...report.story].join('\n')))
+    throw new Error(`the planted code does not run: ${report.violation}`)
   if (!report.ok) search = { foundBy: seed, violation: report.violation }
 }
 process.stdout.write(`${JSON.stringify(search)}\n`)

@@ -2,6 +2,20 @@
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/seeded-random.ts'
 
+function smallCluster(seed: number): SimulateOptions {
+  const dice = createDice(seed).apart('cluster')
+  return {
+    seed,
+    nodes: dice.pick([3, 3, 4]),
+    partitions: dice.pick([1, 2]),
+    clients: 2,
+    seconds: 5,
+    expect: null,
+    reacts: false,
+    claims: false,
+  }
+}
+
 export const worlds = {
   /** All is up to the seed. */
   any: (seed: number): SimulateOptions => ({ seed }),
@@ -28,6 +42,28 @@ export const worlds = {
       partitions: dice.pick([1, 2]),
       clockJumps: dice.chance(0.5),
       upgrades: dice.chance(0.15),
+      restores: dice.chance(0.25),
+    }
+  },
+  /** Workers of named consumers fail, stall and lose their leases, while leaders change and events are removed. */
+  consumers(seed: number): SimulateOptions {
+    const dice = createDice(seed).apart('world')
+    return {
+      ...smallCluster(seed),
+      consumers: true,
+      ends: dice.chance(0.4),
+      ordered: dice.chance(0.3),
+      restores: dice.chance(0.25),
+    }
+  },
+  /** Personal data is encrypted, and subjects are forgotten while members are down, join or leave. */
+  erasure(seed: number): SimulateOptions {
+    const dice = createDice(seed).apart('world')
+    return {
+      ...smallCluster(seed),
+      forgets: true,
+      ordered: false,
+      consumers: dice.chance(0.2),
       restores: dice.chance(0.25),
     }
   },

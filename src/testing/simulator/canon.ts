@@ -9,6 +9,7 @@ import { controllerPartition } from '../../core/partition-of.ts'
 import type { Positions } from '../../core/position.ts'
 import { type CommandRecord, type StoredEvent, toStoredEvents } from '../../core/record.ts'
 import {
+  forgetIdPrefix,
   isSystemType,
   type Released,
   releasedEventType,
@@ -67,6 +68,8 @@ export interface CanonInit {
   readonly restoredThrough?: Positions | undefined
   /** By aggregate: events through this sequence were released before that backup was complete, and it may lack them. */
   readonly releasedBefore?: ReadonlyMap<string, number> | undefined
+  /** `forget` was called for the subject of this aggregate. */
+  readonly mayBeForgotten: (aggregate: AggregateKey) => boolean
   readonly onRelease?: (release: Release) => void
   /** A command has been committed. `isWhole`: with all that it has changed. */
   readonly onCommand: (history: AggregateHistory, rows: readonly StoredEvent[], isWhole: boolean) => void
@@ -142,6 +145,11 @@ export class Canon {
     return ends === undefined && carry === undefined
   }
 
+  /** Nodes may be unable to decrypt its events. The canon still has them in plain text. */
+  mayBeForgotten(key: AggregateKey): boolean {
+    return this.#init.mayBeForgotten(key)
+  }
+
   /** Readers and replicas may lack it. */
   mayBeGone = ({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): boolean =>
     sequence <=
@@ -207,9 +215,10 @@ export class Canon {
     const about = { partition, aggregate: name }
     const definition = this.#init.aggregates.get(key.type)
     const isOwn = isSystemType(key.type)
+    const isTombstone = commandId.startsWith(forgetIdPrefix) && this.mayBeForgotten(key)
     if (
       definition === undefined ||
-      !(isOwn || commandId.startsWith(removeIdPrefix) || this.#init.wasAsked(key, commandId))
+      !(isOwn || isTombstone || commandId.startsWith(removeIdPrefix) || this.#init.wasAsked(key, commandId))
     ) {
       this.#init.violated(`entry ${index} holds command ${commandId} of ${name}, which nobody sent`, about)
       return

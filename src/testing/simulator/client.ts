@@ -20,6 +20,7 @@ import type { AnyQuery } from '../../query/define-query.ts'
 import { nameOf } from './canon.ts'
 import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'
+import { isKeyStoreFailure } from './simulated-disk.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { About, Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
@@ -297,9 +298,12 @@ function inWords(outcome: Outcome): string {
 }
 
 /** Answers as well, which the ledger judges. */
-const isForEver = (error: unknown): error is GlynError => hasCode(error, 'AGGREGATE_ENDED', 'OUTCOME_REMOVED')
+const isForEver = (error: unknown): error is GlynError =>
+  hasCode(error, 'AGGREGATE_ENDED', 'OUTCOME_REMOVED', 'SUBJECT_FORGOTTEN')
 
 /** Another node, or the same a little later, may say more. What an aggregate or a query throws here, the simulator made it throw. */
 const isPassing = (error: unknown): boolean =>
   isGlynError(error) &&
-  (error.retryable || hasCode(error, 'AGGREGATE_FAILED', 'QUERY_FAILED', 'SHUTTING_DOWN'))
+  (error.retryable ||
+    isKeyStoreFailure(error) ||
+    hasCode(error, 'AGGREGATE_FAILED', 'QUERY_FAILED', 'SHUTTING_DOWN'))

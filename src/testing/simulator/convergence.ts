@@ -238,7 +238,7 @@ function whatStoreDiffers(
       }
     }
     const snapshot = disk.durable.latestSnapshot(key)
-    if (snapshot === undefined || !aggregates.has(key.type)) continue
+    if (snapshot === undefined || !aggregates.has(key.type) || canon.mayBeForgotten(key)) continue
     const expected = JSON.parse(JSON.stringify(states[snapshot.sequence] ?? null)) as unknown
     const state = decryptSnapshot(snapshot)
     if (state === undefined || !isDeepStrictEqual(JSON.parse(state), expected)) {

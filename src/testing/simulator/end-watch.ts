@@ -16,6 +16,7 @@ import {
 import { type AggregateHistory, type Canon, nameOf, type Release } from './canon.ts'
 import { dueTo } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
+import type { SimulatedConsumers } from './simulated-consumers.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { About } from './story.ts'
 
@@ -27,6 +28,8 @@ type Reason = NonNullable<Removed['reason']>
 export interface EndWatch {
   /** Something is meant to go. */
   readonly hasRules: boolean
+  /** Some query needs the events that `ends` or `carry` would remove. */
+  readonly isRemovalDisabled: boolean
   /** The same query, of which it is noted what it has handled on this node. */
   watch(query: AnyQuery, on: string): AnyQuery
   /** The rows of one command were committed. */
@@ -42,6 +45,7 @@ export function createEndWatch(init: {
   readonly queries: readonly AnyQuery[]
   readonly processes: readonly AnyProcess[]
   readonly reactions: Pick<ReactionWatch, 'whoLacks'>
+  readonly consumers: Pick<SimulatedConsumers, 'whoLacks'>
   /** Those that belong to the cluster. */
   readonly nodes: () => readonly SimulatedNode[]
   readonly now: () => number
@@ -64,12 +68,15 @@ export function createEndWatch(init: {
   /** By node and query: since when it runs, and all that it has ever handled. A crash may take some of that back. */
   const readers = new Map<string, { readonly sinceMs: number; readonly handled: Set<string> }>()
 
+  const isNeeded = (type: string): boolean =>
+    processOf(type) === undefined &&
+    init.queries.some(
+      ({ needsEnded = true, filter = {} }) => needsEnded && readsType(filter, { type, id: '' }),
+    )
+
   /** NaN: for ever. */
   function keepMsOf(type: string, reason: Reason): number {
-    const needs = ({ needsEnded = true, filter = {} }: AnyQuery): boolean =>
-      needsEnded && readsType(filter, { type, id: '' })
-    const isNeeded = processOf(type) === undefined && init.queries.some(needs)
-    return isNeeded ? Number.NaN : durationMs(keepFor.get(`${reason}/${type}`))
+    return isNeeded(type) ? Number.NaN : durationMs(keepFor.get(`${reason}/${type}`))
   }
 
   /** The event with which these have come to an end; undefined where they have not. */
@@ -113,7 +120,7 @@ export function createEndWatch(init: {
         if (lacked !== undefined && !isRemoved(peerId))
           return `query ${query.name} on ${peerId} has not handled ${eventIdOf(lacked)}`
       }
-    return init.reactions.whoLacks(row) ?? whoseTimerNeeds(row)
+    return init.reactions.whoLacks(row) ?? init.consumers.whoLacks(row) ?? whoseTimerNeeds(row)
   }
 
   function whoseTimerNeeds({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): string | null {
@@ -153,6 +160,9 @@ export function createEndWatch(init: {
 
   return {
     hasRules: [...keepFor.values()].some(text => !Number.isNaN(durationMs(text))),
+    isRemovalDisabled: init.aggregates.some(
+      ({ type, ends, carry }) => (ends ?? carry) !== undefined && isNeeded(type),
+    ),
     watch(query, on) {
       const name = `${on} ${query.name}`
       return {

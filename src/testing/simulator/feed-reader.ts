@@ -1,5 +1,6 @@
 // Readers of the feed: they follow it on one node, move to another one now and then, and go on where they stopped.
 import { invariant } from '../../core/assert.ts'
+import type { EventEnvelope } from '../../core/event.ts'
 import type { Positions } from '../../core/position.ts'
 import type { FeedReader } from './event-watch.ts'
 import type { Dice } from './seeded-random.ts'
@@ -14,7 +15,7 @@ export interface FeedReaderInit {
   readonly time: VirtualTime
   readonly dice: Dice
   readonly nodes: () => readonly SimulatedNode[]
-  readonly violated: (text: string) => void
+  readonly onEvent: (event: EventEnvelope) => void
 }
 
 /** Reads until the simulation ends. */
@@ -64,6 +65,7 @@ export function startFeedReader(init: FeedReaderInit): void {
       for (const [at, event] of batch.events.entries()) {
         if (!isCurrent()) return false
         reader.reads(event)
+        init.onEvent(event)
         reader.place = batch.places[at] ?? reader.place
       }
       if (!isCurrent()) return false

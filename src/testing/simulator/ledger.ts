@@ -11,7 +11,7 @@ import type { Accepted, Outcome, Rejected } from '../../core/outcome.ts'
 import { groupOf } from '../../core/partition-of.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { peerIdOf, storageIdOf } from '../../core/replica-id.ts'
-import { removedEventType } from '../../core/system-types.ts'
+import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import type { LoadedState } from '../../partition/aggregate-host.ts'
 import { refuseOtherSequence, retriesKey } from '../../partition/outcomes.ts'
 import type { Configuration } from '../../raft/configuration.ts'
@@ -155,13 +155,15 @@ export class Ledger {
   /** A command was told that the aggregate has ended, or that what it once led to is removed. */
   refusedForEver({ aggregate, commandId }: CommandEnvelope, code: string): void {
     const history = this.#historyOf(aggregate)
+    if (code === 'SUBJECT_FORGOTTEN' && this.#init.canon.mayBeForgotten(aggregate)) return
     const own = history?.events.find(event => event.commandId === commandId)
     const isOfGroup = ({ key }: AggregateHistory): boolean =>
       this.#isGrouped(aggregate) && this.#isGrouped(key) && groupOf(key.id) === groupOf(aggregate.id)
     const isRight =
       code === 'OUTCOME_REMOVED'
         ? own !== undefined && this.#init.canon.mayBeGone(own)
-        : own === undefined &&
+        : code === 'AGGREGATE_ENDED' &&
+          own === undefined &&
           (hasEnded(history) || [...this.#init.canon.aggregates()].filter(isOfGroup).some(hasEnded))
     if (isRight) return
     const fate = own === undefined ? 'it is not committed' : `it has led to event ${own.sequence}`
@@ -201,7 +203,7 @@ export class Ledger {
       return
     }
     const expected = history?.states[sequence] ?? this.#init.aggregates.get(aggregate.type)?.emptyState
-    if (!isDeepStrictEqual(plain(state), plain(expected))) {
+    if (!isDeepStrictEqual(plain(state), plain(expected)) && !this.#init.canon.mayBeForgotten(aggregate)) {
       const text = `${name} was read as ${JSON.stringify(state)} at sequence ${sequence}; its events make ${JSON.stringify(expected)}`
       this.#violated(aggregate, text)
       return
@@ -229,6 +231,7 @@ export class Ledger {
       rows.length === outcome.events.length &&
       rows.every((row, place) => {
         const event = outcome.events[place]
+        if (event?.type === forgottenEventType) return this.#init.canon.mayBeForgotten(aggregate)
         return (
           event?.sequence === row.sequence &&
           event.type === row.type &&

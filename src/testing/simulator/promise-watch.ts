@@ -36,6 +36,8 @@ export function createPromiseWatch(init: {
   readonly present: () => readonly SimulatedNode[]
   /** Some process has refused commands that wait for an operator. */
   readonly hasRefusedCommands: () => boolean
+  /** Some query needs the events that `ends` or `carry` would remove. */
+  readonly isRemovalDisabled: boolean
   /** Wanted copies. */
   readonly replicas: () => number
   readonly violated: (text: string) => void
@@ -132,6 +134,7 @@ export function createPromiseWatch(init: {
     return new Set([
       ...(Math.max(...clocks) - Math.min(...clocks) > 1000 ? ['clocks'] : []),
       ...(init.hasRefusedCommands() ? ['process-commands'] : []),
+      ...(init.isRemovalDisabled ? ['ends-allowed'] : []),
       ...(isShort ? ['copies'] : []),
     ])
   }
@@ -161,7 +164,7 @@ export function createPromiseWatch(init: {
 function whatIsWrong(problems: Problems, wanted: ReadonlySet<string>, mayBeParked: boolean): string | null {
   const lost = problems.filter(({ isPassing }) => !isPassing)
   const isParked = ({ promise, what, todo }: Problems[number]): boolean =>
-    promise === 'queries' && /parked|aside/.test(`${what} ${todo}`)
+    ['queries', 'consumers'].includes(promise) && /parked|aside/.test(`${what} ${todo}`)
   const unfounded = lost.find(problem => !wanted.has(problem.promise) && !(mayBeParked && isParked(problem)))
   if (unfounded !== undefined) return `still reports (${unfounded.promise}): ${unfounded.what}`
   const missing = [...wanted].find(name => lost.every(({ promise }) => promise !== name))

@@ -1,8 +1,10 @@
 // When all is healed, people have what is parked handled again, on every node: nothing may be left then.
 import type { AnyQuery } from '../../query/define-query.ts'
+import { parkedBy } from './event-watch.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 
 const retryTimeoutMs = 30_000
+const listedMax = 10_000
 
 /** Resolves when all nodes have answered. `violated` hears of everything that is not well. */
 export async function retryParked(init: {
@@ -12,9 +14,19 @@ export async function retryParked(init: {
   readonly tell: (text: string) => void
 }): Promise<void> {
   const parking = init.queries.filter(({ onError }) => onError === 'park')
-  const retry = async ({ peerId, running }: SimulatedNode, { name }: AnyQuery): Promise<void> => {
+  const retry = async (node: SimulatedNode, { name }: AnyQuery): Promise<void> => {
+    const { peerId, running } = node
     if (running === undefined) return
     try {
+      const { entries } = await running.api.queries.parked(name, {
+        limit: listedMax,
+        timeoutMs: retryTimeoutMs,
+      })
+      const listed = entries.reduce((sum, { events }) => sum + events.length, 0)
+      const database = node.database(name)
+      const stored = database === undefined ? 0 : [...parkedBy(database).values()].reduce((a, b) => a + b, 0)
+      if (listed !== stored && entries.length < listedMax)
+        init.violated(`query ${name} on ${peerId} has parked ${stored} events, and lists ${listed}`)
       const outcome = await running.api.queries.retryParked(
         name,
         { all: true },

@@ -2,7 +2,7 @@
 // loses what was not durable; a disk can be slow, full, or fail for good.
 
 import type { PaceLimits } from '../../cluster/disk-pace.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
@@ -173,7 +173,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
         time.after(busyUntilMs - time.now(), () =>
           process.take(() => {
             if (health.failure === 'none') write().then(resolve, reject)
-            else reject(failureOf(health.failure))
+            else reject(failureOf(health.failure, keyStoreName))
           }),
         )
       })
@@ -235,7 +235,13 @@ export function copyOf(store: LocalStore): LocalStore {
   return copy
 }
 
-const failureOf = (kind: 'fails' | 'full'): GlynError =>
+const keyStoreName = 'key store'
+
+/** A node that cannot store a key refuses the command with this error and keeps running. */
+export const isKeyStoreFailure = (error: unknown): boolean =>
+  hasCode(error, 'STORE_FULL', 'EVENT_STORE_ERROR') && error.message.includes(`${keyStoreName}: `)
+
+const failureOf = (kind: 'fails' | 'full', name = 'store'): GlynError =>
   kind === 'full'
-    ? new GlynError('STORE_FULL', 'store: the disk is full')
-    : new GlynError('EVENT_STORE_ERROR', 'store: the fsync failed')
+    ? new GlynError('STORE_FULL', `${name}: the disk is full`)
+    : new GlynError('EVENT_STORE_ERROR', `${name}: the fsync failed`)

@@ -22,7 +22,7 @@ import type { NodeInternals, NodePorts } from '../../runtime/node-ports.ts'
 import type { NodeTuning } from '../../runtime/node-tuning.ts'
 import type { NodeParts } from '../../runtime/parts/node-parts.ts'
 import { startNode } from '../../runtime/start-node.ts'
-import type { LocalStore } from '../../store/store.ts'
+import type { LocalStore, StoreBatch } from '../../store/store.ts'
 import type { RaftWatch, WatchedReplica } from './raft-watch.ts'
 import { createSeededPorts } from './seeded-ports.ts'
 import type { Dice } from './seeded-random.ts'
@@ -65,6 +65,8 @@ export interface SimulatedWorld {
   readonly silent: ReadonlySet<number>
   /** A node belongs to this cluster, by what is on its disk. */
   readonly entered: (peerId: string, cluster: ClusterSettings) => void
+  /** A batch has become durable on the disk of a node. */
+  readonly stored: (peerId: string, batch: StoreBatch) => void
   /** A process ends, whyever. */
   readonly ends: (parts: NodeParts) => void
   /** Additional options of a node. Called at each of its starts. */
@@ -145,6 +147,7 @@ export function createSimulatedNode(
     onHardening: batch => world.watch.hardening(replica, batch),
     onDurable(batch) {
       world.watch.durable(replica, batch)
+      world.stored(peerId, batch)
       if (Object.keys(batch.settings).length > 0) reportCluster()
     },
     onRefused: error => world.violated(`the disk of ${peerId} refused a write: ${String(error)}`),
@@ -238,7 +241,8 @@ export function createSimulatedNode(
           gossipDelaysMs: world.gossipDelaysMs,
           silent: world.silent,
           onSend(to, channel, frame) {
-            story.note(Math.round(time.now() * 1000) + frame.length)
+            // Other channels carry compressed blocks, whose size depends on the random nonces of encrypted events.
+            story.note(Math.round(time.now() * 1000) + (channel === 'raft' ? frame.length : 0))
             if (channel !== 'rpc') world.watch.sent(replica, to, frame)
           },
           after: (delayMs, action) => void time.after(delayMs, action),

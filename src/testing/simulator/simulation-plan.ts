@@ -51,6 +51,10 @@ export interface SimulationPlan {
   readonly ordered: boolean
   /** The aggregates and the process that the simulator brings along for ends run too. */
   readonly ends: boolean
+  /** Workers of named consumers read all events. */
+  readonly consumers: boolean
+  /** Clients also write personal data, and subjects are forgotten during the faults. */
+  readonly forgets: boolean
   /** Wall clocks jump by seconds, hours and years, while clients work. */
   readonly clockJumps: boolean
   /** The nodes begin with a release that knows no order of all events, and are upgraded before things break. */
@@ -101,6 +105,10 @@ export interface SimulationReport {
   readonly timersFired: number
   /** Events that were removed because of `ends`, `carry` and `keepFor`. */
   readonly removed: number
+  /** Events that named consumers handled. */
+  readonly consumed: number
+  /** Subjects that were forgotten. */
+  readonly forgotten: number
   /** Commands that were restored from a backup into another cluster; 0 without one. */
   readonly restored: number
 }

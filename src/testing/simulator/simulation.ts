@@ -5,10 +5,12 @@ import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { CommandContext } from '../../core/command.ts'
 import { cutsAggregate } from '../../core/event-order.ts'
+import type { Position } from '../../core/position.ts'
 import { orderOf } from '../../core/token.ts'
 import { claimAggregate } from '../../partition/claims.ts'
 import { keptOutcomeAggregate } from '../../partition/outcomes.ts'
 import { checkpointAggregate } from '../../reaction/checkpoint-aggregate.ts'
+import { consumersAggregate } from '../../reaction/consumer.ts'
 import type { AnyProcess } from '../../reaction/define-process.ts'
 import { parkedAggregate } from '../../reaction/parked-events.ts'
 import { processAggregate } from '../../reaction/process-aggregate.ts'
@@ -26,6 +28,7 @@ import { createCutWatch } from './cut-watch.ts'
 import { refusedCommandsOf } from './dead-letters.ts'
 import { seeEndsThrough } from './end-phases.ts'
 import { createEndWatch } from './end-watch.ts'
+import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
 import { FeedReader, watchQuery } from './event-watch.ts'
 import { startFeedReader } from './feed-reader.ts'
 import { createFleet, type Fleet } from './fleet.ts'
@@ -34,11 +37,12 @@ import { Ledger } from './ledger.ts'
 import { createNemesis, type NemesisInit } from './nemesis.ts'
 import { createOrderPhases } from './order-phases.ts'
 import { hashOrder } from './order-watch.ts'
-import { clocksApartMs, convergenceMsMax, createPhases } from './phases.ts'
+import { clocksApartMs, convergenceMsMax, createPhases, type Phases } from './phases.ts'
 import { startProber } from './prober.ts'
 import { createPromiseWatch } from './promise-watch.ts'
 import { RaftWatch } from './raft-watch.ts'
 import { ReactionWatch } from './reaction-watch.ts'
+import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-consumers.ts'
 import { createSimulatedNetwork } from './simulated-network.ts'
 import { firstWallTimeMs, type SimulatedWorld } from './simulated-node.ts'
 import type { SimulationInit, SimulationReport } from './simulation-plan.ts'
@@ -46,6 +50,7 @@ import { type About, createStory } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import { createVirtualTime } from './virtual-time.ts'
 
+const scope = 'simulation'
 const formingMsMax = 60_000
 /** Clients that come for one round of the workload while a partition stands still: the others soon wait for that one. */
 const visitors = 4
@@ -73,6 +78,7 @@ export async function runSimulation(
     aggregates,
     restoredThrough: restored?.positions,
     releasedBefore: restored?.released,
+    mayBeForgotten: aggregate => erasure.mayBeForgotten(aggregate),
     onRelease: release => ends.released(release),
     wasAsked: (aggregate, commandId) =>
       restored?.wasAsked(aggregate, commandId) === true ||
@@ -85,6 +91,8 @@ export async function runSimulation(
       cuts.committed(rows)
       causes.committed(rows)
       ends.committed(history, rows)
+      consumers.committed(rows)
+      erasure.committed(rows)
       if (isWhole) checkInvariants(history)
     },
   })
@@ -117,10 +125,38 @@ export async function runSimulation(
     afterOf: ledger.afterOf,
     violated,
   })
+  const isViolated = (): boolean => violation !== null
+  const isRestored = ({ partition, index }: Position): boolean =>
+    index <= (restored?.positions.get(partition) ?? 0)
+  const outside = {
+    time,
+    story,
+    violated,
+    isViolated,
+    isRestored,
+    canon: () => canon,
+    nodes: () => ready(),
+    phases: () => phases,
+  }
+  const consumers: SimulatedConsumers = createSimulatedConsumers({
+    ...outside,
+    plan,
+    dice: dice.apart('consumers'),
+  })
+  const erasure: ErasureWatch = createErasureWatch({
+    ...outside,
+    dice: dice.apart('erasure'),
+    forgets: plan.forgets,
+    scope,
+    aggregates,
+    fleet: () => fleet,
+    restoredKeys: restored?.keys ?? [],
+  })
   const ends = createEndWatch({
     ...{ aggregates: init.aggregates, queries: init.queries, processes: init.processes, reactions, violated },
     ...{ canon: () => canon, nodes: () => present(), now: time.now, clockDriftMax: plan.clockDriftMax },
-    isRestored: ({ partition, index }) => index <= (restored?.positions.get(partition) ?? 0),
+    consumers,
+    isRestored,
   })
   const isOrdered = plan.ordered || init.queries.some(({ order }) => order !== undefined)
   const cuts = createCutWatch({
@@ -148,7 +184,7 @@ export async function runSimulation(
     processes: reactions.processes(),
     settings: {
       topic: 'simulation',
-      scope: 'simulation',
+      scope,
       partitions: plan.partitions,
       replicas: plan.replicas,
       replaceAfterMs: plan.timing.tickMs * plan.timing.electionTicks * 4,
@@ -161,6 +197,7 @@ export async function runSimulation(
     gossipDelaysMs: network.gossipDelaysMs,
     silent: network.silent,
     entered,
+    stored: erasure.stored,
     ends: causes.ends,
   }
   const fleet: Fleet = createFleet({ world, dice, prefix: restored === undefined ? 'node' : 'new' })
@@ -199,6 +236,7 @@ export async function runSimulation(
 
   const promises = createPromiseWatch({
     ...{ time, network, present, violated, nodes: () => [...fleet.nodes, ...fleet.copies] },
+    isRemovalDisabled: ends.isRemovalDisabled,
     hasRefusedCommands: () => refusedCommandsOf(canon).length > 0,
     replicas: () => ready()[0]?.running?.parts.state().settings?.replicas ?? plan.replicas,
   })
@@ -219,8 +257,7 @@ export async function runSimulation(
   }
   const { kinds, paceMs, crashElected } = plan
   const nemesis = createNemesis({ ...victims, dice: dice.apart('faults'), kinds, paceMs, crashElected })
-  const isViolated = (): boolean => violation !== null
-  const phases = createPhases({
+  const phases: Phases = createPhases({
     ...{ plan, dice, time, story, fleet, reactions, promises, victims, converging, violated, isViolated },
     queries: init.queries,
     handlers: init.handlers,
@@ -283,11 +320,18 @@ export async function runSimulation(
     else await phases.formTogether(plan.expect)
     // What was restored is read from its beginning.
     for (const [place, reader] of readers.entries()) {
-      startFeedReader({ reader, time, dice: dice.apart(`reader ${place}`), nodes: ready, violated })
+      startFeedReader({
+        reader,
+        time,
+        dice: dice.apart(`reader ${place}`),
+        nodes: ready,
+        onEvent: erasure.read,
+      })
     }
     await converge(formingMsMax, 'the cluster forms', () => null)
     if (typeof restored?.placeInOrder === 'string' && !isViolated())
       await orderPhases.refusePlace(restored.placeInOrder)
+    await consumers.start()
     const setClocksRight = plan.clockJumps
       ? startClockJumps({ time, story, dice: dice.apart('clocks'), nodes: () => fleet.nodes })
       : undefined
@@ -322,6 +366,7 @@ export async function runSimulation(
         isOver: () => isEnding,
       })
     nemesis.start()
+    erasure.start(() => isEnding)
     const endMs = time.now() + plan.faultsMs
     await phases.runUntil(() => time.now() >= endMs)
     isEnding = true
@@ -335,6 +380,8 @@ export async function runSimulation(
       () => (working === 0 ? null : `${working} clients wait for an answer`),
       whatIsNotWhole,
     )
+    await consumers.fixWorkers()
+    await erasure.finish()
     await phases.fireLateTimers()
     if (!isViolated()) await phases.handleParked()
     if (ends.hasRules && !isViolated())
@@ -342,10 +389,11 @@ export async function runSimulation(
         ...{ dice: dice.apart('ends'), story, fleet, canon, ledger, ends, phases, isViolated },
         client: clientOf(2 * plan.clients + visitors),
       })
+    await consumers.finish()
     if (!isViolated()) await orderPhases.rebuild()
     if (!isViolated()) await orderPhases.rebuildRows(init.agreeing)
-    // What is kept for long may have gone meanwhile.
-    if (ends.hasRules && !isViolated())
+    // Removals and the checkpoints of consumers may have been committed meanwhile.
+    if ((ends.hasRules || plan.consumers) && !isViolated())
       await converge(convergenceMsMax, 'the cluster stays whole', () => null)
     if (!isViolated()) {
       const differs = whatDiffers(converging())
@@ -373,6 +421,8 @@ export async function runSimulation(
     reacted: reactions.commands,
     timersFired: reactions.fired,
     removed: [...canon.released.values()].reduce((a, b) => a + b, 0),
+    consumed: consumers.handledCount(),
+    forgotten: erasure.forgottenCount(),
     backup: backups?.taken() ?? null,
   }
 }
@@ -380,6 +430,7 @@ export async function runSimulation(
 /** What the nodes host for the processes. */
 const ownAggregates = (processes: readonly AnyProcess[]): readonly AnyAggregate[] => [
   checkpointAggregate,
+  consumersAggregate,
   refusedAggregate,
   parkedAggregate,
   keptOutcomeAggregate,

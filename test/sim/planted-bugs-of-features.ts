@@ -1,0 +1,205 @@
+// Planted bugs in encryption, named consumers, dead letters and `status`.
+import type { PlantedBug } from './planted-bugs.ts'
+
+const smallWorld: PlantedBug['world'] = {
+  nodes: 3,
+  expect: null,
+  partitions: 2,
+  clients: 3,
+  seconds: 5,
+  reacts: false,
+  claims: false,
+  ordered: false,
+  restores: false,
+  faults: ['crash'],
+}
+const erasureWorld: PlantedBug['world'] = { ...smallWorld, forgets: true, faults: ['slow-disk', 'slow-link'] }
+const consumerWorld: PlantedBug['world'] = { ...smallWorld, consumers: true }
+/** Handlers and processes throw, and park events. */
+const failingWorld: PlantedBug['world'] = { ...smallWorld, reacts: true, faults: ['plugin'] }
+
+export const featureBugs: readonly PlantedBug[] = [
+  {
+    name: 'event-in-plain-text',
+    what: 'an event of a subject is stored without encryption',
+    seedsMax: 3,
+    world: erasureWorld,
+    changes: [
+      {
+        file: 'src/erasure/subject-keys.ts',
+        find: 'record: sealRecord(record, keys),',
+        replace: 'record,',
+      },
+    ],
+  },
+  {
+    name: 'snapshot-in-plain-text',
+    what: 'a snapshot with data of a subject is stored without encryption',
+    seedsMax: 3,
+    world: erasureWorld,
+    changes: [
+      {
+        file: 'src/erasure/subject-keys.ts',
+        find: '(state, place) => sealState(store, state, place)',
+        replace: 'state => state',
+      },
+    ],
+  },
+  {
+    name: 'key-on-the-leader-only',
+    what: 'an event is committed before its key is on a majority',
+    seedsMax: 5,
+    world: erasureWorld,
+    changes: [
+      {
+        file: 'src/erasure/key-exchange.ts',
+        find: 'return 2 * have.length > voters.length',
+        replace: 'return have.length > 0',
+      },
+    ],
+  },
+  {
+    name: 'forget-confirmed-early',
+    what: 'a member confirms `forget` before its keys are destroyed',
+    seedsMax: 5,
+    world: erasureWorld,
+    changes: [
+      {
+        file: 'src/erasure/forgetting.ts',
+        find: 'await exchange.join({ keys: [], forgotten: [reference] })\n    return here(reference)',
+        replace:
+          "exchange.join({ keys: [], forgotten: [reference] }).catch(() => {})\n    return { ...here(reference), state: 'forgotten' }",
+      },
+    ],
+  },
+  {
+    name: 'forgotten-state-in-memory',
+    what: 'a leader keeps the state of a forgotten subject in memory',
+    seedsMax: 10,
+    world: erasureWorld,
+    changes: [
+      {
+        file: 'src/runtime/parts/node-erasure.ts',
+        find: 'aggregates => init.host().forgetKeysOf(aggregates)',
+        replace: '() => {}',
+      },
+    ],
+  },
+  {
+    name: 'forget-destroys-other-keys',
+    what: 'forgetting one subject destroys the keys of all subjects',
+    seedsMax: 3,
+    world: erasureWorld,
+    changes: [
+      {
+        file: 'src/store/memory/memory-key-store.ts',
+        find: 'keysOf(subject).filter(({ key }) => key !== null)\n    for',
+        replace: '[...keys.values()].filter(({ key }) => key !== null)\n    for',
+      },
+    ],
+  },
+  {
+    name: 'ack-not-durable',
+    what: 'the acknowledgement of a consumer is confirmed before its checkpoint is stored',
+    seedsMax: 20,
+    world: consumerWorld,
+    changes: [
+      {
+        file: 'src/reaction/consumer-partition.ts',
+        find: 'if (!(await reader.keep(performed))) throw leadershipLost(partition)',
+        replace: 'void performed',
+      },
+    ],
+  },
+  {
+    name: 'expired-lease-skips',
+    what: 'the events of an expired lease count as handled',
+    seedsMax: 5,
+    world: consumerWorld,
+    changes: [
+      {
+        file: 'src/reaction/consumer-partition.ts',
+        find: "if (blame(ended.rows.length).next === 'singly') reader.suspect(ended)",
+        replace: 'if (ended.released === undefined) await finish(ended.rows, ended.next)',
+      },
+    ],
+  },
+  {
+    name: 'parked-event-overtaken',
+    what: 'a consumer gets later events of an aggregate whose event is parked',
+    seedsMax: 5,
+    world: consumerWorld,
+    changes: [
+      {
+        file: 'src/reaction/consumer-reader.ts',
+        find: ' &&\n    !parked.holds(row)',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'removal-ignores-consumers',
+    what: 'events are removed that a consumer has not handled',
+    seedsMax: 5,
+    world: { ...consumerWorld, ends: true, seconds: 8, faults: [] },
+    changes: [
+      {
+        file: 'src/reaction/not-through.ts',
+        find: 'if (!mayRead(consumer.filter, last)) continue',
+        replace: "if (consumer.name !== '') continue",
+      },
+    ],
+  },
+  {
+    name: 'consumer-drops-failed-event',
+    what: 'a consumer passes over an event that failed too often without listing it',
+    seedsMax: 5,
+    world: consumerWorld,
+    changes: [
+      {
+        file: 'src/reaction/consumer-partition.ts',
+        find: 'await parked.park(row, { message, attempts })\n      log.error',
+        replace: 'log.error',
+      },
+    ],
+  },
+  {
+    name: 'dead-letter-not-listed',
+    what: 'the list of parked events of a handler lacks the oldest one',
+    seedsMax: 10,
+    world: failingWorld,
+    changes: [
+      {
+        file: 'src/runtime/parked-events.ts',
+        find: '(a.time < b.time ? -1 : 1))',
+        replace: '(a.time < b.time ? -1 : 1)).slice(1)',
+      },
+    ],
+  },
+  {
+    name: 'status-ignores-consumers',
+    what: '`status` does not report the dead letters of a consumer',
+    seedsMax: 5,
+    world: consumerWorld,
+    changes: [
+      {
+        file: 'src/diagnosis/status-api.ts',
+        find: 'return { refused, consumers }',
+        replace: 'return { refused, consumers: consumers.slice(0, 0) }',
+      },
+    ],
+  },
+  {
+    name: 'status-without-problems',
+    what: '`status` answers without the problems that the node has found',
+    seedsMax: 5,
+    world: smallWorld,
+    changes: [
+      {
+        file: 'src/diagnosis/status-api.ts',
+        find: 'toStatus(problems), brief)',
+        replace: 'toStatus([]), brief)',
+      },
+    ],
+  },
+]
