@@ -1,69 +1,74 @@
-// What the cluster did in the last hour, as its nodes remember it: how much, how fast, and who told whom. Shapes for the library, HTTP and the
-// page.
+// Types that describe the last hour of cluster activity: throughput, latency and message flow.
 
-/** Commands of the last hour, of all members together, in steps of `stepSeconds`: the first number of each list is the oldest. */
+/**
+ * The commands of the last hour, summed over all members in steps of `stepSeconds`. Each list starts with the oldest
+ * step.
+ */
 export interface ClusterActivity {
   /** ISO 8601: when the first step began. */
   readonly from: string
   readonly stepSeconds: number
-  /** Retries of what was accepted before among them. */
+  /** Includes retries of commands that were already accepted. */
   readonly accepted: readonly number[]
-  /** By their aggregate. */
+  /** Commands that the aggregate rejected. */
   readonly rejected: readonly number[]
   readonly failed: readonly number[]
-  /** So long took half of the commands, and 99 in 100, about. Null for a step without commands. */
+  /** Approximate median and 99th percentile latency. Null for a step without commands. */
   readonly p50Ms: readonly (number | null)[]
   readonly p99Ms: readonly (number | null)[]
-  /** Those that failed, by error code. */
+  /** Failed commands by error code. */
   readonly errors: Readonly<Record<string, number>>
-  /** Names of members that did not answer: what they did is missing. */
+  /** The names of members that did not respond. Their commands are not counted. */
   readonly silent: readonly string[]
 }
 
-/** Commands of one type, one question to a query, or a handler, in the last hour of the whole cluster. */
+/** Cluster-wide latency of one command type, query question or handler in the last hour. */
 export interface SpeedItem {
-  /** `command`: from when its leader took it until it was durable, whoever sent it. */
+  /** A `command` is timed from its arrival at the leader until it is durable, regardless of the sender. */
   readonly kind: 'command' | 'query' | 'handler'
   /** `order PlaceOrder`, `orders get`, `receipt`. */
   readonly name: string
-  /** The oldest minute first; the last one is not over. */
+  /** Counts per minute, oldest first. The last minute is incomplete. */
   readonly perMinute: readonly number[]
   readonly count: number
-  /** By the aggregate. */
+  /** Commands that the aggregate rejected. */
   readonly rejected: number
   readonly failed: number
-  /** So long took half of them, and 99 in 100, about. */
+  /** Approximate median and 99th percentile latency. */
   readonly p50Ms: number
   readonly p99Ms: number
 }
 
-/** What takes how long. */
+/** Latency by command type, question and handler. */
 export interface Speed {
-  /** Those that took the most time together come first. */
+  /** Sorted by total time, highest first. */
   readonly items: readonly SpeedItem[]
   /** Names of members that did not answer. */
   readonly silent: readonly string[]
 }
 
-/** A type of aggregates, or somebody who reads their events. */
+/** A vertex of the flow graph: an aggregate type or a reader of events. */
 export interface FlowBox {
   readonly kind: 'aggregate' | 'process' | 'handler' | 'query' | 'consumer'
   readonly name: string
 }
 
-/** Events of an aggregate type to a reader, or commands of a process or a handler to an aggregate type. */
+/**
+ * An edge of the flow graph: events from an aggregate type to a reader, or commands from a process or handler to an
+ * aggregate type.
+ */
 export interface FlowLine {
-  /** Place of its box. */
+  /** An index into `boxes`. */
   readonly from: number
   readonly to: number
-  /** How many in the last hour. */
+  /** The number of events or commands in the last hour. */
   readonly count: number
 }
 
-/** Who tells whom. */
+/** The graph of events and commands between aggregate types and their readers. */
 export interface Flow {
   readonly boxes: readonly FlowBox[]
-  /** Also of readers that had nothing to read; commands only where some were sent in the last hour. */
+  /** Idle readers have edges too. Command edges exist only if commands were sent in the last hour. */
   readonly lines: readonly FlowLine[]
   /** Names of members that did not answer. */
   readonly silent: readonly string[]

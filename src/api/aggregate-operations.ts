@@ -1,4 +1,4 @@
-// What the document says of the routes of aggregates.
+// The HTTP routes of aggregates.
 import { z } from 'zod'
 import { deletion } from './deletion.ts'
 import {
@@ -37,7 +37,7 @@ const commandFields = {
   ),
 }
 
-/** Names the answer to a line. The number of the line when left out. */
+/** Matches a response to its request line. Defaults to the line number. */
 const key = z.union([z.string(), z.number()])
 
 export const command = named('Command', z.strictObject(commandFields))
@@ -100,7 +100,7 @@ const loaded = schemaOf<LoadedAggregate>()(
   z.object({ aggregate: aggregateKey, sequence: count(), state: z.unknown(), position }),
 )
 
-const snapshotFacts = {
+const snapshotFields = {
   sequence: count().describe('The state holds the events 1 to this one.'),
   position,
   time: time(),
@@ -111,7 +111,7 @@ const snapshotFacts = {
 
 const snapshot = schemaOf<AggregateSnapshot>()(
   'Snapshot',
-  z.object({ aggregate: aggregateKey, state: z.unknown(), ...snapshotFacts }),
+  z.object({ aggregate: aggregateKey, state: z.unknown(), ...snapshotFields }),
 )
 
 const stats = schemaOf<AggregateStats>()(
@@ -125,7 +125,7 @@ const stats = schemaOf<AggregateStats>()(
     bytes: count().nullable().describe('Null for more events than are counted.'),
     firstTime: time().nullable(),
     lastTime: time().nullable(),
-    snapshot: z.object(snapshotFacts).nullable(),
+    snapshot: z.object(snapshotFields).nullable(),
     pending: count().describe('Commands that wait for their commit.'),
     quarantined: quarantined.nullable().describe('Why it takes no commands.'),
   }),

@@ -1,4 +1,4 @@
-// How an append ended, as programs are told: the JSON of HTTP and of `--json`.
+// The JSON form of an append result, used by HTTP and `--json`.
 
 import { toExactEnvelope } from '../store/event-envelope.ts'
 import type { GivenAppendResult } from './node-api.ts'

@@ -1,42 +1,45 @@
-// What a node says of the archive that the history is copied to.
+// The status that a node reports for its archive.
 
 /** The archive of a node, in its status. */
 export interface ArchiveState {
-  /** As it was given, without passwords. */
+  /** The configured URL, without passwords. */
   readonly location: string
-  /** This node copies for all of them: it leads the controller. */
+  /** True if this node writes the archive for the cluster. The controller leader does. */
   readonly isWriter: boolean
-  /** ISO 8601: when the newest restore point was made. Null: none that this node knows of. */
+  /** ISO 8601: the time of the newest restore point, or null if this node knows of none. */
   readonly restorePoint: string | null
   /** ISO 8601: all that was acknowledged by then can be restored and, with `--keys-to`, decrypted. In an idle cluster it is later than the restore point. */
   readonly completeUntil: string | null
   /** With `--keys-to`: what `completeUntil` would be if the keys did not count. */
   readonly eventsCompleteUntil?: string | null | undefined
-  /** How far it has the history, where this node has written or read that. */
+  /** The position token of the archived history, if this node has written or read it. */
   readonly token?: string | undefined
-  /** Entries, while there is much to copy. */
+  /** Progress in entries while there is a large backlog. */
   readonly copying: { readonly done: number; readonly total: number } | null
-  /** Why it gets nothing, or cannot be read from this node, in words. */
+  /** Why the archive cannot be written, or cannot be read from this node. */
   readonly problem: string | null
   /** Set while a check of the writer finds that a restore would fail. It says why, and what to do. `completeUntil` is null meanwhile. */
   readonly failedCheck?: string | undefined
-  /** What this node has found damaged there, in words. */
+  /** A description of the damage that this node found in the archive. */
   readonly damage?: string | null | undefined
   /** ISO 8601: when the whole archive was last verified. Null: never, or this node is not the writer. */
   readonly verifiedAt?: string | null | undefined
-  /** Old events of this node that rest there only. Left out: all of them stay here, too. */
+  /** Old events that this node has offloaded to the archive. Absent if the node keeps all events locally. */
   readonly left?:
     | {
         readonly entries: number
         /** The archive that holds them. It differs from the configured one while that is not known to be a copy. */
         readonly location?: string | undefined
-        /** Why others stay that are old enough, in words. */
+        /** What blocks the offloading of other events that are old enough. */
         readonly heldUpBy: string | null
         /** Why they cannot be read now. */
         readonly problem: string | null
       }
     | undefined
-  /** The pieces that this node has seen there: where another one sees many and this one none, it is another place. Null: it has not looked. */
+  /**
+   * The number of increments that this node has seen, or null before the first listing. If one node sees many and
+   * another none, their locations differ.
+   */
   readonly increments: number | null
   /** The copy of the encryption keys, or null without `--keys-to`. */
   readonly keys: KeyCopyState | null

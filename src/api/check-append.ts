@@ -1,4 +1,4 @@
-// Checks events that come from outside: what is stored once is read for ever.
+// Validates external events before they are appended, because stored events are permanent.
 
 import { GlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
@@ -10,9 +10,12 @@ import { latestMomentMs } from '../time/moment.ts'
 import { checkAt, checkMetadata, refuseField } from './check-arguments.ts'
 import type { GivenAppend } from './node-api.ts'
 
-/** Returns only what belongs to an append. Throws INVALID_ARGUMENT and MESSAGE_TOO_LARGE that begin with `where`. */
-export function checkAppend(given: GivenAppend, where: string): GivenAppend {
-  const { aggregate, expectedSequence, commandId, timeMs, metadata, events } = given
+/**
+ * Returns only the fields of an append. Throws INVALID_ARGUMENT or MESSAGE_TOO_LARGE with a message that starts with
+ * `where`.
+ */
+export function checkAppend(input: GivenAppend, where: string): GivenAppend {
+  const { aggregate, expectedSequence, commandId, timeMs, metadata, events } = input
   checkAt(where, () => {
     checkAggregateKey(aggregate)
     checkName('command id', commandId)
@@ -44,12 +47,12 @@ export function checkAppend(given: GivenAppend, where: string): GivenAppend {
     commandId,
     timeMs,
     metadata,
-    events: events.map((event, place) => checkEvent(event, `${where}: event ${place + 1}`)),
+    events: events.map((event, index) => checkEvent(event, `${where}: event ${index + 1}`)),
   }
 }
 
 function checkEvent({ type, version, data }: RecordedEvent, where: string): RecordedEvent {
-  // As `handle` may name one: stricter, and a history that exists could not be moved.
+  // Accept every type that `handle` may emit. A stricter rule would prevent importing an existing history.
   if (!isEventType(type))
     refuseField(
       where,
@@ -60,7 +63,7 @@ function checkEvent({ type, version, data }: RecordedEvent, where: string): Reco
   if (!(Number.isSafeInteger(version) && version >= 1))
     refuseField(where, 'version', version, 'a whole number from 1')
   if (typeof data !== 'string' || !isJson(data)) refuseField(where, 'data', data, 'a text that is JSON')
-  // Nobody here would have their key, and every reader of the partition would wait for it.
+  // This cluster would not have the key, and every reader of the partition would wait for it.
   if (parseSealed(data) !== undefined)
     refuseField(
       where,

@@ -1,4 +1,4 @@
-// Checks of the arguments that callers of a node pass in.
+// Validates the arguments that callers pass to a node.
 
 import type { Metadata } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -17,7 +17,7 @@ export function checkPositive(field: string, value: number): number {
   )
 }
 
-/** What all members share, or a part of it. Throws INVALID_ARGUMENT. */
+/** Validates some or all of the cluster-wide settings. Throws INVALID_ARGUMENT. */
 export function checkSharedSettings(settings: unknown): Partial<SharedSettings> {
   const allowed: Readonly<Record<string, readonly [string, (value: number) => boolean]>> = {
     replicas: [
@@ -33,20 +33,20 @@ export function checkSharedSettings(settings: unknown): Partial<SharedSettings> 
       `no setting is given; allowed: ${Object.keys(allowed).join(', ')}`,
     )
   for (const [name, value] of entries) {
-    const [what, isFine] = allowed[name] ?? []
-    if (what === undefined || isFine === undefined)
+    const [what, isValid] = allowed[name] ?? []
+    if (what === undefined || isValid === undefined)
       throw new GlynError(
         'INVALID_ARGUMENT',
         `${name} is no setting that can be changed; allowed: ${Object.keys(allowed).join(', ')}`,
       )
-    if (!Number.isSafeInteger(value) || !isFine(value))
+    if (!Number.isSafeInteger(value) || !isValid(value))
       throw new GlynError('INVALID_ARGUMENT', `${name} is ${showValue(value)}; allowed: ${what}`)
   }
   return settings as Partial<SharedSettings>
 }
 
-/** Of metadata, without the names that are ours. */
-const countGiven = (entries: readonly (readonly [string, unknown])[]): number =>
+/** Counts metadata entries. Reserved names do not count towards the limit. */
+const countUserEntries = (entries: readonly (readonly [string, unknown])[]): number =>
   entries.length <= limits.metadataEntriesMax
     ? entries.length
     : entries.filter(([name]) => !name.startsWith(systemPrefix)).length
@@ -63,15 +63,15 @@ export function checkMetadata(metadata: unknown): Metadata {
     return complain(`is ${showValue(metadata)}`)
   }
   const entries = Object.entries(metadata)
-  const given = countGiven(entries)
-  if (given > limits.metadataEntriesMax) complain(`has ${given} entries`)
+  const count = countUserEntries(entries)
+  if (count > limits.metadataEntriesMax) complain(`has ${count} entries`)
   for (const [key, value] of entries) {
     if (typeof value !== 'string') complain(`${key} is ${showValue(value)}`)
   }
   return metadata as Metadata
 }
 
-/** Returns whether it is one. Throws INVALID_ARGUMENT for one without the id of the attempt before it. */
+/** Returns whether the command is a retry. Throws INVALID_ARGUMENT if a retry has no command id. */
 export function checkRetry({
   retry = false,
   commandId,
@@ -90,7 +90,7 @@ export function checkRetry({
   )
 }
 
-/** Throws INVALID_ARGUMENT: aggregates of glyn-node's own take commands from nobody else, and nobody else has its ids. */
+/** Throws INVALID_ARGUMENT if the aggregate type or command id has a prefix reserved for glyn-node. */
 export function refuseOwnNames({
   type,
   commandId,
@@ -106,7 +106,9 @@ export function refuseOwnNames({
   if (commandId.startsWith(ownIdPrefix)) refuse('command id', commandId, ownIdPrefix)
 }
 
-/** Of dead letters. Throws INVALID_ARGUMENT. `allowed`: what one of them can be chosen by. */
+/**
+ * Validates a selection of dead letters, or throws INVALID_ARGUMENT. `allowed` describes what can identify an entry.
+ */
 export function checkSelection(selection: unknown, allowed: string): ParkedSelection {
   const { all, of } = (selection ?? {}) as { readonly all?: unknown; readonly of?: unknown }
   if (all === true && of === undefined) return { all }
@@ -118,12 +120,12 @@ export function checkSelection(selection: unknown, allowed: string): ParkedSelec
   )
 }
 
-/** `where`: which of several things that came together. */
+/** Throws INVALID_ARGUMENT for a field. `where` identifies the item within a batch. */
 export function refuseField(where: string, field: string, found: unknown, allowed: string): never {
   throw new GlynError('INVALID_ARGUMENT', `${where}: ${field} is ${showValue(found)}; allowed: ${allowed}`)
 }
 
-/** What the check throws says `where`, too. */
+/** Runs the check, and prefixes the message of a GlynError with `where`. */
 export function checkAt<Checked>(where: string, check: () => Checked): Checked {
   try {
     return check()

@@ -1,13 +1,14 @@
-// Options of programs in JavaScript, which no compiler reads: `partitons: 4` would be ignored, and the cluster have another number for ever.
+// Detects misspelt options from JavaScript callers. Otherwise `partitons: 4` would be ignored, and the partition count
+// would be permanently wrong.
 import { GlynError } from '../core/errors.ts'
 import { findMisspelt } from './misspelt.ts'
 
-/** Every option, so that the compiler notices a new one that is missing here. */
+/** Lists every option, so that the compiler reports a missing one. */
 export type OptionNames<Options> = Readonly<Record<keyof Required<Options>, true>>
 
 /**
- * Throws INVALID_ARGUMENT for a name that was meant to be one of the options, the keys of `names`. Returns the names that are something else: programs may pass
- * on objects that hold more.
+ * Throws INVALID_ARGUMENT for a misspelling of a key of `names`. Returns unrelated names, because callers may pass
+ * objects with extra properties.
  */
 export function checkOptionNames(
   call: string,
@@ -27,7 +28,7 @@ export function checkOptionNames(
   return others
 }
 
-/** Those of the `names` that are given, of an object that may hold more. */
+/** Copies the options listed in `names` that are not undefined. */
 export function pickOptions<Name extends string>(
   options: object,
   names: Readonly<Record<Name, unknown>>,

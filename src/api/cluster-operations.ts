@@ -1,4 +1,4 @@
-// What the document says of the routes of events, messages, the cluster and the node.
+// The HTTP routes of events, messages, the cluster and the node.
 import { z } from 'zod'
 import type { Flow, Speed } from './activity.ts'
 import { aggregateKey, event, failure } from './event-schemas.ts'

@@ -1,4 +1,4 @@
-// What a node says of its cluster: members, partitions, what is wrong, and where replicas belong.
+// The status that a node reports for its cluster: members, partitions, problems and replica placement.
 import type { QuarantineStatus } from '../partition/quarantine.ts'
 import type { QueryStatus } from '../query/query.ts'
 import type { ReactionStatus } from '../reaction/reaction-status.ts'
@@ -6,7 +6,7 @@ import type { ArchiveState } from './archive-status.ts'
 import type { ConsumerStatus } from './consumers-api.ts'
 import type { CommandCounts } from './inspection.ts'
 
-/** One member of the cluster, as the node sees it that was asked. */
+/** A cluster member, as seen by the responding node. */
 export interface MemberStatus {
   readonly peerId: string
   readonly name: string
@@ -16,13 +16,21 @@ export interface MemberStatus {
   readonly reachable: boolean
   /** ISO 8601, as this node sees it; null when it is reachable. */
   readonly unreachableSince: string | null
-  /** Why it stopped, as it said itself: `it was stopped`, or what failed. Null when it is reachable or said nothing. */
+  /**
+   * The shutdown reason that the member reported: `it was stopped`, or a failure. Null if it is reachable or reported
+   * none.
+   */
   readonly lastWords: string | null
-  /** Peer ids of members that work, and that it does not hear, or that do not hear it: look at the network between them. */
+  /**
+   * Peer ids of running members with which it has no contact in one or both directions. Check the network between them.
+   */
   readonly noContactWith: readonly string[]
-  /** As it was started with; null when it said none. */
+  /** The zone that the member was started with, or null. */
   readonly zone: string | null
-  /** It has been away for so long that others have taken its replicas, where there are enough. They come back with it. */
+  /**
+   * True if the member has been down so long that its replicas were reassigned, where enough members exist. They move
+   * back when it returns.
+   */
   readonly isMissing: boolean
   /**
    * `kept`: it keeps all events. `offloaded`: it leaves old events to the archive (`--keep-local`), and relies on another voter for a full
@@ -31,21 +39,21 @@ export interface MemberStatus {
   readonly oldEvents?: 'kept' | 'offloaded' | 'archive-alone' | null | undefined
   /** The highest level that its release understands, see `cluster.level` of {@link NodeStatus}. */
   readonly level: number
-  /** How far its clock is ahead of that of this node. Null while it is not known, and of members of older releases. */
+  /** How far its clock is ahead of this node's clock. Null if unknown, and for members of older releases. */
   readonly clockOffsetMs: number | null
   /** Data partitions that it leads. */
   readonly leads: number
 }
 
-/** What a cluster was formed with, and can be changed later. */
+/** Cluster-wide settings. They are set when the cluster is formed and can be changed later. */
 export interface SharedSettings {
-  /** Voters of a partition at most: an odd number. */
+  /** The maximum number of voters per partition. It must be odd. */
   readonly replicas: number
-  /** After a member has been missing for so long, its replicas go to others. 0: never. */
+  /** How long a member may be down before its replicas are reassigned. 0 disables reassignment. */
   readonly replaceAfterMs: number
 }
 
-/** One partition: who leads it and who holds it. */
+/** The leader and replicas of a partition. */
 export interface PartitionStatus {
   readonly id: number
   /** Peer id, or null when this node knows of none. */
@@ -60,15 +68,18 @@ export interface PartitionStatus {
 
 /** The disk that a data directory is on. */
 export interface DiskStatus {
-  /** Of the data directory. */
+  /** The path of the data directory. */
   readonly path: string
   readonly freeBytes: number
   readonly totalBytes: number
-  /** Until it is full, if the history goes on growing as in the last week. Null when it does not grow, or rests elsewhere. */
+  /**
+   * Days until the disk is full at last week's growth rate. Null if the history does not grow or is stored on another
+   * system.
+   */
   readonly daysLeft: number | null
 }
 
-/** The node that was asked, its cluster, its queries, and what is wrong. */
+/** The status of the responding node, its cluster and its queries, including problems. */
 export interface NodeStatus {
   readonly node: {
     readonly peerId: string
@@ -77,25 +88,30 @@ export interface NodeStatus {
     readonly addresses: readonly string[]
     readonly dataDirectory: string | null
     readonly uptimeSeconds: number
-    /** When callers over HTTPS will refuse its certificate. ISO 8601; null without TLS. */
+    /** ISO 8601: when the HTTPS certificate expires. Null without TLS. */
     readonly certificateEnds: string | null
-    /** `failed`: its store failed; it hands over what it leads, and stops. */
+    /** `failed` means that the store failed. The node transfers its leaderships and stops. */
     readonly state: 'starting' | 'joining' | 'ready' | 'stopping' | 'failed'
   }
-  /** Where events rest: on the nodes, or in a store that all of them share. Without secrets. */
+  /** Where events are stored: on the nodes or in a shared store. Contains no secrets. */
   readonly store: {
     readonly type: 'local' | 'shared'
     readonly location: string
-    /** Of the database in the data directory of this node. */
+    /** The size of the database in this node's data directory. */
     readonly bytes: number
-    /** About so much of them would be free for new events if this node compressed old ones (`compressAfter`). Left out: it does, or has none. */
+    /**
+     * The approximate bytes that `compressAfter` would free for new events. Absent if compression is on or there are no
+     * old events.
+     */
     readonly savesBytes?: number
-    /** How long the disk of this node took for each commit since it runs. Left out in memory, and by earlier releases. */
+    /** Disk commit latency since the node started. Absent for in-memory stores and in earlier releases. */
     readonly syncs?: CommandCounts['durations']
-    /** The disk has been too slow for some time, so this node leads nothing that another can lead. */
+    /**
+     * True if the disk has been slow for some time. The node then gives up every leadership that another node can take.
+     */
     readonly isSlow?: boolean
   }
-  /** Of the data directory; null in memory, and where the system does not tell. */
+  /** The disk of the data directory. Null in memory, or if the operating system does not report it. */
   readonly disk: DiskStatus | null
   readonly cluster: {
     readonly id: string
@@ -103,56 +119,58 @@ export interface NodeStatus {
     readonly scope: string
     readonly partitions: number
     readonly replicas: number
-    /** After a member has been missing for so long, its replicas go to others. 0: never. */
+    /** How long a member may be down before its replicas are reassigned. 0 disables reassignment. */
     readonly replaceAfterMs: number
-    /** The zones of its members, if there are several. `stops`: partitions that have no majority without this zone. */
+    /**
+     * The zones of the members, if there are several. `stops` lists the partitions that lose quorum without the zone.
+     */
     readonly zones: readonly { readonly name: string; readonly stops: readonly number[] }[]
     /**
-     * What every member can read, and so may be written. Rises by itself once all members run a newer release; from then on none of
-     * them can go back to an older one.
+     * The feature level that every member can read. It rises automatically once all members run a newer release. After
+     * that, no member can downgrade.
      */
     readonly level: number
     /**
-     * After an upgrade, milliseconds until the level rises: until then each member can go back, and what is new is refused. Null while a
-     * member is older, and when nothing waits.
+     * Milliseconds until the level rises after an upgrade. Until then members can downgrade, and new features are
+     * refused. Null if a member runs an older release or no rise is pending.
      */
     readonly levelRisesInMs: number | null
-    /** ISO 8601: when the newest backup was made that the cluster was told of. Null: of none. */
+    /** ISO 8601: the time of the newest backup reported to the cluster, or null. */
     readonly lastBackup: string | null
   }
-  /** Where the history is copied to, as the member says it that does so, if it was heard. Null: nowhere. */
+  /** The archive status, as reported by the writer if it responded. Null without an archive. */
   readonly archive: ArchiveState | null
   readonly members: readonly MemberStatus[]
-  /** How many partitions, the controller among them, are not as they should be. */
+  /** The number of degraded partitions, including the controller. */
   readonly partitionCounts: {
-    /** Their commands wait: for an election, or for a majority of their voters. */
+    /** Commands for these partitions wait for an election or a quorum. */
     readonly withoutLeader: number
-    /** Led, while a voter cannot be reached. */
+    /** These partitions have a leader, but a voter is unreachable. */
     readonly withoutReplica: number
-    /** Replicas are on their way to their wanted places. */
+    /** These partitions are moving replicas to their assigned nodes. */
     readonly moving: number
   }
   /** Controller group first (id 0), then the data partitions. Empty in a brief status. */
   readonly partitions: readonly PartitionStatus[]
   readonly queries: readonly QueryStatus[]
-  /** Handlers and processes, as far as this node runs them: for the partitions that it leads. */
+  /** Handlers and processes, for the partitions that this node leads. */
   readonly reactions: readonly ReactionStatus[]
   /** Named consumers, in the whole cluster. */
   readonly consumers: readonly ConsumerStatus[]
-  /** Aggregates whose history does not fit their file, as far as this node met them since it runs. */
+  /** Aggregates whose history does not match their code, as found by this node since it started. */
   readonly quarantined: QuarantineStatus
   readonly commands: CommandCounts
-  /** How often this node has begun to lead a partition since it runs. */
+  /** How often this node has become a partition leader since it started. */
   readonly leaderships: number
-  /** What is degraded anywhere in the cluster and what to do, in words. Empty when all is well. */
+  /** A description of each problem in the cluster and its fix. Empty if the cluster is healthy. */
   readonly problems: readonly string[]
   /** What each of the problems is about, in the same order. */
   readonly problemKinds: readonly ProblemKind[]
-  /** The same problems for programs, in the same order. */
+  /** The same problems in structured form, in the same order. */
   readonly problemDetails: readonly ProblemDetails[]
-  /** Worth knowing, and no problem: a line each. */
+  /** Informational notes, one line each. */
   readonly notes: readonly string[]
-  /** All that is watched. `lost`: the problems that break it; 0 while it holds. */
+  /** All health checks. `lost` is the number of problems that fail the check. */
   readonly promises: readonly (Pick<ProblemDetails, 'severity'> & {
     readonly name: string
     readonly holds: string
@@ -160,24 +178,23 @@ export interface NodeStatus {
   })[]
 }
 
-/** A promise that does not hold: what is wrong, since when, for whom, and what to do. */
+/** A failed health check: what is wrong, since when, on which nodes, and how to fix it. */
 export interface ProblemDetails {
-  /** Its name in the table of promises, as in the label of `glyn_promise_lost`. Later releases may know others. */
+  /** The name of the health check, as in the label of `glyn_promise_lost`. Later releases may add names. */
   readonly promise: string
-  /** How much it matters. */
   readonly severity: 'critical' | 'warning' | 'info'
   readonly what: string
-  /** Null where `what` says it. */
+  /** The fix, or null if `what` includes it. */
   readonly todo: string | null
-  /** Those that have it, or see it. Empty: the whole cluster has. */
+  /** The nodes that have or observe the problem. Empty if it affects the whole cluster. */
   readonly nodes: readonly { readonly peerId: string; readonly name: string }[]
   /** ISO 8601, as far as the nodes know. */
   readonly since: string
-  /** Something takes its time, and there is nothing to do. */
+  /** True if the problem is transient and needs no action. */
   readonly isPassing: boolean
 }
 
-/** What a problem is about. `history`: events that nothing here can read; `plugin`: a file that was not loaded. */
+/** The subject of a problem. `history` means unreadable events, and `plugin` means a file that did not load. */
 export type ProblemKind =
   | 'node'
   | 'disk'
@@ -211,7 +228,7 @@ export interface PlacementStatus {
     readonly leads: number
     readonly votes: number
     readonly learns: number
-    /** Partitions that prefer it as their leader, and that want it as a replica. */
+    /** The number of partitions that prefer this node as leader, and that want it as a replica. */
     readonly wantedLeads: number
     readonly wantedReplicas: number
   }[]
@@ -223,6 +240,6 @@ export interface PlacementStatus {
     readonly from: 'voter' | 'learner' | 'none'
     readonly to: 'voter' | 'learner' | 'none'
   }[]
-  /** Every replica and every leadership is where it belongs. */
+  /** True if every replica and leader is on its assigned node. */
   readonly asWanted: boolean
 }

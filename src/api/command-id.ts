@@ -1,8 +1,8 @@
-// Command ids: UUIDv7 (RFC 9562), so that ids of one time lie together in the index of the log.
+// Creates command ids. They are UUIDv7 (RFC 9562), so that ids created together are adjacent in the log's index.
 import { randomFillSync } from 'node:crypto'
 import { v7 as uuidv7 } from 'uuid'
 
-/** Asking the system for randomness costs more than the rest of a command's way: it is asked for many ids at once. */
+/** Random bytes are fetched in batches, because the system call costs more than the rest of a command's path. */
 const idsAtOnce = 256
 const idBytes = 16
 const pool = new Uint8Array(idsAtOnce * idBytes)
@@ -22,15 +22,15 @@ const id = new Uint8Array(idBytes)
 const digits = Buffer.from('0123456789abcdef')
 const text = Buffer.from('00000000-0000-0000-0000-000000000000')
 
-/** Written at once: a text that is put together of twenty others costs twice as much, and leaves them behind. */
+/** Formats into a buffer. Concatenating twenty strings takes twice as long and creates garbage. */
 function textOf(bytes: Uint8Array): string {
-  let place = 0
+  let offset = 0
   for (let at = 0; at < idBytes; at += 1) {
     const byte = bytes[at] ?? 0
-    if (at === 4 || at === 6 || at === 8 || at === 10) place += 1
-    text[place] = digits[byte >> 4] ?? 0
-    text[place + 1] = digits[byte & 15] ?? 0
-    place += 2
+    if (at === 4 || at === 6 || at === 8 || at === 10) offset += 1
+    text[offset] = digits[byte >> 4] ?? 0
+    text[offset + 1] = digits[byte & 15] ?? 0
+    offset += 2
   }
   return text.toString('latin1')
 }

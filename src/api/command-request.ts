@@ -1,4 +1,4 @@
-// The JSON form of a command on its way in: the body of POST …/commands, and a line of a batch.
+// Parses the JSON form of a command: the body of POST …/commands, or a line of a batch.
 
 import type { Metadata } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -13,7 +13,7 @@ import type { ExecuteOptions } from './node-api.ts'
 export interface CommandRequest extends Omit<ExecuteOptions, 'signal'> {
   /** The name of the command. */
   readonly command: string
-  /** `{}` when left out. */
+  /** Defaults to `{}`. */
   readonly data: unknown
 }
 
@@ -46,8 +46,8 @@ export function parseBatchRequest(
 }
 
 /**
- * Throws INVALID_ARGUMENT that shows the beginning of the text and where JSON ends to be JSON, or names the number that
- * JavaScript would round.
+ * Throws INVALID_ARGUMENT that shows the start of the text and the syntax error, or names a number that JavaScript
+ * would round.
  */
 export function parseJson(text: string, where: string, parse = fromJson): unknown {
   try {
@@ -60,7 +60,7 @@ export function parseJson(text: string, where: string, parse = fromJson): unknow
   }
 }
 
-/** For an object or a list that begins with names, and has no quotes around them; empty for others. */
+/** Returns a hint if the text looks like JSON whose quotes a shell has removed, and otherwise an empty string. */
 export function hintOfLostQuotes(text: string): string {
   const beginning = text.slice(0, 200)
   const isLost = /^\s*'?[[{]/.test(beginning) && !beginning.includes('"') && /[\p{L}_]/u.test(beginning)
@@ -77,9 +77,9 @@ function parseFields(fields: Readonly<Record<string, unknown>>, where: string): 
   const { command, data = {} } = fields
   const options = checkAt(where, () => {
     checkName('command', command)
-    const given = readSent(fields)
-    checkRetry(given)
-    return given
+    const sent = readSent(fields)
+    checkRetry(sent)
+    return sent
   })
   const { metadata } = options
   return {

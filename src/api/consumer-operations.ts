@@ -1,4 +1,4 @@
-// What the document says of the routes of named consumers.
+// The HTTP routes of named consumers.
 import { z } from 'zod'
 import type { ConsumerStatus, ParkedEvent, ParkedEventOutcome, PulledEvents } from './consumers-api.ts'
 import { aggregateKey, event } from './event-schemas.ts'
@@ -98,17 +98,17 @@ const selection = named(
 
 const notFound = ['ENTITY_NOT_FOUND'] as const
 
-/** One that answers with the name of its lease. */
+/** Builds an operation that responds with the name of its lease. */
 const settle = (
   id: 'ack' | 'nack' | 'extend',
   described: Pick<Operation, 'summary' | 'description'> & { readonly options: z.ZodRawShape },
 ): Operation => {
-  const { options, ...words } = described
+  const { options, ...docs } = described
   return {
     id: `${id}Events`,
     group: 'consumers',
     right: 'consume',
-    ...words,
+    ...docs,
     body: {
       json: named(
         `${id[0]?.toUpperCase()}${id.slice(1)}`,
@@ -141,7 +141,7 @@ const common = { selection, outcome: handled, errors: notFound }
 const ofConsumer = handlingDeadLetters({ ...common, group: 'consumers' })
 const ofHandler = handlingDeadLetters({ ...common, group: 'handlers' })
 
-/** Of events that handlers have parked. */
+/** The routes for events that handlers have parked. */
 export const handlerOperations = {
   'GET /v1/handlers/:name/parked': {
     ...listed,

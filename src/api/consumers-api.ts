@@ -1,5 +1,5 @@
-// What a running node offers around named consumers: programs outside of the cluster that share the work of its events. One place for
-// the library, the HTTP API and the CLI.
+// The API of named consumers: external clients that share the processing of events. The library, HTTP and the CLI all
+// use it.
 import type { EventEnvelope } from '../core/event.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import type { LastError } from '../plugin/error-text.ts'
@@ -11,38 +11,40 @@ export type { ConsumerDefinition } from '../reaction/consumer.ts'
 export type { HandlerContext } from '../reaction/define-handler.ts'
 export type { ParkedEvent } from '../reaction/parked-events.ts'
 
-/** What a consumer gets, fixed when it is created. */
+/** The settings of a consumer, fixed when it is created. */
 export interface NewConsumer {
   /** `start` of the history, `now` (default), a token, or a time in ISO 8601. */
   readonly from?: 'start' | 'now' | (string & {})
-  /** Which events. All when left out. */
+  /** Selects the events. Defaults to all events. */
   readonly filter?: EventFilter
   /**
-   * `cluster`: the events of all partitions in one order, the same for every reader, for one program at a time. Left out: those of each
-   * partition are in order, and programs share the partitions.
+   * `cluster` delivers events in global order, to one client at a time. If omitted, each partition is ordered, and
+   * clients share the partitions.
    */
   readonly order?: 'cluster'
-  /** An event that fails so often is parked. 10 when left out, which takes most of a minute. */
+  /** An event is parked after this many failures. Defaults to 10, which takes almost a minute. */
   readonly maxAttempts?: number
 }
 
-/** How a consumer is, in the whole cluster. */
+/** The cluster-wide status of a consumer. */
 export interface ConsumerStatus extends ConsumerDefinition {
   /** `retrying`: an event failed and is tried again, see `lastError`. */
   readonly state: 'running' | 'retrying'
-  /** Entries that are not done, from the first event on that it wants. */
+  /** The number of unprocessed entries, counted from the first event that matches the filter. */
   readonly lag: number
-  /** Since the oldest of their events was made, in the partition that is furthest behind. */
+  /** The age of the oldest unprocessed event, in the partition with the most lag. */
   readonly lagSeconds: number
-  /** Where it is: everything before is done. Another consumer can begin there, with `from`. Left out while some leader has not said it. */
+  /**
+   * The checkpoint as a position token, usable as `from` of another consumer. Absent until every leader has reported.
+   */
   readonly token?: string
-  /** Partitions whose events some program handles now. */
+  /** The number of partitions that are leased to a client. */
   readonly leased: number
   /** Events that failed too often: see `parked`. */
   readonly parked: number
-  /** Since a program asked for events, as far as those nodes know that lead now. */
+  /** Seconds since a client last pulled events, as far as the current leaders know. */
   readonly silentSeconds: number
-  /** Partitions whose leader has not said how far the consumer is there. */
+  /** Partitions whose leader has not reported the consumer's progress. */
   readonly unknown: readonly number[]
   readonly lastError: LastError | null
 }
@@ -51,51 +53,59 @@ export interface ConsumerStatus extends ConsumerDefinition {
 export interface PulledEvents {
   /** Null when there was nothing to do. */
   readonly lease: string | null
-  /** How long nobody else gets them. 0 without a lease. */
+  /** How long the events are reserved for this client. 0 without a lease. */
   readonly leaseMs: number
-  /** Of the first event: 1, 2, 3 …, as far as the cluster remembers. */
+  /** The delivery attempt of the first event, starting at 1, as far as the cluster remembers. */
   readonly attempt: number
-  /** Of one partition, unless the consumer has an `order`. */
+  /** The events belong to one partition, unless the consumer has an `order`. */
   readonly events: readonly EventEnvelope[]
 }
 
 export interface ConsumerPullOptions extends ReadOptions {
-  /** Events at most, 100 when left out. Those of one command come together, though they are more. */
+  /**
+   * The maximum number of events. Defaults to 100. The events of one command are never split, even if they exceed it.
+   */
   readonly max?: number
-  /** How long nobody else gets them. 30 000 when left out. */
+  /** How long the events are reserved for this client. Defaults to 30,000. */
   readonly leaseMs?: number
 }
 
-/** How a program works on the events of a consumer. */
+/** Options of `consume`. */
 export interface ConsumeOptions {
-  /** Ends the work: what is under way is finished, and what was not begun goes back. */
+  /** Stops consuming. Running calls finish, and events that were not started are released. */
   readonly signal?: AbortSignal
-  /** Creates the consumer, unless it exists. Without it, one that does not exist is an error. */
+  /** Creates the consumer if it does not exist. If omitted, a missing consumer is an error. */
   readonly create?: NewConsumer
-  /** Partitions whose events are handled at the same time. 1 when left out. */
+  /** The number of partitions processed concurrently. Defaults to 1. */
   readonly concurrency?: number
-  /** Events that are asked for at once. 100 when left out. */
+  /** The number of events per pull. Defaults to 100. */
   readonly max?: number
-  /** Of one call of the function; a call that takes longer has failed. 30 000 when left out. */
+  /** The time limit for one call of the function. A slower call counts as failed. Defaults to 30,000. */
   readonly timeoutMs?: number
-  /** Told what the function threw, or that the cluster cannot be reached: it is tried again. */
+  /** Called when the function throws or the cluster is unreachable. The work is then retried. */
   readonly onError?: (error: unknown, event: EventEnvelope | null) => void
 }
 
 /** Parked events, by id or by the id of their aggregate; or all. */
 export type ParkedEventSelection = ParkedSelection
 
-/** Events that somebody failed at too often, by the name of who that is. Any node answers for the whole cluster. */
+/** Parked events (dead letters) of a named consumer or handler. Any node answers for the whole cluster. */
 export interface ParkedEventsApi {
-  /** What comes later in their aggregates is held back. Those that were parked first come first. Throws ENTITY_NOT_FOUND, UNAVAILABLE. */
+  /**
+   * Lists parked events, oldest first. Later events of their aggregates are held back. Throws ENTITY_NOT_FOUND or
+   * UNAVAILABLE.
+   */
   parked(name: string, options?: ReadOptions): Promise<readonly ParkedEvent[]>
-  /** Hands parked events out again, and then what was held back after them. Throws ENTITY_NOT_FOUND for what is not parked. */
+  /**
+   * Redelivers parked events, followed by the events held back behind them. Throws ENTITY_NOT_FOUND if the selection is
+   * not parked.
+   */
   retryParked(
     name: string,
     selection: ParkedEventSelection,
     options?: ReadOptions,
   ): Promise<ParkedEventOutcome>
-  /** Gives parked events up for ever, and hands out what was held back after them. Throws as `retryParked`. */
+  /** Discards parked events permanently, and delivers the events held back behind them. Throws like `retryParked`. */
   dropParked(
     name: string,
     selection: ParkedEventSelection,
@@ -108,47 +118,51 @@ export interface ConsumersApi extends ParkedEventsApi {
   /** Sorted by name. */
   list(options?: ReadOptions): Promise<readonly ConsumerStatus[]>
   /**
-   * Creates a consumer. One that exists already stays as it is: then the definition has to be the same. Throws INVALID_ARGUMENT
-   * that names what differs, or what is not allowed.
+   * Creates a consumer. An existing consumer is unchanged, and must have the same definition. Throws INVALID_ARGUMENT
+   * that names the differing or invalid setting.
    */
   create(name: string, consumer?: NewConsumer, options?: ReadOptions): Promise<ConsumerStatus>
   /**
-   * It begins again, from another place, and what it has parked is forgotten; or it goes on where it is, without `from`, and gets other events
-   * from there on: those of `filter`. With `backfill` it first gets earlier events that it has not had: those of these types, or all that the filter
-   * lets pass. Throws ENTITY_NOT_FOUND, INVALID_ARGUMENT, also while it has parked events and is to go on; UNAVAILABLE.
+   * With `from`, restarts the consumer at that position and discards its parked events. Without `from`, the consumer
+   * continues from its checkpoint with the new `filter`. With `backfill`, it first receives earlier events that it has
+   * not had: those of the listed types, or all that match the filter.
+   * Throws ENTITY_NOT_FOUND, UNAVAILABLE or INVALID_ARGUMENT, the last also if it is to continue while it has parked
+   * events.
    */
   reset(
     name: string,
     change: Pick<NewConsumer, 'from' | 'filter'> & { readonly backfill?: true | readonly string[] },
     options?: ReadOptions,
   ): Promise<ConsumerStatus>
-  /** The cluster forgets it, and how far it was. Throws ENTITY_NOT_FOUND. */
+  /** Removes the consumer and its checkpoint. Throws ENTITY_NOT_FOUND. */
   remove(name: string, options?: ReadOptions): Promise<void>
   /**
-   * The next events that nobody else is at work on, with a lease; none after `timeoutMs`, 10 000 when left out. Until they are done,
-   * nobody gets later events of their partition: so each aggregate is handled in order. Throws ENTITY_NOT_FOUND, UNAVAILABLE.
+   * Leases the next available events, or returns none after `timeoutMs` (default 10,000). Later events of the partition
+   * are not delivered until these are done, so each aggregate is processed in order. Throws ENTITY_NOT_FOUND or
+   * UNAVAILABLE.
    */
   pull(name: string, options?: ConsumerPullOptions): Promise<PulledEvents>
   /**
-   * All events of the lease are done; or those up to the event with the id `through`, and the lease begins anew for the others. When it
-   * resolves, the place of the consumer is stored on a majority. Throws LEASE_ENDED: then the events are handed out again.
+   * Acknowledges all events of the lease. With `through`, acknowledges up to that event id and renews the lease for the
+   * rest. Resolves when a majority has stored the checkpoint. Throws LEASE_ENDED, in which case the events are
+   * redelivered.
    */
   ack(name: string, lease: string, options?: ReadOptions & { readonly through?: string }): Promise<void>
   /**
-   * The events before the one with the id `event` are done, none when left out. With an `error`, that one failed: it is handed out again
-   * after a pause, and parked after `maxAttempts`. Without, it is handed out at once. Throws as `ack`.
+   * Acknowledges the events before the id `event`, or none if it is omitted. With `error`, that event has failed: it is
+   * redelivered after a delay, and parked after `maxAttempts`. Otherwise it is redelivered at once. Throws like `ack`.
    */
   nack(
     name: string,
     lease: string,
     options?: ReadOptions & { readonly event?: string; readonly error?: string },
   ): Promise<void>
-  /** The lease begins anew, and lasts so long, 30 000 when left out. Throws as `ack`. */
+  /** Renews the lease for `leaseMs` (default 30,000). Throws like `ack`. */
   extend(name: string, lease: string, options?: ReadOptions & { readonly leaseMs?: number }): Promise<void>
 }
 
-/** What became of parked events. */
+/** The result of retrying or dropping parked events. */
 export interface ParkedEventOutcome {
-  /** Handed out again, or given up. */
+  /** The number of events that were redelivered or discarded. */
   readonly handled: number
 }

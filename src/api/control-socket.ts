@@ -1,5 +1,6 @@
-// The socket of a node: where it lies, how a path of any length is reached, and how a stale one is replaced. Windows has no sockets with a
-// path: it answers EACCES. There the node listens on a named pipe, and a file in the socket's place has its name.
+// Binds and reaches a node's control socket at a path of any length, and replaces stale sockets. On Windows, binding a
+// path fails with EACCES. The node then listens on a named pipe, and writes the pipe's name to a file at the socket's
+// path.
 import { randomBytes } from 'node:crypto'
 import {
   chmod,
@@ -23,26 +24,26 @@ export const controlSocketName = 'control.sock'
 /** `sun_path` holds 108 bytes on Linux and 104 on macOS and the BSDs, the final zero included. */
 export const socketPathBytesMax = 103
 const probeMsMax = 1000
-/** A file in the socket's place that is longer is something else. */
+/** A larger file at the socket's path is not a pipe name. */
 const pipeNameBytesMax = 4096
 const pipePrefix = String.raw`\\.\pipe\glyn-node-`
 
 export interface ReachableSocket {
-  /** Another name of the same socket, short enough for the operating system. */
+  /** An alias of the socket that is short enough for the operating system. */
   readonly path: string
-  /** Removes the other name. */
+  /** Removes the alias. */
   release(): Promise<void>
 }
 
-/** How to connect to the node whose socket lies at `socketPath`. A node that was started again may have another name. */
+/** Resolves `socketPath` to a path that can be connected to. The result may change when the node restarts. */
 export async function reachSocket(socketPath: string): Promise<ReachableSocket> {
   const pipe = await pipeAt(socketPath)
   return pipe?.startsWith(pipePrefix) ? { path: pipe, release: async () => {} } : shorten(pipe ?? socketPath)
 }
 
 /**
- * A name of at most {@link socketPathBytesMax} bytes for the socket. Where its own is longer, a symbolic link in the
- * temporary folder stands for the socket's folder; the socket itself stays where it belongs.
+ * Returns a path of at most {@link socketPathBytesMax} bytes for the socket. A longer path is reached through a
+ * symbolic link to its directory, created in the temporary directory.
  */
 async function shorten(socketPath: string): Promise<ReachableSocket> {
   const path = resolve(socketPath)
@@ -57,9 +58,9 @@ async function shorten(socketPath: string): Promise<ReachableSocket> {
 }
 
 /**
- * Makes `listen` bind beside the socket's place, closes the file to others (0600) and moves it there in one step, so that
- * nobody meets a half-made or foreign socket. Returns how to take it away again. Throws ALREADY_RUNNING when somebody
- * answers there, INVALID_ARGUMENT when something else than a socket lies there.
+ * Binds to a temporary path, sets mode 0600 and renames atomically, so that no client sees an unprotected or foreign
+ * socket. Returns a function that removes the socket. Throws ALREADY_RUNNING if a process is listening there, and
+ * INVALID_ARGUMENT if the path is not a socket.
  */
 export async function bindSocket(
   socketPath: string,
@@ -72,9 +73,9 @@ export async function bindSocket(
     await rm(temporary, { force: true })
     await listen(temporary).catch(async (error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'EACCES') throw error
-      // Where no pipes are, this is a socket in the folder of the process.
+      // On systems without named pipes, this is a socket in the working directory.
       const pipe = pipePrefix + randomBytes(16).toString('hex')
-      // Where this folder may not be written, the answer meant that.
+      // If EACCES meant that the directory is read-only, this write fails too.
       await writeFile(temporary, resolve(pipe))
       await listen(pipe)
     })
@@ -90,7 +91,7 @@ export async function bindSocket(
   }
 }
 
-/** The named pipe that the file in the socket's place leads to; null when that is no such file. */
+/** Returns the pipe name stored in the file at `path`, or null if it is not such a file. */
 async function pipeAt(path: string): Promise<string | null> {
   const found = await lstat(path).catch(() => null)
   if (found?.isFile() !== true || found.size > pipeNameBytesMax) return null
@@ -109,7 +110,7 @@ async function refuseIfTaken(shown: string): Promise<void> {
         `${shown} is not a socket; move it away, the node wants its place`,
       )
     }
-    if (await answers(path)) {
+    if (await isListening(path)) {
       throw new GlynError(
         'ALREADY_RUNNING',
         `another process answers at ${shown}; stop it or use another --data-dir`,
@@ -120,7 +121,7 @@ async function refuseIfTaken(shown: string): Promise<void> {
   }
 }
 
-const answers = (path: string): Promise<boolean> =>
+const isListening = (path: string): Promise<boolean> =>
   new Promise(resolve => {
     const socket = connect(path)
     const end = (isAlive: boolean): void => {

@@ -1,6 +1,6 @@
-// Dead letters: what somebody failed at, put aside so that others go on, until people have decided about it. Whose they are says where
-// they rest and in which form: a query has them in its read model, a consumer in the partition of the event, a process in a list of its own.
-// Here they are one thing, with a list, a retry and a drop. A new owner is one more row of `deadLetterOwners`.
+// One interface to list, retry and drop dead letters: failed items that are parked until an operator decides. Storage
+// depends on the owner. A query uses its read model, a consumer the event's partition, and a process its own list. To
+// add an owner, extend `deadLetterOwners`.
 import type { ParkedEvent, ParkedEventOutcome } from './consumers-api.ts'
 import type { DeadLetter, Failure, FailureOutcome } from './failures-api.ts'
 import type { NodeApi } from './node-api.ts'
@@ -9,36 +9,36 @@ import type { ParkedList, ParkedOutcome, ParkedSelection, ReadOptions } from './
 
 export type { DeadLetter } from './failures-api.ts'
 
-/** What a query has put aside, on all nodes. */
+/** The parked entries of a query on all nodes. */
 export interface ParkedEverywhere extends ParkedList {
-  /** What the node that was asked has, with the names of all that have it. */
+  /** The entries of the responding node, each with the names of all nodes that have it. */
   readonly entries: readonly (ParkedList['entries'][number] & Pick<Failure, 'nodes'>)[]
-  /** What only others have. */
+  /** The entries that only other nodes have. */
   readonly elsewhere: readonly (Failure & DeadLetter)[]
-  /** Names of nodes that did not answer: what they have may be missing. */
+  /** The names of nodes that did not respond. Their entries may be missing. */
   readonly silent: readonly string[]
 }
 
-/** Of a query, on all nodes. */
+/** The result of a retry or drop for a query on all nodes. */
 export interface HandledEverywhere extends ParkedOutcome, Pick<FailureOutcome, 'nodes' | 'silent'> {}
 
-/** What a retry or a drop has led to. */
+/** The result of a retry or drop. */
 export interface DeadLettersHandled {
   readonly retried: number
   readonly dropped: number
   readonly failed: readonly Pick<DeadLetter, 'entry' | 'aggregate' | 'message'>[]
-  /** Null: it is not known yet. */
+  /** The number of remaining entries, or null if not yet known. */
   readonly left: number | null
-  /** Names of the nodes that had any of it; left out where the whole cluster has it. */
+  /** The names of the affected nodes. Absent if the entries are cluster-wide. */
   readonly nodes?: readonly string[]
-  /** Names of nodes that did not answer, and have what they had. */
+  /** The names of nodes that did not respond. Their entries are unchanged. */
   readonly silent?: readonly string[]
 }
 
 type List = ParkedList | ParkedEverywhere | readonly RefusedCommand[] | readonly ParkedEvent[]
 type Outcome = ParkedOutcome | HandledEverywhere | RefusedOutcome | ParkedEventOutcome
 
-/** Lists of every owner in one form. */
+/** Converts the list of any owner to the common form. */
 export function deadLettersIn(list: List): readonly DeadLetter[] {
   if ('elsewhere' in list) {
     const nodes = new Map(list.entries.map(one => [one.entry, one.nodes]))
@@ -96,7 +96,7 @@ export function deadLettersHandled(action: 'retry' | 'drop', outcome: Outcome): 
   }
 }
 
-/** The same calls for every owner, by its name. */
+/** The calls that every owner supports. `name` identifies the owner. */
 export interface DeadLetters {
   list(name: string, options?: ReadOptions & { readonly limit?: number }): Promise<List>
   retry(name: string, selection: ParkedSelection, options?: ReadOptions): Promise<Outcome>
@@ -107,14 +107,14 @@ export interface DeadLetterOwner {
   deadLetters(
     node: Pick<NodeApi, 'queries' | 'consumers' | 'handlers' | 'processes' | 'failures'>,
   ): DeadLetters
-  /** Names of those who have any, or may have, and of nodes that did not say. */
+  /** Returns the names of owners that may have dead letters, and of nodes that did not respond. */
   waiting(node: Pick<NodeApi, 'status' | 'failures'>): Promise<{
     readonly names: readonly string[]
     readonly silent?: readonly string[]
   }>
 }
 
-const isPutAside = (failure: Failure): failure is Failure & DeadLetter => failure.state !== 'failing'
+const isParked = (failure: Failure): failure is Failure & DeadLetter => failure.state !== 'failing'
 
 const namesOf = (all: readonly { readonly name: string }[]): readonly string[] => all.map(({ name }) => name)
 
@@ -124,7 +124,7 @@ const reactionsOf = async ({ status }: Pick<NodeApi, 'status'>, wanted: 'handler
 
 export const deadLetterOwners = {
   query: {
-    // Each node has read models of its own, and all of them are to answer the same.
+    // Each node has its own read models, and all of them must give the same answers.
     deadLetters: ({ queries: { parked }, failures }) => {
       async function list(
         name: string,
@@ -133,7 +133,7 @@ export const deadLetterOwners = {
         const asked = { ...options, ...(limit === undefined ? {} : { limit }) }
         const [own, { owners, silent }] = await Promise.all([parked(name, asked), failures.list(asked)])
         const all = owners.find(one => one.kind === 'query' && one.name === name)?.failures ?? []
-        const found = new Map(all.filter(isPutAside).map(one => [one.entry, one]))
+        const found = new Map(all.filter(isParked).map(one => [one.entry, one]))
         const entries = own.entries.map(one => ({ ...one, nodes: found.get(one.entry)?.nodes ?? [] }))
         for (const { entry } of entries) found.delete(entry)
         return { ...own, entries, elsewhere: [...found.values()], silent }
@@ -145,7 +145,7 @@ export const deadLetterOwners = {
           selection: ParkedSelection,
           options: ReadOptions = {},
         ): Promise<HandledEverywhere> => {
-          // Says which queries there are.
+          // For an unknown query, this throws an error that lists the existing ones.
           await parked(name, { limit: 1 })
           const outcome = await failures[action]({ kind: 'query', name, ...selection }, options)
           const { counts } = await parked(name, { limit: 1 })
@@ -157,7 +157,7 @@ export const deadLetterOwners = {
       const { owners, silent } = await failures.list()
       const found = owners.filter(
         ({ kind, total, failures }) =>
-          kind === 'query' && total > failures.filter(one => !isPutAside(one)).length,
+          kind === 'query' && total > failures.filter(one => !isParked(one)).length,
       )
       return { names: namesOf(found), silent }
     },
@@ -174,7 +174,7 @@ export const deadLetterOwners = {
     deadLetters: ({ handlers: { parked, retryParked, dropParked } }) => ({
       ...{ list: parked, retry: retryParked, drop: dropParked },
     }),
-    // Of each partition its leader knows it.
+    // Only the leader of each partition knows its parked events.
     waiting: node => reactionsOf(node, 'handler'),
   },
   process: {

@@ -1,11 +1,11 @@
-// Text out of files that people and their programs write. It is UTF-8, or says what it is: what another encoding has in its place would be kept for
-// ever as it was misread.
+// Decodes input files. They must be UTF-8 or identifiably UTF-16, because wrongly decoded text would be stored
+// permanently.
 import { isUtf8 } from 'node:buffer'
 import { GlynError } from '../core/errors.ts'
 
 const shownCharactersMax = 60
 
-/** Without a byte order mark. Throws INVALID_ARGUMENT that begins with `where` for what is not UTF-8. */
+/** Decodes UTF-8 and strips the byte order mark. Throws INVALID_ARGUMENT, prefixed with `where`, for invalid UTF-8. */
 export function decodeText(bytes: Buffer, where: string): string {
   const text = bytes.toString('utf8')
   if (isUtf8(bytes)) return withoutMark(text)
@@ -20,7 +20,7 @@ export function decodeText(bytes: Buffer, where: string): string {
 }
 
 const saveAsCsv = 'save the sheet as CSV'
-/** What people take for the text that is in it. */
+/** Binary formats that users mistake for text. */
 const otherKinds = [
   { begin: '\x1f\x8b', name: 'a gzip file', advice: 'unpack it first, with `gunzip`' },
   { begin: 'PK\x03\x04', name: 'an Excel workbook, or another ZIP file', advice: saveAsCsv },
@@ -33,7 +33,7 @@ const otherKinds = [
   { begin: '\x28\xb5\x2f\xfd', name: 'a Zstandard file', advice: 'unpack it first, with `unzstd`' },
 ] as const
 
-/** `it is a gzip file`, and what to do, for the beginning of a file that people take for text; undefined for others. */
+/** Returns a diagnosis and advice if the bytes start like a known binary format, and otherwise undefined. */
 export function otherKindOf(bytes: Buffer): string | undefined {
   const kind = otherKinds.find(({ begin }) => bytes.toString('latin1', 0, begin.length) === begin)
   return kind === undefined ? undefined : `it is ${kind.name}; allowed: text, so ${kind.advice}`
@@ -45,12 +45,17 @@ export function decodeFile(bytes: Buffer, where: string): string {
   return encoding === null ? decodeText(bytes, where) : new TextDecoder(encoding).decode(bytes)
 }
 
-/** By its byte order mark, as PowerShell and Notepad write it, or by the half of its first character that is 0; null for other text. */
+/**
+ * Detects UTF-16 by its byte order mark, which PowerShell and Notepad write, or by a zero byte in the first character.
+ * Returns null otherwise.
+ */
 export function utf16Of([first, second]: Uint8Array): 'utf-16le' | 'utf-16be' | null {
   if (first === undefined || second === undefined) return null
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
   return (first === 0xfe && second === 0xff) || (first === 0 && second !== 0) ? 'utf-16be' : null
 }
 
-/** Editors, spreadsheets and Windows put one before UTF-8, and joined files have them in the middle. */
+/**
+ * Strips a byte order mark. Editors and spreadsheets add one to UTF-8, and concatenated files have them in the middle.
+ */
 export const withoutMark = (text: string): string => (text.startsWith('\ufeff') ? text.slice(1) : text)

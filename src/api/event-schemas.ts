@@ -57,7 +57,7 @@ const rejected = named(
   }),
 )
 
-/** The two have a status each. */
+/** The two outcomes are separate because each has its own HTTP status. */
 export const outcomes = { accepted, rejected }
 export const outcome = schemaOf<Outcome>()('Outcome', z.discriminatedUnion('type', [accepted, rejected]))
 
@@ -77,7 +77,7 @@ export const errorBody = schemaOf<ErrorBody>()(
   }),
 )
 
-/** The answer of every route that fails. */
+/** The error response of every route. */
 export const failure = named('Error', z.object({ error: errorBody }))
 
 export const quarantined = named(

@@ -1,5 +1,5 @@
-// The options of a command, each written once: the library, the HTTP API with its document, clients, requests between nodes and
-// `send-command` follow this table.
+// The single definition of command options. The library, HTTP, the OpenAPI document, clients, RPC and `send-command`
+// all use this table.
 import type { CommandOptions } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
@@ -11,23 +11,26 @@ import { pickOptions } from './check-option-names.ts'
 import type { ExecuteOptions } from './node-api.ts'
 import { type Option, timeoutMsMax } from './operation.ts'
 
-/** A signal stays where it is; all others can be sent. */
+/** Every option except the signal can be serialised. */
 type SentOptions = Omit<ExecuteOptions, 'signal'>
 
 interface ExecuteOption extends Option {
-  /** `id`: of the aggregate, where it is known. */
+  /** `id` is the aggregate id, if known. */
   check(value: unknown, name: string, id?: string): void
 }
 
-/** Goes along with the command, to the leader of its aggregate. */
+/** An option that is forwarded with the command to the aggregate's leader. */
 interface LeaderOption extends ExecuteOption {
-  /** Asks the leader on another node for it. A release that would pass over the option does not know this request, and refuses it. */
+  /**
+   * The RPC method that carries the option. A release that would ignore the option does not know the method, and
+   * refuses the request.
+   */
   readonly request: string
 }
 
 const names = { minItems: 1, type: 'array', items: { type: 'string' } }
 
-/** The order is that of `--help`, and of releases: which request a leader gets is said by the last option that is given. */
+/** Options are in release order, which `--help` also uses. The last option that is set determines the RPC method. */
 export const executeOptions: {
   readonly [Name in keyof SentOptions]-?: Name extends keyof CommandOptions ? LeaderOption : ExecuteOption
 } = {
@@ -113,26 +116,26 @@ export const executeOptions: {
   timeoutMs: {
     schema: { type: 'number', minimum: 1, maximum: timeoutMsMax },
     check(value, name) {
-      const isFine = typeof value === 'number' && value >= 1 && value <= timeoutMsMax
-      expect(isFine, name, value, `a number of milliseconds from 1 to ${timeoutMsMax}`)
+      const isValid = typeof value === 'number' && value >= 1 && value <= timeoutMsMax
+      expect(isValid, name, value, `a number of milliseconds from 1 to ${timeoutMsMax}`)
     },
   },
 }
 
-/** For the leader, in their order. */
+/** The options that are forwarded to the leader, in table order. */
 export const leaderOptions = Object.entries(executeOptions).filter(([, option]) => 'request' in option) as [
   keyof CommandOptions,
   LeaderOption,
 ][]
 const sentOptions = Object.entries(executeOptions) as [keyof SentOptions, ExecuteOption][]
 
-/** What is given of the options that can be sent, of an object that may hold more. */
+/** Copies the serialisable options that are set. */
 export const pickSent = (options: object): SentOptions => pickOptions(options, executeOptions)
 
-/** The same, checked. Throws INVALID_ARGUMENT. */
+/** Copies and validates the serialisable options. Throws INVALID_ARGUMENT. */
 export const readSent = (options: object): SentOptions => read(options, sentOptions)
 
-/** Those for the leader of the aggregate with this id, checked. Throws INVALID_ARGUMENT. */
+/** Copies and validates the options for the leader of the aggregate `id`. Throws INVALID_ARGUMENT. */
 export const readForLeader = (options: object, id: string): CommandOptions => read(options, leaderOptions, id)
 
 function read(
@@ -150,7 +153,7 @@ function read(
   return found
 }
 
-function expect(isFine: boolean, name: string, value: unknown, allowed: string): void {
-  if (isFine) return
+function expect(isValid: boolean, name: string, value: unknown, allowed: string): void {
+  if (isValid) return
   throw new GlynError('INVALID_ARGUMENT', `${name} is ${showValue(value)}; allowed: ${allowed}`)
 }

@@ -1,4 +1,4 @@
-// What `explain` tells of one aggregate: where it lives, why there, what happened to it, and what waits for it.
+// The result of `explain`: an aggregate's placement, the reasons for it, recent changes and pending work.
 import type { AggregateKey } from '../core/command.ts'
 import type { QuarantinedAggregate } from '../partition/quarantine.ts'
 import type { Refusal } from '../partition/refusals.ts'
@@ -8,11 +8,11 @@ import type { Role } from '../raft/raft.ts'
 export interface Explanation {
   readonly aggregate: AggregateKey
   readonly partition: number
-  /** Of how many. */
+  /** The total number of partitions. */
   readonly partitions: number
   readonly leader: { readonly peerId: string; readonly name: string; readonly isPreferred: boolean } | null
   readonly term: number
-  /** As the leader has it; without one, the highest that any replica knows. */
+  /** The leader's commit index or, without a leader, the highest that any replica knows. */
   readonly commitIndex: number
   readonly lastIndex: number
   readonly replicas: readonly ReplicaExplanation[]
@@ -36,7 +36,7 @@ export interface Explanation {
     }[]
     readonly reads: number
   }
-  /** Why its last commands were refused, newest first, as far as the nodes remember that have led it. */
+  /** Recent refusals of its commands, newest first, as far as its current and former leaders remember. */
   readonly refusals: readonly Refusal[]
   /** Every query on every node that answered. */
   readonly queries: readonly {
@@ -44,35 +44,38 @@ export interface Explanation {
     readonly node: string
     readonly name: string
     readonly state: string
-    /** What went wrong, while it does not go on because of that. */
+    /** The error that stalls the query, if any. */
     readonly reason?: string
-    /** Index that it has seen, in this partition. */
+    /** The last index that the query has processed in this partition. */
     readonly position: number
     readonly behind: number
   }[]
-  /** Why it takes no commands, as its leader found out, or another node; null when it was not met, or is fine. */
+  /**
+   * Why the aggregate accepts no commands, as found by its leader or another node. Null if it is healthy or has not
+   * been loaded.
+   */
   readonly quarantined: QuarantinedAggregate | null
-  /** What is not as it should be with this partition, with what to do about it. */
+  /** The problems of this partition, with advice. */
   readonly problems: readonly string[]
 }
 
-/** One replica of a partition: where it is, and how far. */
+/** The location and progress of one replica. */
 export interface ReplicaExplanation {
   readonly peerId: string
   readonly name: string
   /** `joining`: wanted, and not a member of the partition yet. */
   readonly seat: 'voter' | 'learner' | 'joining'
   readonly isLeader: boolean
-  /** False: it is on its way out. */
+  /** False if the replica is being removed. */
   readonly isWanted: boolean
   readonly isReachable: boolean
   /** ISO 8601; null when it is reachable. */
   readonly unreachableSince: string | null
-  /** What it is known to hold durably, as the leader knows; without a leader, as it says itself. Null: nobody knows. */
+  /** The last durable index according to the leader or, without a leader, the replica. Null if unknown. */
   readonly matchIndex: number | null
-  /** Entries between it and the end of the leader's log. */
+  /** The replica's lag in entries behind the end of the leader's log. */
   readonly behind: number | null
-  /** The leader heard it within the last election timeout. */
+  /** True if the leader received a message from it within the last election timeout. */
   readonly isActive: boolean
 }
 

@@ -1,4 +1,4 @@
-// What the document says of the routes of failures.
+// The HTTP routes of failures.
 import { z } from 'zod'
 import { aggregateKey } from './event-schemas.ts'
 import type { FailureList, FailureOutcome } from './failures-api.ts'
@@ -62,9 +62,9 @@ const selection = named(
 
 const handling = (
   method: 'failures.retry' | 'failures.park' | 'failures.drop',
-  words: Pick<Operation, 'id' | 'summary' | 'audited'>,
+  docs: Pick<Operation, 'id' | 'summary' | 'audited'>,
 ): Operation => ({
-  ...words,
+  ...docs,
   group: 'cluster',
   right: 'operate',
   parameters: [timeoutMs],

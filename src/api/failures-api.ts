@@ -1,39 +1,39 @@
-// What queries, handlers, processes and consumers fail at, on all nodes of the cluster: what is tried again now, and what was put aside.
-// Dead letters have one form (see dead-letters.ts); here they have one list, one retry and one drop, wherever they rest.
+// Failures of queries, handlers, processes and consumers on all nodes: items being retried, and parked items (see
+// dead-letters.ts).
 import type { AggregateKey } from '../core/command.ts'
 import type { ReadOptions } from './queries-api.ts'
 
-/** One thing that was put aside: why, since when, and of which aggregate. */
+/** A parked event or command, with its aggregate and the reason and time of the failure. */
 export interface DeadLetter {
-  /** Names it. */
+  /** The identifier of the entry. */
   readonly entry: string
   /** Id of the event; of the first one, where one command had several. Null for a command. */
   readonly event: string | null
   readonly aggregate: AggregateKey
   /** Types of events, or of a command. */
   readonly what: string
-  /** `held`: it waits behind an earlier one of its aggregate, and follows that. `retrying`: somebody has it handled again. */
+  /** `held`: it waits behind an earlier entry of its aggregate. `retrying`: a retry was requested. */
   readonly state: 'failed' | 'refused' | 'held' | 'retrying'
-  /** Null: nobody has counted them, or there were none. */
+  /** Null if attempts were not counted or there were none. */
   readonly attempts: number | null
   readonly message: string | null
   readonly stack: string | null
   /** ISO 8601. */
   readonly time: string
-  /** Names of the nodes that have it. Left out where the whole cluster has it, or only one node was asked. */
+  /** The names of the nodes that have the entry. Absent if it is cluster-wide or only one node was asked. */
   readonly nodes?: readonly string[]
 }
 
-/** Who fails. */
+/** The kind of reader that failed. */
 export type FailureKind = 'query' | 'consumer' | 'handler' | 'process'
 
-/** Something that somebody fails at, or has put aside. */
+/** An item that is failing or parked. */
 export interface Failure extends Omit<DeadLetter, 'state'> {
-  /** `failing`: it is tried again now and then, and whatever is behind it waits. The others: see {@link DeadLetter}. */
+  /** `failing`: the item is retried periodically and blocks later items. For other states, see {@link DeadLetter}. */
   readonly state: DeadLetter['state'] | 'failing'
-  /** Names of the nodes that have it: each has read models of its own. Empty where the whole cluster has it. */
+  /** The names of the affected nodes, since each has its own read models. Empty if the failure is cluster-wide. */
   readonly nodes: readonly string[]
-  /** How many aggregates of each type have events that wait behind it. Empty where only those of its own aggregate do. */
+  /** The number of blocked aggregates by type. Empty if only the item's own aggregate is blocked. */
   readonly behind: readonly { readonly type: string; readonly aggregates: number }[]
 }
 
@@ -41,48 +41,48 @@ export interface Failure extends Omit<DeadLetter, 'state'> {
 export interface FailuresOf {
   readonly kind: FailureKind
   readonly name: string
-  /** How many there are: the list may be shorter. */
+  /** The total number of failures. The list may be shorter. */
   readonly total: number
-  /** What is tried now comes first, then what failed first. */
+  /** Items being retried come first, then the oldest failures. */
   readonly failures: readonly Failure[]
 }
 
 /** What fails in the whole cluster. */
 export interface FailureList {
-  /** Only those that fail at something. */
+  /** Only owners that have failures. */
   readonly owners: readonly FailuresOf[]
-  /** Names of members that did not answer: what fails there may be missing. */
+  /** The names of members that did not respond. Their failures may be missing. */
   readonly silent: readonly string[]
 }
 
-/** Whose failures, and which of them: one by its `entry`, those of an aggregate or instance by its id, or all. */
+/** Selects an owner's failures: one by `entry`, those of an aggregate or instance by id, or all. */
 export type FailureSelection = { readonly kind: FailureKind; readonly name: string } & (
   | { readonly of: string }
   | { readonly all: true }
 )
 
-/** What came of it. */
+/** The result of retrying, parking or dropping failures. */
 export interface FailureOutcome {
-  /** As many are done, or were handed out again. Of a query, those of each node. */
+  /** The number of items processed or redelivered. For a query, each node's items count. */
   readonly handled: number
-  /** As many were given up. */
+  /** The number of items discarded. */
   readonly dropped: number
   /** What failed again at once. */
   readonly failed: readonly Pick<Failure, 'entry' | 'aggregate' | 'message' | 'stack'>[]
-  /** Names of the nodes that had any of it. */
+  /** The names of the affected nodes. */
   readonly nodes: readonly string[]
-  /** Names of members that did not answer: they have what they had. */
+  /** The names of members that did not respond. Their failures are unchanged. */
   readonly silent: readonly string[]
 }
 
-/** What there is to do about failures. Any node does it everywhere. */
+/** Lists and resolves failures. Any node acts for the whole cluster. */
 export interface FailuresApi {
-  /** `limit`: of each owner, 100 when left out. */
+  /** `limit` applies per owner, and defaults to 100. */
   list(options?: ReadOptions & { readonly limit?: number }): Promise<FailureList>
-  /** Tries it again at once, on each node that has it. Throws ENTITY_NOT_FOUND for what nobody fails at. */
+  /** Retries at once on every affected node. Throws ENTITY_NOT_FOUND if no failure matches. */
   retry(selection: FailureSelection, options?: ReadOptions): Promise<FailureOutcome>
-  /** Puts aside what is failing now, whatever `onError` says, so that what is behind it goes on. Throws as `retry`. */
+  /** Parks failing items regardless of `onError`, so that later items can proceed. Throws like `retry`. */
   park(selection: FailureSelection, options?: ReadOptions): Promise<FailureOutcome>
-  /** Gives up for ever what was put aside. Throws as `retry`. */
+  /** Discards parked items permanently. Throws like `retry`. */
   drop(selection: FailureSelection, options?: ReadOptions): Promise<FailureOutcome>
 }

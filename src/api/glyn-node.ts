@@ -1,4 +1,4 @@
-// A node as the library hands it out: everything that it does by name, it does by definition too, and then with exact types.
+// The node that the library returns. Every call that takes a name also takes a definition, which gives it exact types.
 
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { CommandOf, EnvelopesOf, EventOf, OutcomeOf, StateOf } from '../core/aggregate-types.ts'
@@ -29,34 +29,34 @@ import type {
 } from './node-api.ts'
 import { subscribeOptions } from './subscribe-options.ts'
 
-/** Events of an aggregate that are read at once when nobody says how many. */
+/** The default number of events that one read returns. */
 export const defaultEventsLimit = 1000
-/** How long a call of a program may take when it does not say. */
+/** The default timeout of a call. */
 export const callTimeoutMs = 10_000
 
-/** Which events of an aggregate, or of none, and how many. */
+/** The range of events to load. */
 export interface LoadEventsOptions extends ReadOptions {
-  /** The first sequence; 1 when left out. */
+  /** The first sequence. Defaults to 1. */
   readonly fromSequence?: number
-  /** At most so many; 1000 when left out. */
+  /** The maximum number of events. Defaults to 1000. */
   readonly limit?: number
 }
 
-/** How a query is asked. */
+/** Options of a query call. */
 export interface QueryOptions extends ReadOptions {
-  /** A token of a command: the answer includes what that command did. */
+  /** A command's position token. The answer then includes the effects of that command. */
   readonly after?: string
 }
 
-/** Events of these aggregates, or of one of them; of these types only, when they are given. */
+/** Selects events by aggregate definition, and optionally by aggregate id and event type. */
 export interface DefinitionFilter<
   Definition extends AnyAggregate,
   Type extends FilteredType<Definition> = EventOf<Definition>['type'],
 > extends AggregatesFilter<Definition, Type>,
     Omit<SubscriptionFilter, keyof EventFilter> {}
 
-// The compiler explains a mistake with the last form of a call. So the last one takes definitions, too: what is wrong with a command is said of
-// the commands of its aggregate.
+// The compiler reports errors against the last overload. That overload therefore accepts definitions too, so that
+// errors refer to the aggregate's commands.
 type CommandTo<Target> = Target extends AnyAggregate ? CommandOf<Target> : Command
 type OutcomeTo<Target> = Target extends AnyAggregate ? OutcomeOf<Target> : Outcome
 type QuestionTo<Target> = Target extends AnyQuery ? QuestionOf<Target> : string
@@ -67,11 +67,11 @@ type AnswerTo<Target, Question> = Target extends AnyQuery
   ? AnswerOf<Target, Question & QuestionOf<Target>>
   : unknown
 
-/** What a node and a client both do, by definition or by name. */
+/** The calls that nodes and clients share, by definition or by name. */
 export interface TypedCalls {
   /**
-   * Sends a command and waits until its outcome is durable. Throws GlynError; a rejection by the domain is an outcome. The
-   * definition tells the types of the command, of the events and of the codes of rejections.
+   * Sends a command and waits until its outcome is durable. Throws GlynError, but a domain rejection is an outcome. The
+   * definition provides the types of the command, events and rejection codes.
    */
   execute<Definition extends AnyAggregate>(
     aggregate: Definition,
@@ -106,9 +106,9 @@ export interface TypedCalls {
   loadEvents(type: string, id: string, options?: LoadEventsOptions): Promise<readonly EventEnvelope[]>
 
   /**
-   * Asks a query of this node. With `after` the answer includes what the command did whose token it is. Throws
-   * QUERY_LAGGING when the time is up before, UNKNOWN_QUERY, UNKNOWN_QUESTION, INVALID_ARGUMENT for parameters that do not
-   * fit, and QUERY_FAILED.
+   * Asks a query on this node. With the position token `after`, the answer includes that command's effects, or
+   * QUERY_LAGGING is thrown on timeout. Also throws UNKNOWN_QUERY, UNKNOWN_QUESTION, QUERY_FAILED, and INVALID_ARGUMENT
+   * for invalid parameters.
    */
   query<Definition extends AnyQuery, Question extends QuestionOf<Definition>>(
     query: Definition,
@@ -125,8 +125,8 @@ export interface TypedCalls {
   ): Promise<AnswerTo<Target, Question>>
 
   /**
-   * Committed events of these aggregates, of each partition in order, once through: `for await (const event of …)`. See
-   * {@link SubscribeOptions}. Throws INVALID_ARGUMENT for a token of another cluster and for a filter that is none.
+   * Returns a single-use async iterable of the committed events of these aggregates, ordered per partition. See
+   * {@link SubscribeOptions}. Throws INVALID_ARGUMENT for an invalid filter or a token of another cluster.
    */
   subscribe<
     Definition extends AnyAggregate,
@@ -136,11 +136,11 @@ export interface TypedCalls {
   ): Subscription<
     Extract<EnvelopesOf<Definition> | EnvelopeOf<ForgottenEvent | RemovedEvent>, { readonly type: Type }>
   >
-  /** The same, by the names of aggregate types; of all events without a filter. */
+  /** The same, by aggregate type name. Without a filter, it delivers all events. */
   subscribe(options: SubscribeOptions & { readonly filter?: SubscriptionFilter }): Subscription
 }
 
-/** What a node tells of one aggregate beside its state, by definition or by name. */
+/** Inspects an aggregate's snapshot and statistics, by definition or by name. */
 export interface TypedInspection {
   /** The newest snapshot of an aggregate, with its state; null when there is none. */
   latestSnapshot<Definition extends AnyAggregate>(
@@ -168,7 +168,7 @@ export interface GlynNode
 /** The calls of {@link TypedCalls} and {@link TypedInspection} by name only. */
 export type NamedCalls = Pick<NodeApi, keyof TypedCalls | keyof TypedInspection>
 
-/** The same object, and each call takes a definition where it takes a name. */
+/** Wraps the calls so that each accepts a definition as well as a name. */
 export function withDefinitions<Calls extends NamedCalls>(
   calls: Calls,
 ): Omit<Calls, keyof NamedCalls> & TypedCalls & TypedInspection {
@@ -203,7 +203,7 @@ export function withDefinitions<Calls extends NamedCalls>(
     aggregateStats: (aggregate: Named, id: string, options?: ReadOptions) =>
       calls.aggregateStats(typeOf(aggregate), id, options),
   }
-  // The compiler knows what a definition decides, data decides what runs: nothing at run time tells one from the other.
+  // The cast is needed because a definition's types exist only at compile time.
   return { ...calls, ...(typed as unknown as TypedCalls & TypedInspection) }
 }
 
@@ -225,7 +225,7 @@ const optionsOf: {
 type Named = string | AnyAggregate
 type AnyFilter = SubscriptionFilter | DefinitionFilter<AnyAggregate>
 
-/** What is neither is left to the checks of the call, which name it. */
+/** Invalid values pass through, so that the call's own validation reports them. */
 export const typeOf = (aggregate: string | AnyAggregate): string =>
   typeof aggregate === 'object' && aggregate !== null ? aggregate.type : aggregate
 

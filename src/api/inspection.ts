@@ -1,10 +1,9 @@
-// What there is to know of one aggregate beside its state, and of the node as a whole: shapes for the library, HTTP and the
-// command line.
+// Types for snapshots and for aggregate and node statistics, shared by the library, HTTP and the CLI.
 import type { AggregateKey } from '../core/command.ts'
 import type { Position } from '../core/position.ts'
 import type { QuarantinedAggregate } from '../partition/quarantine.ts'
 
-/** The state of an aggregate as it was written down at a sequence. A cache: the events are the truth. */
+/** The stored state of an aggregate at a sequence. It is only a cache of the events. */
 export interface AggregateSnapshot<State = unknown> {
   readonly aggregate: AggregateKey
   /** The state holds the events 1 to this one. */
@@ -13,25 +12,25 @@ export interface AggregateSnapshot<State = unknown> {
   readonly state: State
   /** ISO 8601. */
   readonly time: string
-  /** Names the code that made it. */
+  /** Identifies the code that created the snapshot. */
   readonly definition: string
-  /** False: other code made it than the one that is loaded, so it is ignored. */
+  /** False if different code created the snapshot. It is then ignored. */
   readonly isCurrent: boolean
-  /** Of the state as JSON. */
+  /** The size of the state as JSON. */
   readonly bytes: number
 }
 
-/** Counts of one aggregate. */
+/** Statistics of one aggregate. */
 export interface AggregateStats {
   readonly aggregate: AggregateKey
-  /** Its partition, and how far that was. */
+  /** The aggregate's partition and its index at the time of the read. */
   readonly position: Position
-  /** The node that led it, and counted. */
+  /** The leader that computed the statistics. */
   readonly leader: { readonly peerId: string; readonly name: string }
-  /** Of its last event; 0 for an aggregate without events. */
+  /** The sequence of the last event, or 0 without events. */
   readonly sequence: number
   readonly events: number
-  /** Of data and metadata as JSON; null for more than 100 000 events, which are not counted. */
+  /** The size of data and metadata as JSON. Null above 100,000 events. */
   readonly bytes: number | null
   /** ISO 8601, of the first and the last event; null without events. */
   readonly firstTime: string | null
@@ -39,30 +38,30 @@ export interface AggregateStats {
   readonly snapshot: Omit<AggregateSnapshot, 'aggregate' | 'state'> | null
   /** Commands that wait for their commit. */
   readonly pending: number
-  /** Why it takes no commands; null when all is well, or nobody has asked since its node runs. */
+  /** Why the aggregate accepts no commands. Null if it is healthy or has not been loaded since the node started. */
   readonly quarantined: QuarantinedAggregate | null
 }
 
-/** Commands that this node was asked for since it runs, by how they ended. */
+/** The commands that this node has received since it started, by outcome. */
 export interface CommandCounts {
   readonly accepted: number
   /** Retries of what was accepted before. */
   readonly replayed: number
   readonly rejected: number
   readonly failed: number
-  /** Those that failed, by error code. */
+  /** Failed commands by error code. */
   readonly errors: Readonly<Record<string, number>>
-  /** How long all of them took, those that failed among them. */
+  /** A latency histogram of all commands, including failed ones. */
   readonly durations: {
     readonly sumMs: number
-    /** Longer than the one before, and up to `maxMs`. Null: longer than all others. */
+    /** Non-cumulative buckets with the upper bound `maxMs`. Null marks the overflow bucket. */
     readonly counts: readonly { readonly maxMs: number | null; readonly count: number }[]
   }
-  /** Under way here now. */
+  /** The commands in flight on this node. */
   readonly pending: number
 }
 
-/** What a node has counted: on its own disk, and since it runs. */
+/** Statistics of a node's store, and counters since it started. */
 export interface SystemStats {
   readonly node: {
     readonly peerId: string
@@ -71,14 +70,14 @@ export interface SystemStats {
     readonly uptimeSeconds: number
     readonly memoryBytes: number
   }
-  /** On the disk of this node: what the partitions hold that have a replica here. */
+  /** The contents of the replicas on this node's disk. */
   readonly store: {
     readonly location: string
     readonly partitions: number
     readonly events: number
     readonly entries: number
     readonly bytes: number
-    /** Durable transactions since it runs. */
+    /** Durable transactions since the node started. */
     readonly commits: number
     /** By aggregate type. */
     readonly aggregates: readonly {
@@ -93,9 +92,9 @@ export interface SystemStats {
   readonly queries: {
     readonly total: number
     readonly running: number
-    /** Entries that the one furthest behind has not seen. */
+    /** The lag of the slowest query, in entries. */
     readonly lagMax: number
-    /** Questions since it runs, by how they ended. */
+    /** Questions since the node started, by outcome. */
     readonly answered: number
     readonly failed: number
   }
@@ -109,7 +108,7 @@ export interface SystemStats {
   readonly quarantined: number
 }
 
-/** A state that is not what the events say. */
+/** A state that differs from the result of replaying the events. */
 export interface SnapshotDifference {
   readonly aggregate: AggregateKey
   /** In the snapshot, or in the memory of the leader. */
@@ -120,28 +119,31 @@ export interface SnapshotDifference {
   readonly replayed: string
 }
 
-/** What became of the snapshot of one aggregate. */
+/** The result of rebuilding one aggregate's snapshot. */
 export interface RebuiltSnapshot {
   readonly aggregate: AggregateKey
-  /** `failed`: its history cannot be replayed, or its state is not JSON. `busy`: it changed all the time; ask again. */
+  /**
+   * `failed`: the history cannot be replayed, or the state is not JSON. `busy`: the aggregate kept changing, so try
+   * again.
+   */
   readonly result: 'rebuilt' | 'failed' | 'busy'
-  /** Of the new snapshot. */
+  /** The sequence of the new snapshot. */
   readonly sequence: number
   readonly differences: readonly SnapshotDifference[]
   readonly error: string | null
 }
 
-/** How far that is. */
+/** The progress of a snapshot rebuild. */
 export interface SnapshotRebuildProgress {
   /** Aggregates that are done. */
   readonly done: number
-  /** As far as the leaders know of; more may come while it runs. */
+  /** The number of aggregates that the leaders know of. It may grow during the rebuild. */
   readonly total: number
-  /** The one that is at work, and how far its replay is. */
+  /** The aggregate being rebuilt, and the progress of its replay. */
   readonly current: { readonly aggregate: AggregateKey; readonly sequence: number } | null
 }
 
-/** What came of making snapshots again. */
+/** The result of a snapshot rebuild. */
 export interface SnapshotRebuildSummary {
   readonly rebuilt: number
   readonly failed: number
@@ -152,29 +154,29 @@ export interface SnapshotRebuildSummary {
   readonly differencesTotal: number
 }
 
-/** How long to try, and how to give up. */
+/** The timeout and abort signal of a call. */
 export interface InspectOptions {
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
 
-/** How snapshots are made again. */
+/** Options of a snapshot rebuild. */
 export interface RebuildOptions {
   readonly signal?: AbortSignal
-  /** Told as it goes on. */
+  /** Called as the rebuild progresses. */
   readonly onProgress?: (progress: SnapshotRebuildProgress) => void
 }
 
-/** What there is to know of aggregates beside their state. */
+/** Inspects aggregates and rebuilds their snapshots. */
 export interface InspectionApi {
   /** The snapshot that the leader of the aggregate has; null for none. */
   latestSnapshot(type: string, id: string, options?: InspectOptions): Promise<AggregateSnapshot | null>
   /** Linearizable. `sequence` is 0 for an aggregate without events. */
   aggregateStats(type: string, id: string, options?: InspectOptions): Promise<AggregateStats>
   /**
-   * Makes the snapshots of a type, or of one aggregate, again from the first event, one after the other, on their leaders,
-   * and reports states that were not what the events say. Resolves when all are done, also when some failed. Throws
-   * INVALID_ARGUMENT for a type without snapshotEvery.
+   * Rebuilds the snapshots of a type or one aggregate from the first event, one at a time on their leaders, and reports
+   * states that differed. Resolves when all are done, even if some failed. Throws INVALID_ARGUMENT for a type without
+   * snapshotEvery.
    */
   rebuildSnapshots(
     type: string,

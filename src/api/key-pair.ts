@@ -1,4 +1,4 @@
-// A certificate and its key in PEM, as authorities and people put them together.
+// Validates and normalises a PEM certificate chain and its private key.
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 
 export interface KeyPair {
@@ -9,17 +9,17 @@ export interface KeyPair {
 const certificate = /-----BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-----[^-]+-----END \1-----/g
 
 /**
- * With the certificate of the key first, as TLS wants it, and the others in their order after it. Throws an Error that says what is wrong, and what
- * to do.
+ * Orders the chain as TLS requires: the key's certificate first, then its issuers. Throws an Error with a diagnosis and
+ * advice.
  */
-export function toKeyPair(given: KeyPair): KeyPair {
-  // A variable of the environment often has them on one line.
-  const [cert, key] = [given.cert, given.key].map(text => text.replaceAll('\\n', '\n')) as [string, string]
+export function toKeyPair(input: KeyPair): KeyPair {
+  // Environment variables often hold PEM on one line, with escaped newlines.
+  const [cert, key] = [input.cert, input.key].map(text => text.replaceAll('\\n', '\n')) as [string, string]
   const chain = cert.match(certificate) ?? []
-  if (chain.length === 0) throw new Error(`the certificate ${whatItIs(cert)}`)
+  if (chain.length === 0) throw new Error(`the certificate ${describePem(cert)}`)
   if (/ENCRYPTED/.test(key))
     throw new Error('the key has a passphrase; take it off with `openssl pkey -in <key> -out <new key>`')
-  if (!/PRIVATE KEY-----/.test(key)) throw new Error(`the key ${whatItIs(key)}`)
+  if (!/PRIVATE KEY-----/.test(key)) throw new Error(`the key ${describePem(key)}`)
   const own = createPrivateKey(key)
   const leaf = chain.find(one => new X509Certificate(one).checkPrivateKey(own))
   if (leaf === undefined) throw new Error('the key is not that of the certificate (key values mismatch)')
@@ -33,7 +33,7 @@ export function toKeyPair(given: KeyPair): KeyPair {
   return { cert: `${ordered.join('\n')}\n`, key }
 }
 
-function whatItIs(text: string): string {
+function describePem(text: string): string {
   const [, found] = /-----BEGIN ([A-Z0-9 ]+)-----/.exec(text) ?? []
   if (found === undefined) return `begins with ${JSON.stringify(text.slice(0, 30))}, which is not PEM`
   return `is ${/PRIVATE KEY/.test(found) ? 'a key' : `a ${found.toLowerCase()}`}: the files may be exchanged`

@@ -1,26 +1,33 @@
-// What handlers and processes have left whose files are gone.
+// The API for orphaned state of handlers and processes whose files were removed.
 import type { ReadOptions } from './queries-api.ts'
 
-/** What a handler or a process has left that no loaded file defines any more. Nobody looks after it. */
+/** Orphaned state of a handler or process that no loaded file defines. Nothing processes it. */
 export interface LeftBehind {
   readonly kind: 'handler' | 'process'
-  /** Its first name. */
+  /** The original name, before any rename. */
   readonly name: string
-  /** Of a process: they do not fire. */
+  /** The number of timers of a process. They do not fire. */
   readonly timers: number
-  /** Events that it has put aside. */
+  /** The number of parked events. */
   readonly parked: number
 }
 
-/** What there is to do with it. */
+/** Lists, drops or transfers orphaned state. */
 export interface LeftBehindApi {
-  /** Over all partitions, by kind and name. Throws UNAVAILABLE while a partition has no leader, or a file of a handler does not load. */
+  /**
+   * Lists orphaned state of all partitions by kind and name. Throws UNAVAILABLE while a partition has no leader or a
+   * handler file fails to load.
+   */
   list(options?: ReadOptions): Promise<readonly LeftBehind[]>
-  /** Gives it up for ever: place, events, timers, refused commands. Throws ENTITY_NOT_FOUND for what is not listed. */
+  /**
+   * Permanently discards the checkpoint, events, timers and refused commands. Throws ENTITY_NOT_FOUND if the name is
+   * not listed.
+   */
   drop(kind: LeftBehind['kind'], name: string, options?: ReadOptions): Promise<LeftBehind>
   /**
-   * Another handler does what this one has not done, up to where it began itself. Another process takes over timers and states of those instances
-   * that it was told nothing about; the others stay. Returns what was handed over. Throws ENTITY_NOT_FOUND for what is not listed, or not loaded.
+   * Transfers the state, and returns what was transferred. A target handler processes the remaining events up to its
+   * own starting position. A target process takes the timers and states of instances for which it has received nothing.
+   * Throws ENTITY_NOT_FOUND if the source is not listed or the target is not loaded.
    */
   handOver(
     kind: LeftBehind['kind'],

@@ -1,4 +1,4 @@
-// What the document says of the routes of what was left behind.
+// The HTTP routes for orphaned state of handlers and processes.
 import { z } from 'zod'
 import type { LeftBehind } from './left-behind-api.ts'
 import { type Operation, timeoutMs } from './operation.ts'

@@ -1,4 +1,4 @@
-// How the HTTP API streams: the media types, and how often something comes.
+// Media types, headers and the heartbeat interval of streaming HTTP responses.
 
 /** One JSON value per line. */
 export const ndjson = 'application/x-ndjson'
@@ -7,10 +7,10 @@ export const octets = 'application/octet-stream'
 /** Server-sent events, https://html.spec.whatwg.org/multipage/server-sent-events.html */
 export const eventStream = 'text/event-stream'
 
-/** Shorter than the time after which servers, clients and proxies give up a silent connection. */
+/** The heartbeat interval. It is shorter than the idle timeouts of servers, clients and proxies. */
 export const signOfLifeMs = 15_000
 
-/** Of an answer that comes piece by piece. nginx gathers such answers in a buffer, and hands nothing on, unless it is told not to. */
+/** The headers of a streamed response. nginx buffers the stream unless `x-accel-buffering` disables that. */
 export const streamHeaders = (type: string): Readonly<Record<string, string>> => ({
   'content-type': type,
   'cache-control': 'no-store',
@@ -19,18 +19,17 @@ export const streamHeaders = (type: string): Readonly<Record<string, string>> =>
 })
 
 /**
- * A proxy may end an answer in good order that was cut on its way: nginx does, with its defaults. Lines that say nothing of their end
- * get one for whoever sends `Prefer: end-mark` (RFC 7240): `{"end":true}`, or `{"error"}`, is the last one. The answer promises
- * it with `Preference-Applied: end-mark`; older nodes do not.
+ * A proxy may end a truncated response cleanly, as nginx does by default. With `Prefer: end-mark` (RFC 7240), the last
+ * line is `{"end":true}` or `{"error"}`. The node confirms with `Preference-Applied: end-mark`. Older nodes do not.
  */
 export const endMark = { preference: 'end-mark', line: '{"end":true}' } as const
 
 /**
- * Where a command of a batch has no outcome, those of its aggregate that follow it in the same request are not tried, and get its error. The
- * answer promises it in the same way.
+ * With this preference, if a command in a batch has no outcome, later commands for the same aggregate are skipped and
+ * get its error. The node confirms it like `end-mark`.
  */
 export const inOrder = 'in-order'
 
-/** Of the header `Prefer`. */
+/** Returns whether the `Prefer` header contains the preference. */
 export const prefers = (prefer: string | readonly string[] | undefined, preference: string): boolean =>
   `${prefer ?? ''}`.split(',').some(one => one.trim() === preference)

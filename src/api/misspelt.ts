@@ -1,11 +1,15 @@
-// Names that were meant to be others. Stricter than a suggestion: whoever calls this refuses what it finds, and an own name must pass.
+// Detects misspelt names. It is stricter than a suggestion, because callers reject a match and unrelated names must
+// pass.
 import { distance } from 'fastest-levenshtein'
 
-/** A word of so many letters has other real words one letter away, most of them with another beginning: `game` and `name`. */
+/**
+ * Words up to this length are often one letter away from other real words, usually in the first letter: `game` and
+ * `name`.
+ */
 const shortWordMax = 4
-/** One more letter may be wrong for each of so many. */
-const lettersPerSlip = 4
-/** A shorter beginning of a word is no abbreviation of it. */
+/** One typo is tolerated per this many letters. */
+const lettersPerTypo = 4
+/** A shorter prefix does not count as an abbreviation. */
 const abbreviationMin = 3
 
 /** `dataDir`, `data-dir` and `DATA_DIR` are the same words. */
@@ -17,12 +21,12 @@ const wordsOf = (name: string): readonly string[] =>
     .filter(word => word !== '')
 
 /**
- * Which of the `known` names `found` was meant to be; null for a name of its own. It was meant if it differs by a slip of the keyboard in
- * each word, by where words begin, by an abbreviated word, or by words that are left out at the end, as in `DATA` for `DATA_DIR`.
+ * Returns the `known` name that `found` misspells, or null. A match may differ by typos in each word, word boundaries,
+ * an abbreviated word, or missing trailing words, as in `DATA` for `DATA_DIR`.
  */
 export function findMisspelt(found: string, known: readonly string[]): string | null {
   const words = wordsOf(found)
-  for (const isMeant of [isSlip, isAbbreviated, isBeginning]) {
+  for (const isMeant of [isTypo, isAbbreviated, isPrefix]) {
     const meant = known.filter(name => isMeant(words, wordsOf(name)))
     if (meant.length > 0) return meant.reduce((a, b) => (distance(found, b) < distance(found, a) ? b : a))
   }
@@ -31,21 +35,21 @@ export function findMisspelt(found: string, known: readonly string[]): string | 
 
 type Words = readonly string[]
 
-function isSlip(found: Words, known: Words): boolean {
+function isTypo(found: Words, known: Words): boolean {
   if (found.join('') === known.join('')) return true
-  if (found.length === known.length) return found.every((word, place) => isSlipOf(word, known[place] ?? ''))
-  return slips(found.join(''), known.join('')) <= 1 && known.length > 1
+  if (found.length === known.length) return found.every((word, index) => isTypoOf(word, known[index] ?? ''))
+  return countTypos(found.join(''), known.join('')) <= 1 && known.length > 1
 }
 
-function isSlipOf(found: string, known: string): boolean {
+function isTypoOf(found: string, known: string): boolean {
   if (found === known) return true
-  const count = slips(found, known)
+  const count = countTypos(found, known)
   if (known.length <= shortWordMax && found[0] !== known[0] && !isSwapped(found, known)) return false
-  return count <= Math.max(1, Math.floor(known.length / lettersPerSlip))
+  return count <= Math.max(1, Math.floor(known.length / lettersPerTypo))
 }
 
-/** Wrong, missing and additional letters; two that changed places are one slip. */
-const slips = (found: string, known: string): number =>
+/** Counts wrong, missing and extra letters. A transposition counts as one typo. */
+const countTypos = (found: string, known: string): number =>
   distance(found, known) - (isSwapped(found, known) ? 1 : 0)
 
 const isSwapped = (found: string, known: string): boolean =>
@@ -53,12 +57,12 @@ const isSwapped = (found: string, known: string): boolean =>
 
 function isAbbreviated(found: Words, known: Words): boolean {
   if (known.length < 2 || found.length !== known.length) return false
-  return found.every((word, place) => {
-    const other = known[place] ?? ''
+  return found.every((word, index) => {
+    const other = known[index] ?? ''
     const [shorter, longer] = word.length < other.length ? [word, other] : [other, word]
     return word === other || (shorter.length >= abbreviationMin && longer.startsWith(shorter))
   })
 }
 
-const isBeginning = (found: Words, known: Words): boolean =>
-  found.length > 0 && found.length < known.length && found.every((word, place) => word === known[place])
+const isPrefix = (found: Words, known: Words): boolean =>
+  found.length > 0 && found.length < known.length && found.every((word, index) => word === known[index])

@@ -51,22 +51,21 @@ export type {
 } from './cluster-status.ts'
 export type { ReadOptions } from './queries-api.ts'
 
-/** A command that was sent, and may have no answer yet. */
+/** A command in flight. */
 export interface CommandUnderWay {
   readonly commandId: string
-  /** Resolves when it has its answer. When it rejects, nothing that follows is tried. */
+  /** Resolves when the command has its response. If it rejects, the following commands are skipped. */
   readonly settled: Promise<void>
 }
 
-/** How a command is sent. */
+/** Options of a command. */
 export interface ExecuteOptions extends CommandOptions {
-  /** A retry with the same id returns the first outcome. A UUIDv7 when left out. */
+  /** A retry with the same id returns the first outcome. Defaults to a new UUIDv7. */
   readonly commandId?: string
   /**
-   * `true` for a command that was sent before with this `commandId` and had no answer. When it is rejected now, or has nothing to
-   * do, that is final: the earlier attempt, which may still be on its way, takes no effect any more. Without it a rejection is
-   * decided afresh each time. What a node or a client sends again by itself is marked so. On a shared store no
-   * rejection is final.
+   * Set this if the command was sent before with this `commandId` and got no response. A rejection or no-op is then
+   * final: the earlier attempt, which may still arrive, has no effect. Otherwise each attempt is decided again.
+   * Automatic retries set it. On a shared store, no rejection is final.
    */
   readonly retry?: boolean
   readonly metadata?: Metadata
@@ -75,10 +74,10 @@ export interface ExecuteOptions extends CommandOptions {
   readonly signal?: AbortSignal
 }
 
-/** Events that were decided elsewhere, of one aggregate: appended together or not at all. The node names the partition. */
+/** Externally decided events of one aggregate, appended atomically. The node chooses the partition. */
 export type GivenAppend = Omit<Append, 'partition'>
 
-/** As a store answers, with the partition that `index` is of. */
+/** The result of an append, with the partition that `index` refers to. */
 export type GivenAppendResult =
   | (Extract<AppendResult, { type: 'appended' }> & { readonly partition: number })
   | Exclude<AppendResult, { type: 'appended' }>
@@ -86,8 +85,8 @@ export type GivenAppendResult =
 /** Which state of an aggregate is read. */
 export interface LoadOptions extends ReadOptions {
   /**
-   * The state as it was: after the event with this sequence, or at this moment (ISO 8601, UTC when it has no offset). It is replayed with the
-   * code of now. The present state when left out.
+   * Loads a past state: after the event with this sequence, or at this time (ISO 8601, UTC without an offset). The
+   * replay uses the current code. Defaults to the present state.
    */
   readonly at?: number | string
 }
@@ -101,13 +100,13 @@ export interface LoadedAggregate<State = unknown> {
   readonly position: Position
 }
 
-/** What the cluster is told of a backup. */
+/** The report of a completed backup. */
 export interface FinishedBackup {
-  /** The id of the cluster that it is of. */
+  /** The id of the cluster that was backed up. */
   readonly cluster: string
   /** ISO 8601: when it was begun. */
   readonly takenAt: string
-  /** More are to follow: the cluster says when the next one is late. */
+  /** True if backups recur. The cluster then reports when the next one is overdue. */
   readonly isRepeated: boolean
 }
 
@@ -118,9 +117,9 @@ export interface LoadedDefinitions {
   /** The schemas of these commands, by aggregate type and command name. Undefined: any data. */
   readonly commands: ReadonlyMap<string, Readonly<Record<string, StandardSchemaV1 | undefined>>>
   readonly queries: readonly string[]
-  /** What each of these queries can be asked, as far as it has loaded. */
+  /** The questions of each query that has loaded. */
   readonly questions?: ReadonlyMap<string, readonly QueryQuestion[]>
-  /** Why new data of an event do not fit their schema; null when they do, or nobody says what does. */
+  /** Returns why an event's data violates its schema, or null if it is valid or has no schema. */
   eventIssues?(
     aggregateType: string,
     event: { readonly type: string; readonly version: number; readonly data: unknown },
@@ -132,54 +131,57 @@ export interface SubscribeOptions {
   /** `start`, `now` (the moment of the call), or a token. */
   readonly from: 'start' | 'now' | (string & {})
   /**
-   * `now`: ends after what was committed at the call, as far as the node knew. A token: when that is reached. Left out: it goes
-   * on until `signal`, `break`, or the node closes.
+   * `now` ends the subscription after the events that the node knew to be committed at the call. A token ends it at
+   * that position. If omitted, it continues until `signal`, `break` or shutdown.
    */
   readonly until?: 'now' | (string & {})
   /**
-   * `cluster`: the events of all partitions come in one order, the same for every reader and for queries with this order. Left out: each
-   * partition is in order. With `until` it ends where the order has passed that token, so later events of some partitions may come: go on
-   * from `token()`. Needs a local store, and members that all run 0.4.0 or newer.
+   * `cluster` delivers events in the global order that all readers and ordered queries share. If omitted, each
+   * partition is ordered. With `until`, it ends once the global order passes that token, so later events of some
+   * partitions may arrive. Resume from `token()`. Requires a local store and 0.4.0 or newer on all members.
    */
   readonly order?: 'cluster'
   /**
-   * True: events come in the version and under the name that their type has now, as far as the aggregate is loaded on the node,
-   * and `filter` means these names. Else they come as they are stored.
+   * If true, events of loaded aggregates are upcast to their current version and name, and `filter` uses those names.
+   * Otherwise they arrive as stored.
    */
   readonly upcast?: boolean
   readonly signal?: AbortSignal
 }
 
-/** Events as an async iterable, once through: `for await (const event of node.subscribe(…))`. */
+/** A single-use async iterable of events: `for await (const event of node.subscribe(…))`. */
 export interface Subscription<Envelope extends EventEnvelope = EventEnvelope>
   extends AsyncIterable<Envelope> {
   /**
-   * Where to go on: a token of all that was handed out so far, whole commands only. Saved after the work on an event, it
-   * makes that work happen at least once; the events of a command that was cut in the middle come again. That is also true if you
-   * save it in the transaction of the work: to count each event once, store the event's `id` there too, and skip known ids.
+   * Returns the position token to resume from. It covers whole commands only, so the events of a partly delivered
+   * command are redelivered. Saving it after processing an event gives at-least-once processing, even if you save it in
+   * the same transaction. To count each event once, store the event's `id` there too, and skip known ids.
    */
   token(): string
   /**
-   * In place of one event after the other, what comes together: for a program that hands the events of a node on to many. Only on a
-   * node, and not on a client. `token` says then where the iteration began.
+   * Iterates in batches, for servers that fan events out to many clients. It is available on nodes only. `token` then
+   * returns the starting position.
    */
   batches?(): AsyncIterable<EventBatch<Envelope>>
 }
 
 /** A message that was sent. */
 export interface PublishedMessage {
-  /** Of the message: a UUIDv7. */
+  /** The message id, a UUIDv7. */
   readonly id: string
-  /** The neighbours that it was handed to; they pass it on. 0 on a node that is alone, whose own queries have it. */
+  /**
+   * The number of neighbours that received the message to forward it. 0 on a single node, whose own queries still
+   * receive it.
+   */
   readonly peers: number
 }
 
-/** The queries of one node, as it said itself. */
+/** The queries that one node reports. */
 export interface NodeSubscribers {
   readonly peerId: string
-  /** Of the node. */
+  /** The name of the node. */
   readonly name: string
-  /** `unknown`: it did not answer in time, see `error`; it may run queries all the same. */
+  /** `unknown` means that the node did not respond in time (see `error`). It may still run queries. */
   readonly state: 'known' | 'unknown'
   readonly queries: readonly Pick<
     QueryStatus,
@@ -189,15 +191,15 @@ export interface NodeSubscribers {
 }
 
 /**
- * What every member answers for its cluster. Clients have all of it, too, over HTTP and over the mesh: an operation that calls one
- * of these methods is all that it takes.
+ * The calls that any member answers for its cluster. HTTP and mesh clients get each method from the operation that
+ * calls it.
  */
 export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggregateStats'> {
-  /** Programs outside of the cluster that share the work of its events. */
+  /** Named consumers: external clients that share the processing of events. */
   readonly consumers: ConsumersApi
   /**
-   * Asks a query of the node that answers. With `after`, a token of a command, the answer includes what that command did: it waits until
-   * the query has seen it, and throws QUERY_LAGGING when the time is up before.
+   * Asks a query on the responding node. With the position token `after`, waits until the query has processed that
+   * command, and throws QUERY_LAGGING on timeout.
    */
   query(
     name: string,
@@ -206,9 +208,9 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
     options?: ReadOptions & { readonly after?: string },
   ): Promise<unknown>
   /**
-   * Tells every query with an `onMessage`, on every node that can be reached, something that is no event: it is not stored,
-   * has no order and comes at most once. Resolves when it is sent. Throws INVALID_ARGUMENT, MESSAGE_TOO_LARGE (above
-   * 64 KiB of data), OVERLOADED, SHUTTING_DOWN.
+   * Broadcasts a message to every query with `onMessage` on every reachable node. The message is not stored, is
+   * unordered, and arrives at most once. Resolves when it is sent. Throws INVALID_ARGUMENT, MESSAGE_TOO_LARGE (above 64
+   * KiB of data), OVERLOADED or SHUTTING_DOWN.
    */
   publish(message: NewQueryMessage): Promise<PublishedMessage>
   /** Linearizable: includes every command acknowledged before the call. */
@@ -216,32 +218,32 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
   /** Which nodes run which queries: asks every member, each for `timeoutMs` (default 2000) at most. Sorted by node name. */
   subscribers(options?: ReadOptions): Promise<readonly NodeSubscribers[]>
   /**
-   * A token of all partitions, which includes everything that was acknowledged before the call, on whatever node. Throws
-   * UNAVAILABLE when a partition has no leader for ten seconds.
+   * Returns a position token that covers everything acknowledged before the call on any node. Throws UNAVAILABLE if a
+   * partition has no leader for ten seconds.
    */
   heads(options?: ReadOptions): Promise<string>
   /**
-   * The node that answers, its cluster as it sees it, its queries, and what is wrong. `brief` leaves out what grows with the number of
-   * partitions: their list, and the positions of queries. The others are asked what is wrong with them, for a second at most; with `own`
-   * they are not, and the problems are those that this node sees.
+   * Returns the status of the responding node and its cluster. `brief` omits the partition list and query positions.
+   * The node waits up to a second for the problems of other members. With `own`, it reports only the problems that it
+   * sees itself.
    */
   status(options?: ReadOptions & { readonly brief?: boolean; readonly own?: boolean }): Promise<NodeStatus>
   /** Which node holds which partition, and what has to move. */
   placement(options?: ReadOptions): Promise<PlacementStatus>
   /** What the cluster did in the last hour, as its nodes remember it. Asks every member that can be reached. */
   activity(options?: ReadOptions): Promise<ClusterActivity>
-  /** What takes how long: commands by type, questions and handlers, in the last hour. Asks every member that can be reached. */
+  /** Returns the latency of commands, questions and handlers in the last hour. Asks every reachable member. */
   speed(options?: ReadOptions): Promise<Speed>
-  /** Who tells whom, and how much in the last hour: types of aggregates, and those who read their events. Asks as `speed` does. */
+  /** Returns the last hour's message flow between aggregate types and their readers. Asks every reachable member. */
   flow(options?: ReadOptions): Promise<Flow>
   /**
-   * The story of a business case: what led to what, and what comes next. `of` is an aggregate, `order/o-300`, or the id of an event, a
-   * command or a correlation. Throws ENTITY_NOT_FOUND when nothing has this name, and TIMEOUT.
+   * Returns the causal trace of a business case, including what is pending. `of` is an aggregate such as `order/o-300`,
+   * or an event, command or correlation id. Throws ENTITY_NOT_FOUND or TIMEOUT.
    */
   story(of: string, options?: ReadOptions): Promise<Story>
   /**
-   * Aggregates with this id, or one that begins so; what the id of an event, a command or a correlation leads to; and types of events that
-   * are called so. It looks for beginnings and types in what rests on this node.
+   * Searches for aggregates by id or id prefix, for event, command and correlation ids, and for event types. Prefixes
+   * and types are searched only in this node's data.
    */
   find(text: string, options?: ReadOptions): Promise<FoundList>
   /**
@@ -251,10 +253,10 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
   explain(type: string, id: string, options?: ReadOptions): Promise<Explanation>
 }
 
-/** Whether callers should come to a node. */
+/** Whether a node should receive traffic. */
 export interface Readiness {
   readonly isReady: boolean
-  /** Why not: "it is stopping". Null when it is. */
+  /** Why the node is not ready, such as "it is stopping". Null if it is ready. */
   readonly reason: string | null
 }
 
@@ -265,27 +267,28 @@ export interface NodeApi extends InspectionApi, MemberApi {
   /** Where others reach this node: multiaddrs with `/p2p/<peer id>`. */
   addresses(): readonly string[]
   /**
-   * What `GET /readyz` says, for programs with a server of their own. A node is ready from when it has its replicas and its queries
-   * have caught up for the first time, and while it reaches a majority of the replicas of most partitions, until it stops.
+   * Returns the result of `GET /readyz`, for applications with their own server. A node becomes ready once it has its
+   * replicas and its queries have first caught up. It stays ready until it stops, as long as it reaches a quorum of
+   * most partitions.
    */
   readiness(): Readiness
   /** What this node has loaded. */
   definitions(): LoadedDefinitions
-  /** As `query`, and gives the answer as JSON in UTF-8: a server that hands on a large one need not read it. */
+  /** Like `query`, but returns UTF-8 JSON, so that a server can forward a large answer without parsing it. */
   queryJson: (...question: Parameters<MemberApi['query']>) => Promise<Uint8Array>
   /** Throws GlynError. A rejection by the domain is an outcome. */
   execute(type: string, id: string, command: Command, options?: ExecuteOptions): Promise<Outcome>
   /**
-   * The same for a command that follows another one of its aggregate, which may be under way: it is decided after that, and not before. Left
-   * out where the answer to the other has to be waited for.
+   * Like `execute`, but pipelined: the command is decided after `before`, an earlier command of the same aggregate that
+   * may be in flight. If this method is absent, the caller must wait for the earlier response.
    */
   executeNext?(before: CommandUnderWay, ...command: Parameters<NodeApi['execute']>): Promise<Outcome>
   /**
-   * Appends events as they are: nothing is decided, types need not be loaded, but what loaded code cannot `apply` is refused
-   * (AGGREGATE_FAILED). One result for each, in order; those of one aggregate are made in their order. A command id counts
-   * once per aggregate, for ever, as for commands. Durable and published as commands are. Each append is atomic by itself:
-   * when the call throws, some may be written. The same call again, with the same ids, finds out: those are `duplicate`.
-   * Throws INVALID_ARGUMENT before anything is written, MESSAGE_TOO_LARGE, OVERLOADED, UNAVAILABLE.
+   * Appends events without deciding a command. Types need not be loaded, but events that loaded code cannot `apply` are
+   * refused (AGGREGATE_FAILED). Returns one result per append, and keeps the order within an aggregate. Deduplication
+   * by command id is permanent, and durability and publishing are the same as for commands.
+   * Each append is atomic, but some may have been written if the call throws. Repeat it with the same ids: those report
+   * `duplicate`. Throws INVALID_ARGUMENT before any write, MESSAGE_TOO_LARGE, OVERLOADED or UNAVAILABLE.
    */
   append(appends: readonly GivenAppend[], options?: ReadOptions): Promise<readonly GivenAppendResult[]>
   /** Linearizable; by sequence. */
@@ -294,31 +297,31 @@ export interface NodeApi extends InspectionApi, MemberApi {
     id: string,
     options?: ReadOptions & { readonly fromSequence?: number; readonly limit?: number },
   ): Promise<readonly EventEnvelope[]>
-  /** What there is to do with queries beside asking them. */
+  /** Manages queries. */
   readonly queries: QueriesApi
-  /** What there is to do with events that handlers have parked. */
+  /** Manages the events that handlers have parked. */
   readonly handlers: ParkedEventsApi
-  /** What there is to do with commands of processes that were refused, and with events that they failed at. */
+  /** Manages the refused commands and failed events of processes. */
   readonly processes: ProcessesApi
-  /** The same for queries, handlers, processes and consumers alike, on all nodes. */
+  /** Manages the failures of queries, handlers, processes and consumers on all nodes. */
   readonly failures: FailuresApi
-  /** What handlers and processes have left whose files are gone. */
+  /** Manages orphaned state of handlers and processes whose files were removed. */
   readonly leftBehind: LeftBehindApi
-  /** Who may do what over HTTP. */
+  /** Manages HTTP access tokens. */
   readonly tokens: TokensApi
   /** Waits for the archive, or repairs it. */
   readonly archive: ArchiveApi
-  /** The same with their hashes, by name, as this node knows them now: for the server in front of it. */
+  /** Returns this node's current view of the access tokens and their hashes, by name. The HTTP server uses it. */
   accessTokens(): ReadonlyMap<string, AccessToken>
   /**
-   * Resolves when {@link accessTokens} has every change that was made at the call, through whatever node. Throws UNAVAILABLE when this node
-   * cannot ask in time.
+   * Resolves when {@link accessTokens} reflects every change made before the call on any node. Throws UNAVAILABLE on
+   * timeout.
    */
   learnAccessTokens(options?: ReadOptions): Promise<void>
   /**
-   * Calls the function for each event of a named consumer, as a handler: those of a partition in order, at least once. Programs that do
-   * so under the same name, on whatever node or client, share the events. Resolves when `signal` is aborted or the node closes. Throws
-   * ENTITY_NOT_FOUND for a consumer that does not exist, INVALID_ARGUMENT where `create` says something else than it was created with.
+   * Calls the function for each event of a named consumer, at least once and in order per partition. All callers with
+   * the same name share the events. Resolves when `signal` aborts or the node closes. Throws ENTITY_NOT_FOUND for an
+   * unknown consumer, and INVALID_ARGUMENT if `create` differs from its definition.
    */
   consume<Event extends DomainEvent = DomainEvent>(
     name: string,
@@ -326,85 +329,88 @@ export interface NodeApi extends InspectionApi, MemberApi {
     options?: ConsumeOptions,
   ): Promise<void>
   /**
-   * Committed events of all partitions, each partition in order, from `from` on: `start`, `now` (the moment of the call)
-   * or a token; one that is ahead of the log waits for it. The events of one entry follow each other. With `until: 'now'`
-   * it ends after what was committed at the call, as far as this node knew, with a token when that is reached, else only by `signal`, `break` or, with SHUTTING_DOWN, when the node
-   * closes. Nothing is read ahead of a slow reader but one page. Throws INVALID_ARGUMENT for a token of another cluster.
+   * Streams committed events from `from`, ordered per partition. A token ahead of the log waits for the log. The events
+   * of one entry are consecutive. See {@link SubscribeOptions} for when the stream ends. It throws SHUTTING_DOWN when
+   * the node closes. At most one page is read ahead of a slow reader. Throws INVALID_ARGUMENT for a token of another
+   * cluster.
    */
   subscribe(options: SubscribeOptions & { readonly filter?: SubscriptionFilter }): Subscription
   /**
-   * A backup of all partitions while the node runs: the bytes of one file, which `glyn-node restore` takes. Everything that
-   * was acknowledged before the call is in it, and nothing that is not committed; each partition up to where it was when the
-   * backup began. Throws UNAVAILABLE when a partition has no leader, or none of its replicas can be read.
+   * Streams an online backup as one file for `glyn-node restore`. It holds everything acknowledged before the call and
+   * nothing uncommitted, with each partition as of the start of the backup. Throws UNAVAILABLE if a partition has no
+   * leader or no readable replica.
    */
   backup(options?: { readonly signal?: AbortSignal }): AsyncIterable<Uint8Array>
   /**
-   * A backup is written whole, and is durable: the cluster remembers when it was made, and says when the next one is late. Throws
-   * CLUSTER_MISMATCH for that of another cluster, INVALID_ARGUMENT for a time that is none, and UNAVAILABLE.
+   * Records that a backup is complete and durable, so that the cluster can report when the next one is overdue. Throws
+   * CLUSTER_MISMATCH for another cluster's backup, INVALID_ARGUMENT for an invalid time, or UNAVAILABLE.
    */
   noteBackup(backup: FinishedBackup): Promise<void>
-  /** How long commands, questions and handlers took on this node since it runs: for the server in front of it. */
+  /** Returns the latency of commands, questions and handlers since this node started. The HTTP server uses it. */
   timings(): Readonly<Record<SpeedItem['kind'], ReadonlyMap<string, Timing>>>
-  /** Counts of this node: of its disk, and of what was asked of it since it runs. */
+  /** Returns statistics of this node's store, and counters since it started. */
   systemStats(): Promise<SystemStats>
   /**
-   * Handlers and processes that are stopped because the shared store has lost events, see `lost` in their status, go on within
-   * seconds, on every node: with the first event that came after the loss, and maybe some before it once more. Throws
-   * INVALID_ARGUMENT where the nodes keep the events themselves, and UNAVAILABLE.
+   * Resumes handlers and processes that stopped because the shared store lost events (see `lost` in their status).
+   * Within seconds they continue on every node with the first event after the loss, and may repeat earlier ones. Throws
+   * INVALID_ARGUMENT on a local store, or UNAVAILABLE.
    */
   resumeReactions(): Promise<void>
   /**
-   * The cluster of this node was begun beside an older one and takes no commands: this says that it was no mistake, and it takes
-   * them again. Throws INVALID_ARGUMENT when it takes them anyway.
+   * Confirms that this cluster was started beside an older one on purpose, so that it accepts commands again. Throws
+   * INVALID_ARGUMENT if it already accepts them.
    */
   keepCluster(): Promise<void>
   /**
-   * Destroys the keys of a subject on every node, for ever: the data of its events cannot be read any more, and nothing is
-   * stored for it again (SUBJECT_FORGOTTEN). Waits for members that do not confirm; the report says who has. Those that
-   * could not be reached forget when they are back. It also names what this does not reach. May be called again. Throws ENTITY_NOT_FOUND for a subject without keys,
-   * unless it is forced, and what the store of keys throws.
+   * Permanently destroys a subject's keys on every node. Its event data becomes unreadable, and new data is refused
+   * (SUBJECT_FORGOTTEN). Waits for members to confirm. Unreachable members destroy the keys when they return. The
+   * report lists confirmations and where data may remain. May be called again. Throws ENTITY_NOT_FOUND for a subject
+   * without keys unless forced, and errors of the key store.
    */
   forget(subject: string, options?: ForgetOptions): Promise<SubjectReport>
   /**
-   * Removes all events of an aggregate from the history, for ever, on every node: it takes no more commands (AGGREGATE_ENDED), and its id is
-   * not free again. Waits until every query, handler, process and consumer has handled them; the answer names those that have not by then, and
-   * what this does not reach. May be called again. Throws ENTITY_NOT_FOUND for an aggregate without events, INVALID_ARGUMENT on a shared store,
-   * and UNAVAILABLE.
+   * Permanently removes an aggregate's events on every node. It then refuses commands (AGGREGATE_ENDED), and its id
+   * cannot be reused. Waits until every reader has processed the events. The result names the readers that have not,
+   * and where data may remain. May be called again. Throws ENTITY_NOT_FOUND for an aggregate without events,
+   * INVALID_ARGUMENT on a shared store, or UNAVAILABLE.
    */
   deleteAggregate(type: string, id: string, options?: ReadOptions): Promise<Deletion>
-  /** Who has forgotten a subject, and what that does not reach. Changes nothing. Asks every member, for 2000 ms at most when left out. */
+  /**
+   * Reports which members have forgotten a subject, and where data may remain. Changes nothing. The timeout defaults to
+   * 2000 ms.
+   */
   forgetStatus(subject: string, options?: ReadOptions): Promise<SubjectReport>
   /**
-   * Which keys of subjects no member has, though events need them. Reads all of the history, for 600 000 ms at most when left out, and
-   * changes nothing. Throws UNAVAILABLE when a partition cannot be read.
+   * Finds subject keys that events need but no member has. Reads the whole history and changes nothing. The timeout
+   * defaults to 600,000 ms. Throws UNAVAILABLE if a partition cannot be read.
    */
   lostKeys(options?: ReadOptions): Promise<LostKeys>
   /**
-   * Declares the keys that `lostKeys` finds lost for ever: readers get `glyn.Forgotten` in place of their events, and go on. A copy of
-   * such a key that turns up later is destroyed. Throws UNAVAILABLE, too, when a member that may have them cannot be asked.
+   * Declares the keys that `lostKeys` finds permanently lost. Readers receive `glyn.Forgotten` instead of the affected
+   * events, and continue. A copy that appears later is destroyed. Also throws UNAVAILABLE if a member that may have the
+   * keys is unreachable.
    */
   forgetLostKeys(options?: ReadOptions): Promise<LostKeys>
   /**
-   * Changes what all members share, while they run: replicas move where that is needed. Resolves with what holds now. Throws
+   * Changes cluster-wide settings online, moving replicas if needed. Resolves with the new settings. Throws
    * INVALID_ARGUMENT, also while a member runs an older release.
    */
   changeSettings(settings: Partial<SharedSettings>): Promise<SharedSettings>
   /**
-   * Removes a member for ever, at once: for one that is dead. Throws ENTITY_NOT_FOUND, INVALID_ARGUMENT when the others
-   * could not go on without it, and UNAVAILABLE when that is only so until replicas have moved, or the controller has no
-   * majority.
+   * Removes a dead member permanently and at once. Throws ENTITY_NOT_FOUND, or INVALID_ARGUMENT if the cluster could
+   * not continue without it. Throws UNAVAILABLE if replicas must move first or the controller has no quorum.
    */
   removeMember(peerId: string): Promise<void>
   /**
-   * This node leaves for ever: its replicas and leaderships move to others while commands go on; then it is removed and
-   * closes. Resolves when it is closed. Throws INVALID_ARGUMENT for the last node that holds replicas. When the signal
-   * is aborted, or this process ends, the node goes on leaving, also after a restart.
+   * Decommissions this node. Its replicas and leaderships move while commands continue, and then it is removed.
+   * Resolves when it has closed. Throws INVALID_ARGUMENT for the last node with replicas. Leaving continues after an
+   * abort or a restart.
    */
   leave(options?: {
     readonly signal?: AbortSignal
     readonly onProgress?: (progress: LeaveProgress) => void
   }): Promise<void>
-  /** Stays after all; what moved away comes back. */
+  /** Cancels leaving. Replicas that have moved away return. */
   cancelLeave(): Promise<void>
   /** Hands leaderships over, finishes what was accepted, closes. Idempotent. */
   close(): Promise<void>

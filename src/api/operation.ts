@@ -1,17 +1,17 @@
-// An operation: one thing that a node can be asked. The document of the HTTP API is made of what stands here; where there is a
-// `call`, the route of the server and the call of the client are, too.
+// Defines an operation of the HTTP API. The OpenAPI document is generated from operations, as are the server route and
+// client method of those with a `call`.
 import type { z } from 'zod'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { everything, Verb } from '../core/rights.ts'
 import type { ConsumersApi } from './consumers-api.ts'
 import type { MemberApi, NodeApi } from './node-api.ts'
 
-/** The longest that a caller may ask for. */
+/** The longest timeout that a caller may request. */
 export const timeoutMsMax = 600_000
 
 /** One operation, by `METHOD /path`. */
 export interface Operation {
-  /** Names it in generated clients. */
+  /** The operation's name in generated clients. */
   readonly id: string
   readonly group:
     | 'aggregates'
@@ -24,15 +24,18 @@ export interface Operation {
     | 'node'
     | 'tokens'
   /**
-   * What its caller has to be allowed, with the names in the path and the body that the verb is about. `open`: nobody is asked for a
-   * token, wherever the node listens. `any`: whoever has a token.
+   * The required permission, applied to the names in the path and body. `open` never requires a token. `any` accepts
+   * every valid token.
    */
   readonly right: Verb | typeof everything | 'any' | 'open'
-  /** Who may `operate` may do it, too. Others need the right to all `events` that the `filter` in the body lets pass: they get them by this. */
+  /**
+   * Callers with `operate` are allowed too. Others need the `events` permission for everything that the body's `filter`
+   * matches, because they will receive those events.
+   */
   readonly isForFilter?: true
-  /** The log has a line for each call, with the caller and these fields of the body. Left out: nobody need know who called. */
+  /** The body fields to write to the audit log with the caller. If omitted, calls are not audited. */
   readonly audited?: readonly string[]
-  /** The route asks for each line or event by itself: the right to some of them opens it. */
+  /** The route authorises each line or event, so permission for some of them is enough to call it. */
   readonly isCheckedByItem?: true
   readonly summary: string
   readonly description?: string
@@ -43,46 +46,49 @@ export interface Operation {
   readonly answers: Readonly<
     Record<number, (Body | { readonly isEmpty: true }) & { readonly description?: string }>
   >
-  /** Codes that say something about this operation. Those that most routes have, see `src/server/openapi-document.ts`, are left out. */
+  /** Error codes specific to this operation. The common ones are in `src/server/openapi-document.ts`. */
   readonly errors?: readonly ErrorCode[]
-  /** Left out where the server and the client have code of their own: streams, and what else is no question with one answer. */
+  /** Omitted if the server and client have custom code, as for streams. */
   readonly call?: Call
 }
 
 /**
- * The method of a node that answers. Its arguments are, in this order: what is in the path, the body, and an object of options
- * with the parameters and a `signal`.
+ * The node method that implements the operation. Its arguments are the path parameters, the body, and an options object
+ * with the query parameters and a `signal`.
  */
 export type Call = CalledMethod & CallDetails
 
-/** `anyMember`: clients of the mesh have it, too, see {@link MemberApi}. */
+/** `anyMember` makes the method available to mesh clients. See {@link MemberApi}. */
 type CalledMethod =
   | { readonly method: MemberMethod; readonly anyMember: true }
   | { readonly method: Exclude<Method, MemberMethod>; readonly anyMember?: undefined }
 
 interface CallDetails {
-  /** Done twice it happens twice: a client sends it again only when it has not arrived. */
+  /** The call is not idempotent, so a client retries only if the request did not arrive. */
   readonly isOnce?: true
-  /** The fields of the body that are arguments; its other fields are options. Left out: the body as a whole is one argument. */
+  /** The body fields that are arguments. Other fields are options. If omitted, the whole body is one argument. */
   readonly bodyArguments?: readonly string[]
-  /** How long a client waits when its caller does not say. 10 000 when left out. */
+  /** The client's default timeout. Defaults to 10,000. */
   readonly timeoutMs?: number
-  /** What there is none of where the method returns null. The answer is 404 then. */
+  /** Names the missing thing in the 404 response when the method returns null. */
   readonly nullIs?: string
-  /** The method has an answer for an aggregate without events, too. Over HTTP that is 404. */
+  /** Responds with 404 for an aggregate without events, although the method returns a result. */
   readonly needsEvents?: true
   /** The `ETag` of the answer, without its quotes. */
   tagOf?(result: never): string
-  /** Of the node, with the same arguments: gives the body as JSON, which goes on as it is, because it may be large. */
+  /**
+   * A node method with the same arguments that returns serialised JSON, so that a large body is forwarded without
+   * parsing.
+   */
   readonly jsonMethod?: 'queryJson'
-  /** The body of the answer, where it is not what the method returns. */
+  /** Builds the response body, if it differs from the method's result. */
   toBody?(result: never, from: { readonly args: readonly unknown[]; readonly node: NodeApi }): unknown
-  /** Without what the caller may not see: it is asked for each aggregate whose events are in it. */
+  /** Removes what the caller may not see. `maySee` is called for each aggregate in the result. */
   forCaller?(
     result: never,
     maySee: (about: { readonly type: string; readonly id?: string }) => boolean,
   ): unknown
-  /** What the method returns, of the body of the answer. */
+  /** Converts the response body back to the method's result. */
   fromBody?(body: never): unknown
 }
 
@@ -98,7 +104,7 @@ export async function callNode(
 ): Promise<unknown> {
   const [first = '', second] = method.split('.')
   const found = (node as unknown as Record<string, unknown>)[first]
-  const owner = (second === undefined ? node : found) as Record<string, Answering>
+  const owner = (second === undefined ? node : found) as Record<string, AsyncMethod>
   const result = await owner[second ?? first]?.(...args, options)
   if (needsEvents !== true || (result as { readonly sequence: number }).sequence > 0) return result
   const [type, id] = args
@@ -107,13 +113,13 @@ export async function callNode(
   throw new GlynError('ENTITY_NOT_FOUND', `${type} ${JSON.stringify(id)} ${then}`)
 }
 
-type Answering = (...given: readonly unknown[]) => Promise<unknown>
+type AsyncMethod = (...given: readonly unknown[]) => Promise<unknown>
 
 type MethodsOf<Api> = {
   [Name in keyof Api & string]: Api[Name] extends (...given: never) => unknown ? Name : never
 }[keyof Api & string]
 
-/** Of {@link MemberApi}: `status`, `consumers.pull`. */
+/** A method name of {@link MemberApi}, such as `status` or `consumers.pull`. */
 export type MemberMethod = MethodsOf<MemberApi> | `consumers.${MethodsOf<ConsumersApi>}`
 
 /** `status`, `queries.parked`. */
@@ -132,19 +138,19 @@ export type Method =
 export type Body =
   | { readonly json: z.ZodType }
   | { readonly lines: z.ZodType }
-  /** Server-sent events: each message has such a value as its `data`, and those with a name of their own another one. */
+  /** Server-sent events. `messages` describes the `data` of unnamed events, and `named` that of named ones. */
   | { readonly messages: z.ZodType; readonly named: Readonly<Record<string, z.ZodType>> }
   | { readonly text: string }
 
-/** One thing that a caller may say, over HTTP and on the command line. */
+/** An option of the HTTP API and the CLI. */
 export interface Option {
-  /** For the document. */
+  /** The text for the OpenAPI document. */
   readonly description?: string
   /** JSON Schema. */
   readonly schema: Readonly<Record<string, unknown>>
-  /** Its form on the command line, and what `--help` says there. Left out where that has words of its own, such as `--timeout 5s`. */
+  /** The CLI flag and its help text. Omitted if the CLI defines its own flag, such as `--timeout 5s`. */
   readonly flag?: readonly [form: string, help: string]
-  /** What a text on the command line means that is no JSON, where an object is wanted. */
+  /** Converts a CLI value that is not JSON to the required object. */
   fromText?(text: string): object
   /** Throws INVALID_ARGUMENT that names the option as its caller does, its value and what is allowed. */
   check?(value: unknown, name: string): void
@@ -154,7 +160,7 @@ export interface Option {
 export interface Parameter extends Option {
   readonly name: string
   readonly in?: 'header'
-  /** Another way to say what that parameter says. */
+  /** The name of the parameter that this one is an alias of. */
   readonly sameAs?: string
 }
 
@@ -168,7 +174,7 @@ export const timeoutMs: Parameter = {
 
 export const limit = (description: string): Parameter => ({ name: 'limit', description, schema: positive })
 
-/** Of every question to a query. */
+/** The parameters that every question to a query accepts. */
 export const after: readonly Parameter[] = [
   {
     name: 'after',
@@ -184,7 +190,7 @@ export const after: readonly Parameter[] = [
   },
 ]
 
-/** What retries and drops dead letters: the same for whoever has them. The `id` is the name of the method when it is left out. */
+/** Builds the retry and drop operations for an owner of dead letters. `id` defaults to the method name. */
 export const handlingDeadLetters =
   ({
     selection,

@@ -1,4 +1,4 @@
-// All that a node can be asked over HTTP, by `METHOD /path`.
+// All operations of the HTTP API, keyed by `METHOD /path`.
 import { aggregateOperations } from './aggregate-operations.ts'
 import { archiveOperations } from './archive-operations.ts'
 import { clusterOperations } from './cluster-operations.ts'
@@ -28,7 +28,10 @@ const all = {
 
 export const operations: Readonly<Record<string, Operation>> = all
 
-/** How the methods that any member answers are called, how many arguments each has before its options, and whether it only reads. */
+/**
+ * For each method that any member answers: its operation, its argument count before the options, and whether it is
+ * read-only.
+ */
 export const memberCalls: ReadonlyMap<
   MemberMethod,
   {
@@ -54,7 +57,7 @@ type CalledMethod = {
     : never
 }[keyof typeof all]
 
-/** What a node can be asked with one call and one answer: a client has all of it by the `call` of its operations. */
+/** The request-response methods of a node. A client derives them from the `call` of each operation. */
 export type CalledApi = Pick<
   NodeApi,
   | Extract<CalledMethod, keyof NodeApi>

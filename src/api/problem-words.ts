@@ -1,22 +1,22 @@
-// How people read a problem: who has it, for how long, what is wrong, what to do. For the command line and the dashboard.
+// Formats problems for the CLI and the dashboard: the affected nodes, duration, description and fix.
 import { formatDuration } from '../core/format.ts'
 import type { NodeStatus, ProblemDetails } from './node-api.ts'
 
 export interface ProblemWords {
-  /** `critical`: before all others. `passing`: nothing to do. */
+  /** `critical` sorts first. `passing` needs no action. */
   readonly weight: ProblemDetails['severity'] | 'passing'
-  /** Names of nodes; empty where all have it, or the words say who. */
+  /** The affected nodes. Empty if all are affected or the description names them. */
   readonly who: readonly string[]
-  /** With how long it has been so, where that says something. */
+  /** The description, with the duration if that is informative. */
   readonly what: string
   readonly todo: string | null
 }
 
 const order: readonly ProblemWords['weight'][] = ['critical', 'warning', 'info', 'passing']
-/** What began just now is told as it is. */
-const toldMsMin = 60_000
+/** A more recent problem is shown without a duration. */
+const shownDurationMsMin = 60_000
 
-/** The most important ones first. A node of an earlier release has lines only. */
+/** Returns the problems, most severe first. Earlier releases report only strings. */
 export function problemWords(status: NodeStatus, nowMs: number): readonly ProblemWords[] {
   const details = status.problemDetails as NodeStatus['problemDetails'] | undefined
   if (details === undefined)
@@ -24,12 +24,12 @@ export function problemWords(status: NodeStatus, nowMs: number): readonly Proble
   const reachable = status.members.filter(({ state, reachable }) => state !== 'removed' && reachable).length
   return details
     .map(({ severity, isPassing, nodes, what, todo, since }) => {
-      const isSaid = nodes.length >= reachable || nodes.some(({ name }) => what.includes(`node ${name}`))
+      const omitsNodes = nodes.length >= reachable || nodes.some(({ name }) => what.includes(`node ${name}`))
       const forMs = nowMs - Date.parse(since)
-      const isTimed = isPassing || forMs < toldMsMin || /\bfor \d+ (s|min|h|d)\b/.test(what)
+      const isTimed = isPassing || forMs < shownDurationMsMin || /\bfor \d+ (s|min|h|d)\b/.test(what)
       return {
         weight: isPassing ? ('passing' as const) : severity,
-        who: isSaid ? [] : nodes.map(({ name }) => name),
+        who: omitsNodes ? [] : nodes.map(({ name }) => name),
         what: isTimed ? what : `${what} (for ${formatDuration(forMs)})`,
         todo: isPassing ? null : todo,
       }

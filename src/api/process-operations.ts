@@ -1,4 +1,4 @@
-// What the document says of the routes of processes.
+// The HTTP routes of process managers.
 import { z } from 'zod'
 import { aggregateKey } from './event-schemas.ts'
 import { handlingDeadLetters, type Operation, timeoutMs } from './operation.ts'

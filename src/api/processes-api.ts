@@ -1,4 +1,4 @@
-// What a running node offers around its processes. One place for the library, the HTTP API and the CLI.
+// The API of process managers, shared by the library, HTTP and the CLI.
 import type { RefusedCommand } from '../reaction/refused-commands.ts'
 import type { ParkedOptions, ParkedSelection } from './queries-api.ts'
 
@@ -7,27 +7,28 @@ export type { RefusedCommand } from '../reaction/refused-commands.ts'
 /** One command or those of an instance, by `entry` or `instance` of {@link RefusedCommand}; or all. */
 export type RefusedSelection = ParkedSelection
 
-/** What became of refused commands that were sent again or dropped. */
+/** The result of retrying or dropping refused commands. */
 export interface RefusedOutcome {
-  /** Accepted now. */
+  /** The number of commands that were accepted this time. */
   readonly sent: number
   readonly dropped: number
   /** Refused again, with the new reason. */
   readonly refused: readonly RefusedCommand[]
-  /** Listed now. */
+  /** The number of commands still listed. */
   readonly left: number
 }
 
-/** What there is to do with the processes of the cluster. Any node finds their lists. */
+/** Manages the refused commands of process managers. Any node answers for the whole cluster. */
 export interface ProcessesApi {
   /**
-   * Commands of a process that their target refused, or could not take, and that the process did nothing about: those that were
-   * refused first come first, a thousand at most. Throws ENTITY_NOT_FOUND for a process that is neither loaded nor has a list.
+   * Lists up to 1000 commands, oldest first, that their target refused or could not accept and that the process did not
+   * handle. Throws ENTITY_NOT_FOUND if the process is not loaded and has no list.
    */
   refused(name: string, options?: ParkedOptions): Promise<readonly RefusedCommand[]>
   /**
-   * Sends refused commands again, in the order in which they were decided: what is accepted leaves the list. Throws as `refused`,
-   * ENTITY_NOT_FOUND for what is not listed, UNAVAILABLE and the like when it ends before the last of them: call it again.
+   * Resends refused commands in their original order, and removes accepted ones from the list. Throws like `refused`,
+   * and ENTITY_NOT_FOUND if the selection is not listed. If it is interrupted by an error such as UNAVAILABLE, call it
+   * again.
    */
   retryRefused(name: string, selection: RefusedSelection, options?: ParkedOptions): Promise<RefusedOutcome>
   /** Takes them off the list: they are never sent again. Throws as `retryRefused`. */

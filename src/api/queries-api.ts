@@ -1,4 +1,4 @@
-// What a running node offers around its queries beside asking them. One place for the library, the HTTP API and the CLI.
+// The API for managing queries (projections), shared by the library, HTTP and the CLI.
 
 import type { QueryStatus } from '../query/query.ts'
 import type { SqlAnswer } from '../query/sql/sql-limits.ts'
@@ -13,46 +13,52 @@ export type {
   ParkedSummary,
 } from '../query/thread/parked-operations.ts'
 
-/** What there is to do with queries beside asking them. */
+/** Lists, rebuilds, pauses and resumes queries. */
 export interface QueriesApi extends ParkedApi, SqlApi {
   /** Sorted by name. */
   list(): Promise<readonly QueryStatus[]>
   /**
-   * Begins to build the read model anew beside the old one, which keeps answering until the new one has caught up. Resolves
-   * when it has begun; `list` tells how far it is. Nothing new begins while one is built already. Throws UNKNOWN_QUERY,
-   * QUERY_FAILED for a query that does not load, INVALID_ARGUMENT for one that is paused.
+   * Starts to rebuild the read model. The old one keeps answering until the new one has caught up. Resolves once
+   * started, and `list` reports progress. Does nothing if a rebuild is running. Throws UNKNOWN_QUERY, QUERY_FAILED if
+   * the query does not load, or INVALID_ARGUMENT if it is paused.
    */
   rebuild(name: string): Promise<QueryStatus>
-  /** It sees no more events until `resume`, also after a restart, and keeps answering. Idempotent. Throws UNKNOWN_QUERY. */
+  /**
+   * Stops event processing until `resume`, even across restarts. The query keeps answering. Idempotent. Throws
+   * UNKNOWN_QUERY.
+   */
   pause(name: string): Promise<QueryStatus>
   /** Idempotent. Throws UNKNOWN_QUERY. */
   resume(name: string): Promise<QueryStatus>
 }
 
-/** What a query has put aside, and what to do with it. */
+/** Manages the parked entries (dead letters) of a query. */
 export interface ParkedApi {
   /**
-   * What is parked in a query of this node, at most `limit` entries (100 when left out), those that failed first. Throws as
-   * `query` does.
+   * Lists up to `limit` (default 100) parked entries of a query on this node, those that failed first. Throws like
+   * `query`.
    */
   parked(name: string, options?: ParkedOptions & { readonly limit?: number }): Promise<ParkedList>
   /**
-   * Calls the handler again with what is parked, in order: an entry leaves the table in the transaction of what the handler
-   * writes, and what was held back behind it follows, until one fails. Throws as `query` does, and ENTITY_NOT_FOUND for what
-   * is not parked, INVALID_ARGUMENT for an entry that is held behind another. After a TIMEOUT it goes on.
+   * Retries parked entries in order, then those held behind them, until one fails. An entry is removed in the handler's
+   * transaction. Throws like `query`, ENTITY_NOT_FOUND if the selection is not parked, and INVALID_ARGUMENT for an
+   * entry held behind another. The retry continues after a TIMEOUT.
    */
   retryParked(name: string, selection: ParkedSelection, options?: ParkedOptions): Promise<ParkedOutcome>
-  /** Discards what is parked, for ever. What was held back behind a single entry is handled. Throws as `retryParked`. */
+  /**
+   * Discards parked entries permanently. Entries held behind a single dropped entry are processed. Throws like
+   * `retryParked`.
+   */
   dropParked(name: string, selection: ParkedSelection, options?: ParkedOptions): Promise<ParkedOutcome>
 }
 
-/** How long to try, and how to give up. */
+/** The timeout and abort signal of a call. */
 export interface ReadOptions {
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
 
-/** How long to handle what was put aside, and how to give up. */
+/** The timeout and abort signal of a call on parked entries. */
 export type ParkedOptions = ReadOptions
 
 /** Read-only SQL on the read model of a query. */
@@ -70,13 +76,13 @@ export interface SqlApi {
   ): Promise<SqlAnswer>
 }
 
-/** How a select is run. */
+/** Options of a SELECT. */
 export interface SqlOptions {
-  /** Rows of the answer at most; `truncated` says that there are more. Default 1000. */
+  /** The maximum number of rows. Defaults to 1000. `truncated` reports that there are more. */
   readonly limit?: number
   /** Default 10 000. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
-  /** A token: the query has seen it before the statement begins. */
+  /** A position token that the query must reach before the statement runs. */
   readonly after?: string
 }

@@ -1,4 +1,4 @@
-// What the document says of the routes of queries.
+// The HTTP routes of queries.
 import { z } from 'zod'
 import { aggregateKey } from './event-schemas.ts'
 import { after, handlingDeadLetters, limit, type Operation, timeoutMs } from './operation.ts'

@@ -1,4 +1,4 @@
-// Schemas of how a query is, wherever it is told.
+// Schemas of query status, shared by several routes.
 import { z } from 'zod'
 import type { QueryStatus } from './queries-api.ts'
 import { count, schemaOf, time } from './schema-of.ts'

@@ -1,4 +1,4 @@
-// Lines of a byte stream, one after the other, however long the stream is.
+// Splits a byte stream of any length into lines.
 import { constants, isUtf8 } from 'node:buffer'
 import { GlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
@@ -8,17 +8,17 @@ import { decodeText, withoutMark } from './decode-text.ts'
 export const lineBytesMax = limits.entryBytesMax
 
 /**
- * Of a line that a node answers: as long as a text can be. An outcome has the names and the metadata of its command with each
- * of up to a thousand events, and what is done must not look as if it had failed.
+ * Response lines may be as long as a string can be. An outcome repeats the command's names and metadata for up to 1000
+ * events, and a successful command must not appear to have failed.
  */
 const answerBytesMax = constants.MAX_STRING_LENGTH
 
 const newline = 0x0a
 
 /**
- * The lines of UTF-8 text, without their ends, those that arrived together as one array. Empty lines are kept, so that
- * callers can count. Throws MESSAGE_TOO_LARGE for a line of more than `bytesMax` bytes, and INVALID_ARGUMENT with its number for
- * one that is not UTF-8, after those before it. The last line needs no end.
+ * Yields UTF-8 lines without terminators, grouped as they arrived. Empty lines are kept so that callers can count, and
+ * the last line needs no terminator. Throws MESSAGE_TOO_LARGE above `bytesMax`. For invalid UTF-8, yields the earlier
+ * lines and then throws INVALID_ARGUMENT with the line number.
  */
 export async function* readLineGroups(
   source: AsyncIterable<Uint8Array | string>,
@@ -28,7 +28,7 @@ export async function* readLineGroups(
   if (rest.bytes.length > 0) yield* toLines(rest.bytes, rest.count)
 }
 
-/** Lines that have an end. Returns what follows the last one, and how many there were. */
+/** Yields the terminated lines. Returns the remaining bytes and the line count. */
 async function* readEndedLines(
   source: AsyncIterable<Uint8Array | string>,
   bytesMax: number,
@@ -59,7 +59,7 @@ async function* readEndedLines(
   return { bytes: Buffer.concat(rest), count }
 }
 
-/** All at once, but for those before one that cannot be read. */
+/** Yields all lines as one group or, if the UTF-8 is invalid, one at a time up to the invalid line. */
 function* toLines(bytes: Buffer, before: number): Generator<string[]> {
   if (isUtf8(bytes)) {
     yield bytes.toString('utf8').split('\n').map(clean)
@@ -75,15 +75,13 @@ function* toLines(bytes: Buffer, before: number): Generator<string[]> {
   }
 }
 
-/**
- * {@link readLineGroups} of what a node answers, where each line has an end: throws UNAVAILABLE for an answer that was cut within one.
- */
+/** Like {@link readLineGroups}, for a node's response. Throws UNAVAILABLE if the response ends within a line. */
 export async function* readAnswerLines(source: AsyncIterable<Uint8Array | string>): AsyncGenerator<string[]> {
   const rest = yield* readEndedLines(source, answerBytesMax)
   if (rest.bytes.length > 0) throw new GlynError('UNAVAILABLE', 'the answer was cut in the middle of a line')
 }
 
-/** Without what Windows puts around a line. */
+/** Strips a carriage return and a byte order mark. */
 const clean = (line: string): string => withoutMark(line.endsWith('\r') ? line.slice(0, -1) : line)
 
 const tooLong = (bytesMax: number): GlynError =>

@@ -1,7 +1,7 @@
-// Schemas of the HTTP API, checked by the compiler against the types of what is sent: neither can change alone.
+// Helpers for HTTP API schemas. The compiler checks each schema against its type, so they cannot diverge.
 import { z } from 'zod'
 
-/** Whatever is in here stands under its id in `components.schemas` of the document. */
+/** Each registered schema appears under its id in `components.schemas` of the OpenAPI document. */
 export const schemas = z.registry<{ readonly id: string; readonly description?: string }>()
 
 /** Gives a schema its name in the document. */
@@ -23,7 +23,7 @@ export const schemaOf =
   ): Schema =>
     named<Schema>(id, schema)
 
-/** What a schema says of a type: schemas do not know `readonly`. */
+/** Removes `readonly` recursively, because schemas cannot express it. */
 type Writable<Type> = unknown extends Type
   ? Type
   : Type extends readonly (infer Item)[]

@@ -1,4 +1,4 @@
-// How the codes of the error table look as HTTP statuses.
+// Maps error codes to HTTP statuses.
 import type { ErrorCode } from '../core/errors.ts'
 
 /** Every code has one status; a client decides by the code in the body, proxies and people by the status. */
@@ -54,5 +54,5 @@ export const statusOfError: Readonly<Record<ErrorCode, number>> = {
   INTERNAL: 500,
 }
 
-/** A rejection by the domain is an answer, not an error; its status only tells people at a glance. */
+/** A domain rejection is an outcome, not an error. This status only makes it easy to recognise. */
 export const statusOfRejection = 422

@@ -1,4 +1,4 @@
-// Schemas of what a node says of itself, of its cluster and of where things are.
+// Schemas of node status, cluster status and placement.
 import { z } from 'zod'
 import type { ClusterActivity } from './activity.ts'
 import { consumerStatus } from './consumer-operations.ts'

@@ -1,5 +1,5 @@
-// The story of a business case: which events there were, what processes made of them, and what comes next. One shape for the library,
-// HTTP, the command line and the page, with the sentences that all of them say.
+// Types and summaries of a story: the causal trace of a business case, with its events, process steps and pending work.
+// The library, HTTP, the CLI and the dashboard share them.
 import type { AggregateKey } from '../core/command.ts'
 import { parseEventId } from '../core/record.ts'
 
@@ -17,7 +17,7 @@ export interface StoryCommand {
   readonly aggregate: AggregateKey
   readonly command: string
   readonly data: unknown
-  /** `done`: it was accepted. `waits`: it is on its way, or nobody says what became of it. */
+  /** `done`: the command was accepted. `waits`: it is in flight, or its outcome is unknown. */
   readonly state: 'done' | 'refused' | 'waits'
   /** Why it was refused. */
   readonly reason: string | null
@@ -32,21 +32,24 @@ export interface StoryTimer {
   readonly commands: readonly Pick<StoryCommand, 'aggregate' | 'command'>[]
 }
 
-/** Something that happened. */
+/** An event, process step or refusal in a story. */
 export interface StoryBox {
-  /** Of the event, or of the step of the process. */
+  /** The id of the event or process step. */
   readonly id: string
-  /** Place of its lane. */
+  /** An index into `lanes`. */
   readonly lane: number
   /** ISO 8601. */
   readonly time: string
-  /** `event`: of an aggregate. `step`: a process was told something. `refusal`: an aggregate refused a command. */
+  /**
+   * `event`: an aggregate emitted an event. `step`: a process received an input. `refusal`: an aggregate refused a
+   * command.
+   */
   readonly kind: 'event' | 'step' | 'refusal'
-  /** The type of the event; for a step that of what it was told, or the name of the timer; for a refusal that of the command. */
+  /** The event type. For a step, the type of its input or the timer's name. For a refusal, the command type. */
   readonly title: string
-  /** Of the event. */
+  /** The event's data. */
   readonly data: unknown
-  /** The event that the process was told of. Its box may be left out. */
+  /** The id of the event that the process received. That event's box may be absent. */
   readonly told: string | null
   /** The box that led to it: a step that sent the command, or an event that a handler reacted to. */
   readonly because: string | null
@@ -60,7 +63,7 @@ export interface StoryBox {
   readonly isTimer: boolean
 }
 
-/** What belongs together. */
+/** The causal trace of a business case. */
 export interface Story {
   /** What was asked for, as it was found. */
   readonly about: {
@@ -68,13 +71,13 @@ export interface Story {
     readonly id: string
   }
   readonly lanes: readonly StoryLane[]
-  /** In the order in which things happened: no effect comes before its cause. */
+  /** In causal order: no effect precedes its cause. */
   readonly boxes: readonly StoryBox[]
-  /** What is not told, and why. */
+  /** What the story omits, and why. */
   readonly notes: readonly string[]
 }
 
-/** Something that is called so. */
+/** A search result. */
 export type Found =
   | { readonly kind: 'aggregate'; readonly aggregate: AggregateKey }
   /** An event, and the aggregate that it is of. */
@@ -87,16 +90,16 @@ export type Found =
       readonly events: number
     }
 
-/** What a text can mean. */
+/** The results of a search. */
 export interface FoundList {
   readonly found: readonly Found[]
-  /** They may be there: nobody leads their partition who can be reached. */
+  /** Aggregates that may exist, but whose partition has no reachable leader. */
   readonly notAsked: readonly AggregateKey[]
-  /** ISO 8601: before that nobody has looked for it as the id of a command or a correlation. Null: it is all. */
+  /** ISO 8601: how far back command and correlation ids were searched. Null if the whole history was. */
   readonly lookedBackTo: string | null
 }
 
-/** What a caller may read of it. */
+/** Removes the results that the caller may not read. */
 export const visibleFound = (
   list: FoundList,
   maySee: (about: { readonly type: string; readonly id?: string }) => boolean,
@@ -106,7 +109,7 @@ export const visibleFound = (
   notAsked: list.notAsked.filter(maySee),
 })
 
-/** What is still to come, by time. */
+/** Returns the pending timers, earliest first. */
 export const pendingTimers = ({ boxes }: Story): readonly StoryTimer[] =>
   boxes
     .flatMap(({ timers }) => timers.filter(({ state }) => state === 'waits'))
@@ -114,10 +117,10 @@ export const pendingTimers = ({ boxes }: Story): readonly StoryTimer[] =>
 
 const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
-/** What a timer without commands does. */
+/** Describes the effect of a timer without commands. */
 export const askedAgain = 'its process is asked again'
 
-/** Where it stands, in a few words: what came of it last, and what comes next. `clock` writes a time as its reader knows it. */
+/** Summarises the latest event and what is pending. `clock` formats a time for the reader. */
 export function storyWords(story: Story, clock: (time: string) => string): readonly string[] {
   const { boxes, lanes, about } = story
   const own = boxes.filter(
@@ -145,26 +148,27 @@ export function storyWords(story: Story, clock: (time: string) => string): reado
   ]
 }
 
-/** What a caller may read of it: events of others, and what leads to them, are left out. */
+/** Removes the events that the caller may not read, and the steps that refer to them. */
 export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => boolean): Story {
-  const mayHear = ({ told }: StoryBox): boolean => {
+  const maySeeInput = ({ told }: StoryBox): boolean => {
     const source = told === null ? null : parseEventId(told)
     return source === null || maySee(source.aggregate)
   }
   const isVisible = story.lanes.map(({ kind, aggregate }, lane) => {
     if (kind !== 'process') return maySee(aggregate)
-    // Timers and refusals say nothing of an event: they are for whoever may read one that the instance was told of.
-    const told = story.boxes.filter(box => box.lane === lane && box.told !== null)
-    return told.length === 0 || told.some(mayHear)
+    // Timers and refusals reveal no event. They are visible to callers who may read any event that the instance
+    // received.
+    const withInput = story.boxes.filter(box => box.lane === lane && box.told !== null)
+    return withInput.length === 0 || withInput.some(maySeeInput)
   })
-  // A process says what it was told, and its commands what they are about.
+  // A step reveals its input event, and its commands reveal their targets.
   const boxes = story.boxes
-    .filter(box => isVisible[box.lane] === true && mayHear(box))
+    .filter(box => isVisible[box.lane] === true && maySeeInput(box))
     .map(box => ({
       ...box,
       commands: box.commands.filter(({ aggregate }) => maySee(aggregate)),
       timers: box.timers
-        // One without commands asks its process again.
+        // A timer without commands calls its process again.
         .filter(
           ({ commands }) => commands.length === 0 || commands.some(({ aggregate }) => maySee(aggregate)),
         )
@@ -176,7 +180,7 @@ export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => 
   const notes = [...story.notes, `${hidden} of its steps are about aggregates whose events you may not read.`]
   return {
     ...story,
-    lanes: story.lanes.filter((_, place) => used.includes(place)),
+    lanes: story.lanes.filter((_, index) => used.includes(index)),
     boxes: boxes.map(box => ({ ...box, lane: used.indexOf(box.lane) })),
     notes,
   }

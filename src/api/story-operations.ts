@@ -1,4 +1,4 @@
-// What the document says of the route of stories.
+// The HTTP routes of stories and search.
 import { z } from 'zod'
 import { aggregateKey } from './event-schemas.ts'
 import { type Operation, timeoutMs } from './operation.ts'

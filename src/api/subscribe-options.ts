@@ -1,5 +1,5 @@
-// The options of a subscription, each written once: `GET /v1/events` with its document, clients, pages over the mesh and the flags of
-// `events` follow these tables.
+// The single definition of subscription options. `GET /v1/events`, the OpenAPI document, clients, mesh paging and the
+// flags of `events` use these tables.
 import { GlynError } from '../core/errors.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import { pickOptions } from './check-option-names.ts'
@@ -8,11 +8,11 @@ import type { Option } from './operation.ts'
 
 interface StreamOption extends Option {
   readonly description: string
-  /** Its name in the address, where that is another one. */
+  /** The name in the URL, if it differs. */
   readonly parameter?: string
 }
 
-/** A signal stays where it is; all others can be sent. */
+/** Every option except the signal can be serialised. */
 export const subscribeOptions: {
   readonly [Name in Exclude<keyof SubscribeOptions, 'signal'>]-?: StreamOption
 } = {
@@ -46,7 +46,7 @@ const severalTimes = {
   schema: { type: 'array', items: { type: 'string' } },
 }
 
-/** Those of its filter. */
+/** The options of a subscription's filter. */
 export const filterOptions: { readonly [Name in keyof SubscriptionFilter]-?: StreamOption } = {
   aggregateTypes: { ...severalTimes, parameter: 'aggregateType' },
   eventTypes: {
@@ -64,24 +64,24 @@ export const filterOptions: { readonly [Name in keyof SubscriptionFilter]-?: Str
   },
 }
 
-/** Side by side, as they are sent. */
+/** All options in the flat form in which they are sent. */
 export const streamOptions = { ...subscribeOptions, ...filterOptions }
 
-/** As `subscribe` takes them. */
+/** The options in the form that `subscribe` takes. */
 type NodeOptions = Parameters<NodeApi['subscribe']>[0]
 type SentOptions = Partial<Omit<SubscribeOptions, 'signal'>> & SubscriptionFilter
 
 export const toSent = ({ filter = {}, ...options }: NodeOptions): SentOptions =>
   pickOptions({ ...options, ...filter }, streamOptions)
 
-/** Of whatever came: the subscription says what does not fit. */
+/** Does not validate. The subscription reports invalid options. */
 export function fromSent(sent: object): NodeOptions {
   const filter = pickOptions(sent, filterOptions)
   const options = pickOptions(sent, subscribeOptions) as unknown as SubscribeOptions
   return Object.keys(filter).length === 0 ? options : { ...options, filter }
 }
 
-/** By their names in the address. */
+/** The options under their URL parameter names. */
 export const streamParameters = Object.entries(streamOptions).map(
   ([name, { parameter = name, description, schema }]) => ({
     name: parameter,
@@ -92,13 +92,13 @@ export const streamParameters = Object.entries(streamOptions).map(
 )
 
 /**
- * 0.1.0 knows these, or a client does the same by itself. Any release passes over later ones, at least over the mesh: of all others a node
- * says that it heeds them.
+ * Release 0.1.0 supports these options, or the client emulates them. A node ignores options newer than itself, at least
+ * over the mesh, so it must confirm all others.
  */
 const firstNames = ['from', 'until', 'aggregateTypes', 'eventTypes', 'aggregateId', 'fromSequence']
 export const confirmedNames = Object.keys(streamOptions).filter(name => !firstNames.includes(name))
 
-/** What a node says of such a stream before its events. */
+/** Returns the confirmation that a node sends before the events of a stream. */
 export const confirm = (options: NodeOptions): Readonly<Record<string, true>> =>
   Object.fromEntries(
     Object.entries(toSent(options)).flatMap(([name, value]) =>
@@ -106,7 +106,7 @@ export const confirm = (options: NodeOptions): Readonly<Record<string, true>> =>
     ),
   )
 
-/** Throws INVALID_ARGUMENT for an answer of a node that has passed over an option. */
+/** Throws INVALID_ARGUMENT if the node did not confirm an option. */
 export function checkConfirmed(options: NodeOptions, answer: object, node: string): void {
   const missing = Object.keys(confirm(options)).find(name => !Object.hasOwn(answer, name))
   if (missing === undefined) return

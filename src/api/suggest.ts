@@ -1,8 +1,8 @@
-// The nearest of the words that would have been right.
+// Suggests the nearest valid name.
 import { distance } from 'fastest-levenshtein'
 import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 
-/** Words further away than this share of their length are other words, not slips. */
+/** A word whose edit distance exceeds this share of its length is not a typo. */
 const distanceShareMax = 0.4
 
 export function findNearest(found: string, allowed: readonly string[]): string | null {
@@ -16,8 +16,8 @@ export function findNearest(found: string, allowed: readonly string[]): string |
 }
 
 /**
- * Waits for the call; an error about a name (its details list the names `allowed`) says the one nearest to what was typed, which is also
- * `details.didYouMean`. `typed` says by code which word that was.
+ * Awaits the call. If its error lists `allowed` names, adds the nearest one to the message and to `details.didYouMean`.
+ * `typed` maps each error code to the user's input.
  */
 export async function suggesting<Result>(
   typed: Partial<Record<ErrorCode, string>>,
@@ -33,8 +33,11 @@ export async function suggesting<Result>(
 export function withSuggestion(typed: Partial<Record<ErrorCode, string>>, error: unknown): unknown {
   if (!isGlynError(error)) return error
   const found = typed[error.code]
-  const { allowed, didYouMean: isSaid } = (error.details ?? {}) as { allowed?: unknown; didYouMean?: unknown }
-  if (found === undefined || !Array.isArray(allowed) || isSaid !== undefined) return error
+  const { allowed, didYouMean: existing } = (error.details ?? {}) as {
+    allowed?: unknown
+    didYouMean?: unknown
+  }
+  if (found === undefined || !Array.isArray(allowed) || existing !== undefined) return error
   const didYouMean = findNearest(
     found,
     allowed.filter(word => typeof word === 'string'),

@@ -1,4 +1,4 @@
-// A command as it travels to the leader of its aggregate, made of what a caller says. Nodes and clients of the mesh do the same.
+// Builds the envelope that carries a command to its aggregate's leader. Nodes and mesh clients share it.
 import {
   type AggregateKey,
   asRetry,

@@ -1,4 +1,4 @@
-// What the document says of the routes of named tokens.
+// The HTTP routes of named access tokens.
 import { z } from 'zod'
 import { type Verb, verbs } from '../core/rights.ts'
 import type { Operation } from './operation.ts'
