@@ -1,5 +1,5 @@
-// The last hour of the cluster: each node remembers its own commands in steps of ten seconds, and whichever is asked adds up what all of
-// them remember.
+// Command activity of the cluster in the last hour. Each node records its own commands in ten-second steps, and the
+// node that serves a request sums the steps of all members.
 import type { ClusterActivity } from '../api/activity.ts'
 import type { CommandCounts } from '../api/inspection.ts'
 import { askMembers, type MembersInit } from '../cluster/ask-members.ts'
@@ -7,21 +7,21 @@ import type { Clock } from '../core/clock.ts'
 import { repeat } from '../time/waiting.ts'
 
 const stepMs = 10_000
-/** An hour. */
+/** One hour of steps. */
 const stepsMax = 360
 const answerMsMax = 1500
 
 type Counts = Omit<CommandCounts, 'pending'>
 
-/** What a node did within one step. Steps without commands are left out. */
+/** The commands of one node in one step. Steps without commands are omitted. */
 export interface ActivityStep {
-  /** Since the epoch, in steps. */
+  /** The number of steps since the Unix epoch. */
   readonly at: number
   readonly accepted: number
   readonly rejected: number
   readonly failed: number
   readonly errors: Readonly<Record<string, number>>
-  /** Of those that took longer than `minMs`, and up to `maxMs`. Null: longer than all others. */
+  /** Histogram buckets of durations above `minMs` and up to `maxMs`. A null `maxMs` means no upper bound. */
   readonly durations: readonly {
     readonly minMs: number
     readonly maxMs: number | null
@@ -32,9 +32,9 @@ export interface ActivityStep {
 export function createActivity(
   init: MembersInit & {
     readonly clock: Clock
-    /** Since the node runs. */
+    /** Returns the totals since the node started. */
     readonly counts: () => Counts
-    /** Ends the counting. */
+    /** Stops the sampling when aborted. */
     readonly closed: AbortSignal
   },
 ): () => Promise<ClusterActivity> {
@@ -59,7 +59,7 @@ export function createActivity(
   }
 }
 
-/** Null: no command ended. */
+/** Returns null if no command finished during the step. */
 function stepBetween(before: Counts, after: Counts, at: number): ActivityStep | null {
   const step = {
     at,
@@ -72,30 +72,30 @@ function stepBetween(before: Counts, after: Counts, at: number): ActivityStep | 
     .map(([code, count]) => [code, count - (before.errors[code] ?? 0)] as const)
     .filter(([, count]) => count > 0)
   const durations = after.durations.counts
-    .map(({ maxMs, count }, place, all) => ({
-      minMs: all[place - 1]?.maxMs ?? 0,
+    .map(({ maxMs, count }, index, all) => ({
+      minMs: all[index - 1]?.maxMs ?? 0,
       maxMs,
-      count: count - (before.durations.counts[place]?.count ?? 0),
+      count: count - (before.durations.counts[index]?.count ?? 0),
     }))
     .filter(({ count }) => count > 0)
   return { ...step, errors: Object.fromEntries(errors), durations }
 }
 
-/** Of all nodes, in any order. `now`: the step that is not over yet, which is left out. Pure. */
+/** Sums the steps of all nodes, in any order. `now` is the current step, which is incomplete and therefore omitted. */
 export function addSteps(steps: readonly ActivityStep[], now: number): Omit<ClusterActivity, 'silent'> {
   const first = now - stepsMax + 1
   const known = Map.groupBy(steps, ({ at }) => at)
-  const all = Array.from({ length: stepsMax - 1 }, (_, place) => known.get(first + place) ?? [])
+  const all = Array.from({ length: stepsMax - 1 }, (_, index) => known.get(first + index) ?? [])
   const sum = (name: 'accepted' | 'rejected' | 'failed'): readonly number[] =>
     all.map(each => each.reduce((total, step) => total + step[name], 0))
   const errors: Record<string, number> = {}
   for (const [code, count] of all.flat().flatMap(step => Object.entries(step.errors)))
     errors[code] = (errors[code] ?? 0) + count
-  const quantile = (part: number): readonly (number | null)[] =>
+  const quantile = (fraction: number): readonly (number | null)[] =>
     all.map(each =>
       durationOf(
         each.flatMap(({ durations }) => durations),
-        part,
+        fraction,
       ),
     )
   return {
@@ -110,11 +110,11 @@ export function addSteps(steps: readonly ActivityStep[], now: number): Omit<Clus
   }
 }
 
-/** So long took this part of the calls, or less: about, as if those that were counted together were spread evenly. */
-export function durationOf(durations: ActivityStep['durations'], part: number): number | null {
-  let rest = durations.reduce((sum, { count }) => sum + count, 0) * part
+/** Estimates a quantile of the durations, assuming an even distribution within each bucket. */
+export function durationOf(durations: ActivityStep['durations'], fraction: number): number | null {
+  let rest = durations.reduce((sum, { count }) => sum + count, 0) * fraction
   for (const { minMs, maxMs, count } of durations.toSorted((a, b) => a.minMs - b.minMs)) {
-    // Of the longest nobody knows how long they took.
+    // The last bucket has no upper bound, so its lower bound is used.
     if (rest <= count) return round(maxMs === null ? minMs : minMs + ((maxMs - minMs) * rest) / count)
     rest -= count
   }

@@ -1,13 +1,13 @@
-// Counts how calls of a node end, and how long commands take. Each costs the addition of a few numbers.
+// Counts the outcomes of a node's calls and the durations of its commands. Recording a call costs only a few additions.
 import type { CommandCounts, SystemStats } from '../api/inspection.ts'
 import { isGlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { durationsMs } from '../core/timings.ts'
 
 export interface CallCounts {
-  /** A command has ended, after so many milliseconds. */
+  /** Records a command that finished after `ms` milliseconds. */
   command(end: { readonly outcome: Outcome } | { readonly error: unknown }, ms: number): void
-  /** Lets the answer through. */
+  /** Counts the outcome of a query call, and passes its result or error through. */
   question<Answer>(call: Promise<Answer>): Promise<Answer>
   commands(): Omit<CommandCounts, 'pending'>
   questions(): Pick<SystemStats['queries'], 'answered' | 'failed'>
@@ -20,16 +20,16 @@ export function createCallCounts(): CallCounts {
   const durations = new Array<number>(durationsMs.length + 1).fill(0)
   let sumMs = 0
 
-  function took(ms: number): void {
-    let place = 0
-    while (place < durationsMs.length && ms > (durationsMs[place] ?? 0)) place += 1
-    durations[place] = (durations[place] ?? 0) + 1
+  function recordDuration(ms: number): void {
+    let bucket = 0
+    while (bucket < durationsMs.length && ms > (durationsMs[bucket] ?? 0)) bucket += 1
+    durations[bucket] = (durations[bucket] ?? 0) + 1
     sumMs += ms
   }
 
   return {
     command(end, ms) {
-      took(ms)
+      recordDuration(ms)
       if ('error' in end) {
         const code = isGlynError(end.error) ? end.error.code : 'INTERNAL'
         commands.failed += 1
@@ -53,7 +53,7 @@ export function createCallCounts(): CallCounts {
       errors: { ...errors },
       durations: {
         sumMs,
-        counts: durations.map((count, place) => ({ maxMs: durationsMs[place] ?? null, count })),
+        counts: durations.map((count, bucket) => ({ maxMs: durationsMs[bucket] ?? null, count })),
       },
     }),
     questions: () => ({ ...questions }),

@@ -1,5 +1,5 @@
-// What is wrong anywhere in the cluster, on whichever node is asked: it asks all others what they see, and tells each problem once, with
-// those who have it.
+// Collects the problems of the whole cluster. The node that serves `status` asks all other members for their problems,
+// and reports each problem once, with the nodes that have it.
 import type { ProblemDetails, ProblemKind } from '../api/node-api.ts'
 import { type ClusterState, checkMember, members } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
@@ -15,15 +15,15 @@ import type { Running, Silent } from './status-sources.ts'
 
 const method = 'node.problems'
 const answerMsMax = 1000
-/** However many ask a node, it asks the others no more often. */
-const askAgainMs = 1000
-/** What was said longer ago says nothing of now. */
-const lastMsMax = 60_000
-const noOthers: Others = { told: [], silent: [] }
-/** A release that understands this level knows the question. */
+/** The minimum interval between polls of the other members, regardless of the number of callers. */
+const pollIntervalMsMin = 1000
+/** Reports older than this are stale. */
+const reportAgeMsMax = 60_000
+const noReports: Others = { told: [], silent: [] }
+/** Members at this cluster level or above serve the RPC method. */
 const levelForProblems = 4
 
-/** As it travels: members of other releases may know other promises. */
+/** A problem as it is sent between members. Members of other releases may have other health checks. */
 export interface ToldProblem {
   readonly promise: string
   readonly kind: ProblemKind
@@ -36,7 +36,7 @@ export interface ToldProblem {
   readonly sinceMs: number
 }
 
-/** What one member said. */
+/** The report of one member. */
 export interface Told extends Running {
   readonly problems: readonly ToldProblem[]
 }
@@ -44,35 +44,35 @@ export interface Told extends Running {
 type Answer = Pick<Told, 'problems' | 'runs' | 'archive'>
 
 export interface ClusterProblem extends ToldProblem {
-  /** The line of `status`. */
+  /** The line that `status` prints. */
   readonly text: string
-  /** Who has it; none where it is that of the whole cluster. */
+  /** The affected nodes. Empty for a cluster-wide problem. */
   readonly nodes: readonly Pick<Told, 'peerId' | 'name'>[]
 }
 
 export interface Others {
   readonly told: readonly Told[]
-  /** Silence is no answer: they may have problems that nobody knows of. */
+  /** Members that did not respond, and may therefore have unreported problems. */
   readonly silent: readonly Silent[]
 }
 
 export interface AskOthers {
   ask(): Promise<Others>
-  /** What they said last, if that was a short time ago. */
+  /** Returns the latest reports, unless they are stale. */
   last(): Others
 }
 
-/** Asks all other members that can be reached; those that cannot are named anyway. */
+/** Polls all reachable members. Unreachable members are reported by another health check. */
 export function createOthers(init: {
   readonly self: string
   readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
   readonly state: () => ClusterState
-  /** Whether this node, or another one, reaches it. */
+  /** Whether this node or any other member can reach the peer. */
   readonly isThere: (peerId: string) => boolean
   readonly levelOf: (peerId: string) => number
-  /** What this node says when it is asked. */
+  /** Returns this node's own report. */
   readonly here: () => { readonly problems: readonly LastingProblem[] } & Pick<Running, 'runs' | 'archive'>
 }): AskOthers {
   const { self, rpc, clock, log } = init
@@ -85,9 +85,9 @@ export function createOthers(init: {
   rpc.serve(method, from => {
     checkMember(init.state(), from)
     const atMs = clock.now()
-    if (atMs - answer.atMs < askAgainMs) return answer.bytes
+    if (atMs - answer.atMs < pollIntervalMsMin) return answer.bytes
     const { problems, ...running } = init.here()
-    const here: Answer = { problems: problems.map(toTold), ...running }
+    const here: Answer = { problems: problems.map(toReported), ...running }
     answer = { atMs, bytes: encodeJson(here) }
     return answer.bytes
   })
@@ -99,7 +99,7 @@ export function createOthers(init: {
     } catch (error) {
       log.debug({ peer: peerId, error: String(error) }, 'status: a member does not say what is wrong with it')
       const isOlder = hasCode(error, 'INVALID_ARGUMENT') && init.levelOf(peerId) < levelForProblems
-      // A moment ago it did not know the question yet, or not this node.
+      // A starting member may not serve the method yet, or may not know this node yet.
       const isStarting = hasCode(error, 'INVALID_ARGUMENT', 'UNAVAILABLE')
       return { peerId, name, why: isOlder ? 'older' : isStarting ? 'starting' : 'silent' }
     }
@@ -110,7 +110,7 @@ export function createOthers(init: {
     const answers = await Promise.all(others.map(({ peerId, name }) => ask(peerId, name)))
     return {
       told: answers.filter(one => 'problems' in one),
-      // Who went away meanwhile is missed, and not silent.
+      // A member that disconnected during the poll counts as unreachable, not as unresponsive.
       silent: answers.filter(one => 'why' in one).filter(({ peerId }) => init.isThere(peerId)),
     }
   }
@@ -119,7 +119,7 @@ export function createOthers(init: {
   return {
     ask() {
       const atMs = clock.now()
-      if (asked === undefined || atMs - asked.atMs >= askAgainMs) {
+      if (asked === undefined || atMs - asked.atMs >= pollIntervalMsMin) {
         const others = askAll()
         asked = { atMs, others }
         void others.then(found => {
@@ -128,16 +128,16 @@ export function createOthers(init: {
       }
       return asked.others
     },
-    last: () => (last === undefined || clock.now() - last.atMs > lastMsMax ? noOthers : last.others),
+    last: () => (last === undefined || clock.now() - last.atMs > reportAgeMsMax ? noReports : last.others),
   }
 }
 
-function toTold({ promise, id, what, because, todo, tone, sinceMs }: LastingProblem): ToldProblem {
+function toReported({ promise, id, what, because, todo, tone, sinceMs }: LastingProblem): ToldProblem {
   const { name, kind, severity } = promise
   return { promise: name, kind, severity, id, what, because, todo, tone, sinceMs }
 }
 
-/** One problem for all who have the same, in the order of the table. Pure. */
+/** Merges identical problems of several nodes into one, and sorts the result in the order of `healthChecks`. */
 export function tellOnce(
   own: { readonly peerId: string; readonly name: string; readonly problems: readonly LastingProblem[] },
   others: readonly Told[],
@@ -146,25 +146,25 @@ export function tellOnce(
   const add = (
     problem: ToldProblem,
     { peerId, name }: Pick<Told, 'peerId' | 'name'>,
-    isWhole = false,
+    isClusterWide = false,
   ): void => {
     const key = `${problem.promise} ${problem.id}`
     const known = found.get(key)
-    const nodes = isWhole ? [] : [...(known?.nodes ?? []), { peerId, name }]
+    const nodes = isClusterWide ? [] : [...(known?.nodes ?? []), { peerId, name }]
     found.set(key, {
       ...(known ?? { ...problem, text: '' }),
       nodes,
       sinceMs: Math.min(problem.sinceMs, known?.sinceMs ?? problem.sinceMs),
     })
   }
-  for (const problem of own.problems) add(toTold(problem), own, problem.promise.about === 'cluster')
-  for (const one of others) for (const problem of one.problems) add(inWordsOf(one, problem), one)
+  for (const problem of own.problems) add(toReported(problem), own, problem.promise.about === 'cluster')
+  for (const one of others) for (const problem of one.problems) add(withNodeName(one, problem), one)
   return [...found.values()]
     .map(problem => ({ ...problem, text: textFor(own.peerId, problem) }))
-    .sort((a, b) => placeOf(a) - placeOf(b))
+    .sort((a, b) => checkIndexOf(a) - checkIndexOf(b))
 }
 
-/** As `status` has them. Pure. */
+/** Converts problems to the fields of `status`. */
 export function toStatus(all: readonly ClusterProblem[]): ProblemsTold {
   const problems = all.filter(({ tone }) => tone !== 'note')
   return {
@@ -187,19 +187,19 @@ export function toStatus(all: readonly ClusterProblem[]): ProblemsTold {
   }
 }
 
-/** In the table; what only another release knows comes last. */
-function placeOf({ promise }: ToldProblem): number {
-  const place = watchedPromises.findIndex(({ name }) => name === promise)
-  return place === -1 ? watchedPromises.length : place
+/** Returns the index in `healthChecks`. Checks that only another release knows sort last. */
+function checkIndexOf({ promise }: ToldProblem): number {
+  const index = watchedPromises.findIndex(({ name }) => name === promise)
+  return index === -1 ? watchedPromises.length : index
 }
 
-/** `this node` is another one for whoever reads it elsewhere. */
-const inWordsOf = ({ name }: Told, { what, ...problem }: ToldProblem): ToldProblem => ({
+/** Replaces "this node" with the member's name, because the text is shown on another node. */
+const withNodeName = ({ name }: Told, { what, ...problem }: ToldProblem): ToldProblem => ({
   ...problem,
   what: what.replaceAll('this node', `node ${name}`),
 })
 
-/** node-1 is not node-10. */
+/** Matches whole names only, so that node-1 does not match node-10. */
 const isNamedIn = (what: string, name: string): boolean =>
   what
     .split(`node ${name}`)

@@ -1,5 +1,6 @@
-// How much room the disk of a data directory has, and how long that lasts. The history knows when it was written: so the rate
-// of the last week is known from the start of a node on, and a database that was copied or restored in one go is not mistaken for it.
+// Reports the free disk space of a data directory and estimates how long it will last. The growth rate comes from event
+// timestamps, so it is available as soon as a node starts, and copying or restoring a database does not count as
+// growth.
 
 import { type Dirent, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,17 +13,17 @@ import type { LocalStore } from '../store/store.ts'
 
 type Disk = Omit<DiskStatus, 'daysLeft'>
 
-/** Less free than this share and these bytes: nearly full. */
+/** A disk is nearly full when its free space is below both this fraction and this number of bytes. */
 const freeShareMin = 0.05
 const freeBytesMin = 1024 ** 3
-/** Enough time for a larger disk. */
+/** Leaves an operator enough time to provide a larger disk. */
 const daysLeftMin = 30
 
 const dayMs = 24 * 60 * 60 * 1000
 const weekMs = 7 * dayMs
-const youngMs = dayMs / 24
-/** The rate is measured again after this long. */
-const measuredMs = 10 * 60 * 1000
+const historyAgeMsMin = dayMs / 24
+/** The interval between measurements of the growth rate. */
+const measureIntervalMs = 10 * 60 * 1000
 
 export const isNearlyFull = (disk: Omit<Disk, 'path'>): boolean =>
   disk.freeBytes < freeShareMin * disk.totalBytes && disk.freeBytes < freeBytesMin
@@ -30,16 +31,16 @@ export const isNearlyFull = (disk: Omit<Disk, 'path'>): boolean =>
 export const isFullSoon = ({ daysLeft }: Pick<DiskStatus, 'daysLeft'>): boolean =>
   daysLeft !== null && daysLeft < daysLeftMin
 
-/** Events that stay as they are where others are compressed, as the manual advises. */
+/** The number of recent events that the manual recommends leaving uncompressed. */
 const newestEvents = 1_000_000
-/** Measured with small events, invoices and orders: what is compressed takes a quarter at most. */
+/** In measurements with small events, invoices and orders, compressed events took at most a quarter of the space. */
 const savedShare = 3 / 4
 
-/** What a database with so many events would have free for new ones, if old ones were compressed. */
+/** Estimates the bytes that compressing old events would free inside the database. */
 export const savedBytes = ({ bytes, events }: { readonly bytes: number; readonly events: number }): number =>
   events <= newestEvents ? 0 : Math.round(((bytes * (events - newestEvents)) / events) * savedShare)
 
-/** `heads`: the commit index of each partition whose history rests here. */
+/** `heads` returns the commit index of each partition that is stored on this node. */
 export function createDiskWatch(init: {
   readonly path: string | null
   readonly clock: Clock
@@ -48,7 +49,7 @@ export function createDiskWatch(init: {
 }): () => DiskStatus | null {
   const { path, clock } = init
   let bytesPerDay = 0
-  /** In the database: what is written next goes there. */
+  /** Free pages inside the database, which new writes reuse. */
   let deletedBytes = 0
   let measuredAtMs = Number.NEGATIVE_INFINITY
 
@@ -57,27 +58,30 @@ export function createDiskWatch(init: {
     try {
       const share = sharePerDay({ ...init, heads: init.heads(), nowMs: clock.wallTime() })
       deletedBytes = init.store.statistics().freeBytes
-      // What was deleted may still be in the write-ahead log, and not in the file.
+      // Deleted data may still be in the write-ahead log rather than in the database file.
       bytesPerDay = share * Math.max(0, databaseBytes(directory) - deletedBytes)
     } catch {
-      // A folder that went in between, or a store that fails, of which `status` tells more: the last rate stays.
+      // The directory was removed, or the store failed, which `status` reports separately. Keep the previous rate.
     }
   }
 
   return () => {
     const disk = diskOf(path)
     if (disk === null) return null
-    if (clock.now() - measuredAtMs > measuredMs) measure(disk.path)
-    const room = disk.freeBytes + deletedBytes
-    return { ...disk, daysLeft: bytesPerDay === 0 ? null : Math.floor(room / bytesPerDay) }
+    if (clock.now() - measuredAtMs > measureIntervalMs) measure(disk.path)
+    const availableBytes = disk.freeBytes + deletedBytes
+    return { ...disk, daysLeft: bytesPerDay === 0 ? null : Math.floor(availableBytes / bytesPerDay) }
   }
 }
 
-/** Which part of the history a day adds, on the average of the last week, or since it began; of the first day all of it, in its first hour none. */
+/**
+ * Returns the fraction of the history that is added per day, averaged over the last week or over the history's age if
+ * that is shorter. The result is 0 during the first hour, and 1 for the rest of the first day.
+ */
 export function sharePerDay(init: {
   readonly store: Pick<LocalStore, 'readPartition'>
   readonly heads: ReadonlyMap<number, number>
-  /** Wall time. */
+  /** Wall-clock time. */
   readonly nowMs: number
 }): number {
   const { store, heads, nowMs } = init
@@ -91,7 +95,7 @@ export function sharePerDay(init: {
         const { events } = store.readPartition(partition, { afterIndex, throughIndex: head, limit: 1 })
         return events[0]?.timeMs ?? Number.POSITIVE_INFINITY
       } catch (error) {
-        // What rests in the archive only is old.
+        // Offloaded events count as old.
         if (error instanceof HistoryElsewhere) return 0
         throw error
       }
@@ -108,8 +112,8 @@ export function sharePerDay(init: {
     recent += head - older
     firstMs = Math.min(firstMs, time)
   }
-  // What is there after a moment is no history yet: empty tables, mostly.
-  if (recent === 0 || nowMs - firstMs < youngMs) return 0
+  // A very young database consists mostly of empty tables, so its size says nothing about growth.
+  if (recent === 0 || nowMs - firstMs < historyAgeMsMin) return 0
   return recent / all / Math.max(1, (nowMs - firstMs) / dayMs)
 }
 

@@ -1,5 +1,5 @@
-// Answers `explain`: asks every member for its own view of a partition, and makes one picture of what they say.
-// It works without a leader and without a majority; that is when it is needed most.
+// Implements `explain`, which asks every member for its view of a partition and merges the views. It needs neither a
+// leader nor a quorum, because it is most useful when those are missing.
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../api/explanation.ts'
 import { type ClusterState, checkMember, levelForReplacing, members } from '../cluster/cluster-state.ts'
 import { placesFullCopies } from '../cluster/full-copy.ts'
@@ -21,21 +21,21 @@ import type { Contacts } from '../runtime/parts/contacts.ts'
 
 const viewMethod = 'node.partition-view'
 const viewTimeoutMs = 1500
-/** Members that are asked; a cluster has fewer. */
+/** The maximum number of members to ask. Real clusters are smaller. */
 const askedMax = 64
 const refusalsMax = 5
 
-/** What one node says of a partition. */
+/** One node's view of a partition. */
 export interface PartitionView {
   readonly peerId: string
-  /** Null: it holds no replica. */
+  /** Null if the node has no replica. */
   readonly status: RaftStatus | null
   readonly history: readonly RoleRecord[]
   readonly pending: PendingStatus
   readonly queries: readonly Pick<QueryStatus, 'name' | 'state' | 'reason' | 'positions'>[]
-  /** Missing from nodes of an older version. */
+  /** Older releases omit this field. */
   readonly quarantined?: QuarantinedAggregate | null
-  /** Missing from nodes of an older version. */
+  /** Older releases omit this field. */
   readonly refusals?: readonly Refusal[]
 }
 
@@ -46,7 +46,7 @@ export interface ExplainerInit {
   readonly log: Log
   readonly state: () => ClusterState
   readonly contacts: Contacts
-  /** Whether this node, or another one, reaches it. */
+  /** Whether this node or any other member can reach the peer. */
   readonly isThere: (peerId: string) => boolean
   readonly viewOf: (partition: number, aggregate: AggregateKey | undefined) => PartitionView
   readonly problemsOf: (partition: number) => readonly string[]
@@ -56,7 +56,7 @@ export interface Explainer {
   explain(aggregate: AggregateKey, partition: number): Promise<Explanation>
 }
 
-interface Asked {
+interface ViewRequest {
   readonly partition: number
   readonly aggregate?: AggregateKey
 }
@@ -66,12 +66,12 @@ export function createExplainer(init: ExplainerInit): Explainer {
 
   rpc.serve(viewMethod, (from, body) => {
     checkMember(init.state(), from)
-    const { partition, aggregate } = decodeJson<Asked>(body)
+    const { partition, aggregate } = decodeJson<ViewRequest>(body)
     return encodeJson(init.viewOf(partition, aggregate))
   })
 
-  /** Who does not answer is part of the picture. */
-  async function ask(peerId: string, body: Asked): Promise<PartitionView | null> {
+  /** Returns null for a member that does not respond, so that `explain` still succeeds. */
+  async function ask(peerId: string, body: ViewRequest): Promise<PartitionView | null> {
     if (peerId === self) return init.viewOf(body.partition, body.aggregate)
     const question = { method: viewMethod, body, timeoutMs: viewTimeoutMs }
     return await answerOf(init, peerId, { ...question, silence: 'explain: a member did not answer' })
@@ -99,7 +99,7 @@ export function createExplainer(init: ExplainerInit): Explainer {
   }
 }
 
-interface PictureInit {
+interface ExplanationInput {
   readonly aggregate: AggregateKey
   readonly partition: number
   readonly state: ClusterState
@@ -109,8 +109,8 @@ interface PictureInit {
   readonly problems: readonly string[]
 }
 
-/** Pure. */
-export function explanationOf(init: PictureInit): Explanation {
+/** Merges the members' views into an explanation. This is a pure function. */
+export function explanationOf(init: ExplanationInput): Explanation {
   const { aggregate, partition, state, views } = init
   const nameOf = (peerId: string): string => state.nodes.get(peerId)?.name ?? peerId.slice(-6)
   const leaderView = views
@@ -125,8 +125,8 @@ export function explanationOf(init: PictureInit): Explanation {
   const leader = leaderView?.peerId ?? null
   const ranked = rankPlaceable(state, partition).map(peerIdOf)
   const chosen = new Set([...(wanted?.voters ?? []), ...(wanted?.learners ?? [])].map(peerIdOf))
-  const ranking = ranked.map((peerId, place) => ({
-    rank: place + 1,
+  const ranking = ranked.map((peerId, index) => ({
+    rank: index + 1,
     peerId,
     name: nameOf(peerId),
     isChosen: chosen.has(peerId),
@@ -142,7 +142,10 @@ export function explanationOf(init: PictureInit): Explanation {
     lastIndex,
     replicas,
     ranking,
-    why: [...whyThere(init, ranking), ...whyLeader(init, { leader, preferred, replicas, nameOf })],
+    why: [
+      ...explainPlacement(init, ranking),
+      ...explainLeadership(init, { leader, preferred, replicas, nameOf }),
+    ],
     changes: changesOf(init, nameOf),
     pending: {
       commands: leaderView?.pending.count ?? 0,
@@ -183,7 +186,7 @@ function mostAdvanced(views: readonly PartitionView[]): PartitionView | undefine
 }
 
 function replicasOf(
-  { partition, state, views, contacts }: PictureInit,
+  { partition, state, views, contacts }: ExplanationInput,
   from: {
     readonly known: PartitionView | undefined
     readonly leaderView: PartitionView | undefined
@@ -222,7 +225,7 @@ function replicasOf(
   })
 }
 
-function whyThere({ state, partition }: PictureInit, ranking: Explanation['ranking']): string[] {
+function explainPlacement({ state, partition }: ExplanationInput, ranking: Explanation['ranking']): string[] {
   const chosen = ranking.filter(({ isChosen }) => isChosen)
   const [first] = chosen
   if (first === undefined) return ['The controller has not placed this partition yet.']
@@ -248,16 +251,16 @@ function whyThere({ state, partition }: PictureInit, ranking: Explanation['ranki
   return why
 }
 
-function whyLeader(
-  { contacts, nowMs }: PictureInit,
-  facts: {
+function explainLeadership(
+  { contacts, nowMs }: ExplanationInput,
+  input: {
     readonly leader: string | null
     readonly preferred: string | null
     readonly replicas: readonly ReplicaExplanation[]
     readonly nameOf: (peerId: string) => string
   },
 ): string[] {
-  const { leader, preferred, replicas, nameOf } = facts
+  const { leader, preferred, replicas, nameOf } = input
   if (preferred === null || leader === preferred) return []
   const name = nameOf(preferred)
   const contact = contacts.of(preferred)
@@ -276,11 +279,14 @@ function whyLeader(
   return [`${nameOf(leader)} hands over to ${name} soon.`]
 }
 
-/** Who led, and why no longer; and who stood in vain. Newest first. */
-function changesOf({ views, state }: PictureInit, nameOf: (peerId: string) => string): LeadershipChange[] {
+/** Lists elections won, step-downs with their reasons, and failed candidacies, newest first. */
+function changesOf(
+  { views, state }: ExplanationInput,
+  nameOf: (peerId: string) => string,
+): LeadershipChange[] {
   const changes = views.flatMap(({ peerId, history }) =>
-    history.flatMap((record, place) => {
-      const type = typeOf(record, { before: history[place - 1], after: history[place + 1] })
+    history.flatMap((record, index) => {
+      const type = typeOf(record, { before: history[index - 1], after: history[index + 1] })
       if (type === null) return []
       const { timeMs, role, term, reason } = record
       const time = new Date(timeMs).toISOString()

@@ -1,4 +1,5 @@
-// Names in filters that nothing has, or has no more: whoever reads with the first waits for ever, and nobody would notice a misspelt one.
+// Finds unknown and outdated type names in event filters. A reader with a misspelled name would otherwise wait
+// indefinitely without any error.
 import { findNearest } from '../api/suggest.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { type EventFilter, formerNames } from '../core/event-filter.ts'
@@ -14,13 +15,16 @@ export interface FilterReader {
 }
 
 export interface OddNames extends Pick<FilterReader, 'kind' | 'name'> {
-  /** That nothing has, with the one that may be meant. */
+  /** Names that match no known type, each with the most similar known name. */
   readonly unknown: readonly { readonly name: string; readonly nearest: string | null }[]
-  /** Of types of events that have another name now, or several, or none. */
+  /** Event types that have been renamed, split or dropped, each with its current names. */
   readonly former: readonly (readonly [former: string, now: readonly string[]])[]
 }
 
-/** Those that have any. `kinds`: what the history has, null where this node cannot list it. Asked only for names that no file knows. */
+/**
+ * Returns the readers whose filters contain unknown or outdated names. `kinds` lists the event kinds in the history,
+ * and is null if this node cannot list them. It is called only for names that no aggregate defines.
+ */
 export function oddNames(
   readers: readonly FilterReader[],
   known: {
@@ -29,7 +33,7 @@ export function oddNames(
   },
 ): readonly OddNames[] {
   const definitions = [...known.aggregates.values()].map(({ definition }) => definition)
-  // Events are appended as they are, or this node runs nothing but queries: nobody says which names there are.
+  // Without aggregates, there is no list of valid names. The node only appends external events or only runs queries.
   if (definitions.length === 0) return []
   const renamed = renamedTypes(definitions)
   let history: readonly EventKind[] | undefined
@@ -37,46 +41,46 @@ export function oddNames(
     history ??= known.kinds?.() ?? []
     return history
   }
-  const isFile = (type: string): boolean => isSystemType(type) || known.aggregates.has(type)
+  const isDefined = (type: string): boolean => isSystemType(type) || known.aggregates.has(type)
   const isAggregate = (type: string): boolean =>
-    isFile(type) || known.kinds === null || kinds().some(({ aggregateType }) => aggregateType === type)
+    isDefined(type) || known.kinds === null || kinds().some(({ aggregateType }) => aggregateType === type)
 
   function unknownEvents({ aggregateTypes, eventTypes = [] }: EventFilter): OddNames['unknown'] {
-    // One that only the history could know.
-    if (known.kinds === null && aggregateTypes?.every(isFile) !== true) return []
-    const isMeant = (type: string): boolean => aggregateTypes?.includes(type) ?? true
-    const own = definitions.filter(({ type }) => isMeant(type))
+    // Only the history could confirm these names, and this node cannot list it.
+    if (known.kinds === null && aggregateTypes?.every(isDefined) !== true) return []
+    const isSelected = (type: string): boolean => aggregateTypes?.includes(type) ?? true
+    const own = definitions.filter(({ type }) => isSelected(type))
     const isEvent = (type: string): boolean =>
       isSystemType(type) ||
-      // One without a list of events may have any.
+      // An aggregate without an `events` list may emit any type.
       own.some(definition => misfitOf(definition, { type, version: 1 }) !== 'unknown-type') ||
-      kinds().some(({ aggregateType, eventType }) => eventType === type && isMeant(aggregateType))
+      kinds().some(({ aggregateType, eventType }) => eventType === type && isSelected(aggregateType))
     const names = eventTypes.filter(type => !isEvent(type))
     return withNearest(names, () => [
       ...own.flatMap(({ events = [] }) => events),
-      ...kinds().flatMap(({ aggregateType, eventType }) => (isMeant(aggregateType) ? [eventType] : [])),
+      ...kinds().flatMap(({ aggregateType, eventType }) => (isSelected(aggregateType) ? [eventType] : [])),
     ])
   }
 
   return readers.flatMap(({ kind, name, filter }) => {
     const { aggregateTypes = [] } = filter
-    const strangers = aggregateTypes.filter(type => !isAggregate(type))
-    const isAnyKnown = aggregateTypes.length === 0 || strangers.length < aggregateTypes.length
+    const unknownTypes = aggregateTypes.filter(type => !isAggregate(type))
+    const isAnyKnown = aggregateTypes.length === 0 || unknownTypes.length < aggregateTypes.length
     const unknown = [
-      ...withNearest(strangers, () => [
+      ...withNearest(unknownTypes, () => [
         ...known.aggregates.keys(),
         ...kinds().map(({ aggregateType }) => aggregateType),
       ]),
-      // Of an aggregate that nobody knows, nobody knows the events.
+      // The event types of an unknown aggregate cannot be checked.
       ...(isAnyKnown ? unknownEvents(filter) : []),
     ]
-    // Another aggregate may have it as the name of now.
-    const isOfNow = (event: string): boolean =>
+    // The former name may be a current name in another aggregate.
+    const isCurrentName = (event: string): boolean =>
       definitions.some(
         ({ type, events }) =>
           events?.includes(event) === true && (aggregateTypes.length === 0 || aggregateTypes.includes(type)),
       )
-    const former = formerNames(filter, renamed).filter(([before]) => !isOfNow(before))
+    const former = formerNames(filter, renamed).filter(([before]) => !isCurrentName(before))
     return unknown.length + former.length === 0 ? [] : [{ kind, name, unknown, former }]
   })
 }

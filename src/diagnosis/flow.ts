@@ -1,4 +1,5 @@
-// The flow of an application: which types of aggregates tell whom, and which processes and handlers send them commands.
+// Builds the flow graph of an application: which readers receive the events of each aggregate type, and which process
+// managers and handlers send it commands.
 import type { Flow, FlowBox, FlowLine } from '../api/activity.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
@@ -8,13 +9,13 @@ import type { Reactions } from '../reaction/reactions.ts'
 import type { EventKind } from '../store/store.ts'
 import type { FilterReader } from './filter-names.ts'
 
-/** How often, by the two names. */
+/** Message counts, keyed by two names that are separated by a space. */
 export interface Traffic {
-  /** `order OrderPlaced`: by the type of the aggregate and of the event. */
+  /** Events by aggregate type and event type, such as `order OrderPlaced`. */
   readonly events: ReadonlyMap<string, number>
-  /** `fulfilment stock`: by the process that sent a command, and the type of the aggregate that took it. */
+  /** Commands by sending process manager and receiving aggregate type, such as `fulfilment stock`. */
   readonly sent: ReadonlyMap<string, number>
-  /** The same of handlers. */
+  /** Commands by sending handler and receiving aggregate type. */
   readonly sentByHandlers: ReadonlyMap<string, number>
 }
 
@@ -22,7 +23,7 @@ export const createFlow =
   (init: {
     readonly traffic: () => Promise<Traffic & Pick<Flow, 'silent'>>
     readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
-    /** What rests here. */
+    /** Returns the event kinds that are stored on this node. */
     readonly eventKinds: () => readonly EventKind[]
     readonly queries: Pick<QueryHost, 'reads'>
     readonly reactions: Pick<Reactions, 'reads'>
@@ -46,7 +47,7 @@ export const createFlow =
       ...init.queries.reads().map(({ name, filter }) => ({ kind: 'query' as const, name, filter })),
       ...consumers.map(({ name, filter }) => ({ kind: 'consumer' as const, name, filter })),
     ]
-    // Commands bear the first name of their process.
+    // Commands carry the original name of a renamed process manager.
     const nameOf = (stored: string): string =>
       reactions.find(one => one.kind === 'process' && one.formerly === stored)?.name ?? stored
     const ofProcesses = [...sent].map(([names, count]) => {
@@ -56,7 +57,7 @@ export const createFlow =
     return { ...flowOf(types, readers, { ...others, sent: new Map(ofProcesses) }), silent }
   }
 
-/** Pure. `types`: by aggregate type, the types of events that it is known to have. */
+/** Builds the graph. `types` maps each aggregate type to its known event types. */
 export function flowOf(
   types: ReadonlyMap<string, ReadonlySet<string>>,
   readers: readonly FilterReader[],
@@ -69,22 +70,22 @@ export function flowOf(
     ...[...types.keys()].sort().map(name => ({ kind: 'aggregate' as const, name })),
     ...named.map(({ kind, name }) => ({ kind, name })),
   ]
-  const placeOf = (kind: FlowBox['kind'], name: string): number =>
+  const indexOf = (kind: FlowBox['kind'], name: string): number =>
     boxes.findIndex(box => box.kind === kind && box.name === name)
-  const told = named.flatMap(({ kind, name, filter: { aggregateTypes, eventTypes } }) =>
+  const eventLines = named.flatMap(({ kind, name, filter: { aggregateTypes, eventTypes } }) =>
     [...types].flatMap(([type, known]): readonly FlowLine[] => {
       if (aggregateTypes?.includes(type) === false) return []
       const wanted = [...known].filter(event => eventTypes?.includes(event) !== false)
       if (eventTypes !== undefined && wanted.length === 0) return []
       const count = wanted.reduce((sum, event) => sum + (events.get(`${type} ${event}`) ?? 0), 0)
-      return [{ from: placeOf('aggregate', type), to: placeOf(kind, name), count }]
+      return [{ from: indexOf('aggregate', type), to: indexOf(kind, name), count }]
     }),
   )
   const linesOf = (kind: 'process' | 'handler', counts: Traffic['sent']): readonly FlowLine[] =>
     [...counts].flatMap(([names, count]) => {
       const [sender = '', type = ''] = names.split(' ')
-      const line = { from: placeOf(kind, sender), to: placeOf('aggregate', type), count }
+      const line = { from: indexOf(kind, sender), to: indexOf('aggregate', type), count }
       return line.from === -1 || line.to === -1 ? [] : [line]
     })
-  return { boxes, lines: [...told, ...linesOf('process', sent), ...linesOf('handler', sentByHandlers)] }
+  return { boxes, lines: [...eventLines, ...linesOf('process', sent), ...linesOf('handler', sentByHandlers)] }
 }

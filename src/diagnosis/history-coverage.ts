@@ -1,5 +1,5 @@
-// Whether the aggregates that are loaded can read the history that rests here: told when the node starts, and by `doctor`,
-// and not only when an event is met that none of them knows.
+// Checks that the loaded aggregates can read the stored history. The check runs at startup and in `doctor`, so that an
+// unknown event is reported before a command encounters it.
 
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey } from '../core/command.ts'
@@ -9,7 +9,7 @@ import { isSystemType } from '../core/system-types.ts'
 import { type Misfit, misfitInWords, misfitOf } from '../core/upcast.ts'
 import type { EventKind, LocalStore } from '../store/store.ts'
 
-/** Events of one kind that no aggregate which is loaded can read. */
+/** An event kind that no loaded aggregate can read. */
 export interface UncoveredKind {
   readonly aggregateType: string
   readonly eventType: string
@@ -17,7 +17,7 @@ export interface UncoveredKind {
   readonly events: number
   /** `unknown-aggregate`: no file defines the aggregate type. */
   readonly misfit: Extract<Misfit, 'unknown-type' | 'unknown-version'> | 'unknown-aggregate'
-  /** Where the first of them is, in the lowest partition that has any; null when it is gone meanwhile. */
+  /** The first such event in the lowest partition that has one. Null if that event is no longer stored locally. */
   readonly first: {
     readonly partition: number
     readonly index: number
@@ -29,7 +29,7 @@ export interface UncoveredKind {
 type Definitions = ReadonlyMap<string, { readonly definition: AnyAggregate }>
 type HistoryReader = Pick<LocalStore, 'eventKinds' | 'readPartition'>
 
-/** As much as was ever written differently is read: one row for each kind of event, and one entry for each that is not known. */
+/** Finds the unreadable event kinds. It reads one row per event kind and one entry per unreadable kind. */
 export function uncoveredKinds(store: HistoryReader, aggregates: Definitions): readonly UncoveredKind[] {
   return store.eventKinds().flatMap(kind => {
     if (isSystemType(kind.aggregateType)) return []
@@ -40,7 +40,7 @@ export function uncoveredKinds(store: HistoryReader, aggregates: Definitions): r
   })
 }
 
-/** A line for each kind that is not known, one for each aggregate type without a file. */
+/** Returns one message per unreadable event kind and one per aggregate type that is not loaded. */
 export function coverageProblems(kinds: readonly UncoveredKind[], aggregates: Definitions): string[] {
   const ofTypes = new Map<string, number>()
   for (const { misfit, aggregateType, events } of kinds)
@@ -48,13 +48,13 @@ export function coverageProblems(kinds: readonly UncoveredKind[], aggregates: De
   return [
     ...[...ofTypes].map(
       ([type, events]) =>
-        `the history has ${inEvents(events)} of ${type}, and no aggregate of that type is loaded: bring its file, or cure it, and start the node again`,
+        `the history has ${formatEventCount(events)} of ${type}, and no aggregate of that type is loaded: bring its file, or cure it, and start the node again`,
     ),
     ...kinds.flatMap(kind => {
       const definition = aggregates.get(kind.aggregateType)?.definition
       if (kind.misfit === 'unknown-aggregate' || definition === undefined) return []
       return [
-        `${kind.aggregateType}: the history has ${inEvents(kind.events)} ${misfitInWords(definition, { type: kind.eventType, version: kind.version })}${placeInWords(kind)}. ` +
+        `${kind.aggregateType}: the history has ${formatEventCount(kind.events)} ${misfitInWords(definition, { type: kind.eventType, version: kind.version })}${placeInWords(kind)}. ` +
           `Their aggregates are quarantined when they are met; ${remedy(kind)}, and start the node again`,
       ]
     }),
@@ -71,7 +71,7 @@ export const placeInWords = ({ first }: UncoveredKind): string =>
     ? ''
     : ` (first: ${first.aggregate.type}/${first.aggregate.id}, sequence ${first.sequence}, partition ${first.partition}, index ${first.index})`
 
-const inEvents = (events: number): string => `${events} event${events === 1 ? '' : 's'}`
+const formatEventCount = (events: number): string => `${events} event${events === 1 ? '' : 's'}`
 
 function misfitOfKind(aggregates: Definitions, kind: EventKind): UncoveredKind['misfit'] | null {
   const definition = aggregates.get(kind.aggregateType)?.definition
@@ -85,7 +85,7 @@ function firstOf(store: HistoryReader, kind: EventKind): UncoveredKind['first'] 
   try {
     ;({ events } = store.readPartition(partition, { afterIndex: index - 1, throughIndex: index, limit: 1 }))
   } catch (error) {
-    // It is an example only, and rests in the archive.
+    // The event serves only as an example, so it is not fetched from the archive.
     if (error instanceof HistoryElsewhere) return null
     throw error
   }

@@ -1,4 +1,4 @@
-// What `status` says: gathered from the parts, in plain data.
+// Builds the result of `status` as plain data.
 
 import type { MemberStatus, NodeStatus, PartitionStatus, PlacementStatus } from '../api/node-api.ts'
 import { replaceAfterMsDefault } from '../cluster/cluster-state.ts'
@@ -10,8 +10,11 @@ import type { MissingReplicas } from '../runtime/parts/missing-replicas.ts'
 import type { StatusSources } from './status-sources.ts'
 import { oldEventsOf } from './watchers/full-copy.ts'
 
-/** Several watchers ask for the same, of up to thousands of partitions: it is found out once for each look. */
-function once<Found>(find: (sources: StatusSources) => Found): (sources: StatusSources) => Found {
+/**
+ * Memoizes a function per `StatusSources` object, because several health checks need the same data for up to thousands
+ * of partitions.
+ */
+function memoize<Found>(find: (sources: StatusSources) => Found): (sources: StatusSources) => Found {
   const known = new WeakMap<StatusSources, { readonly found: Found }>()
   return sources => {
     const { found } = known.get(sources) ?? { found: find(sources) }
@@ -20,7 +23,7 @@ function once<Found>(find: (sources: StatusSources) => Found): (sources: StatusS
   }
 }
 
-export const memberStatuses = once((sources: StatusSources): readonly MemberStatus[] => {
+export const memberStatuses = memoize((sources: StatusSources): readonly MemberStatus[] => {
   const led = new Map<string | null, number>()
   for (let partition = 1; partition <= (sources.state.settings?.partitions ?? 0); partition += 1) {
     const { leader } = sources.table.leaderOf(partition)
@@ -32,7 +35,7 @@ export const memberStatuses = once((sources: StatusSources): readonly MemberStat
     const unreachableSince = isConnected ? null : new Date(sinceMs).toISOString()
     const lastWords = isConnected ? null : sources.lastWordsOf(peerId)
     const seen = { reachable: isConnected, unreachableSince, lastWords }
-    // The log may say more than is true: the first release, when a node goes back to it, does not correct it.
+    // The level in the log may be too high, because the first release does not correct it after a downgrade.
     const level = sources.heardLevel(peerId) ?? levelOf(node)
     const clockOffsetMs = sources.clockOffsetOf(peerId)
     const leads = led.get(peerId) ?? 0
@@ -44,21 +47,21 @@ export const memberStatuses = once((sources: StatusSources): readonly MemberStat
   })
 })
 
-export const partitionStatuses = once((sources: StatusSources): readonly PartitionStatus[] => {
+export const partitionStatuses = memoize((sources: StatusSources): readonly PartitionStatus[] => {
   const count = sources.state.settings?.partitions ?? 0
   return Array.from({ length: count + 1 }, (_, id) => partitionStatus(sources, id))
 })
 
 function partitionStatus(sources: StatusSources, id: number): PartitionStatus {
   const { leader, term } = sources.table.leaderOf(id)
-  // The last leader that is known of may be one of those that are gone.
+  // The last known leader may be one of the unreachable voters.
   const mayBeLed = sources.missingOf(id)?.hasMajority !== false
   const here = sources.statusOf(id)
   const wanted = sources.state.wanted.get(id)
   const isMember =
     here !== undefined && [...here.configuration.voters, ...here.configuration.learners].includes(here.id)
-  /** The group only elects; the events are in the store. */
-  const isElsewhere = sources.store.type === 'shared' && id !== controllerPartition
+  /** With a shared store, the Raft group only elects a leader and holds no events. */
+  const isInSharedStore = sources.store.type === 'shared' && id !== controllerPartition
   const members = isMember ? here.configuration : (wanted ?? { voters: [], learners: [] })
   return {
     id,
@@ -66,13 +69,15 @@ function partitionStatus(sources: StatusSources, id: number): PartitionStatus {
     term,
     voters: members.voters.map(peerIdOf),
     learners: members.learners.map(peerIdOf),
-    commitIndex: isMember && !isElsewhere ? here.commitIndex : (sources.heads.get(id) ?? 0),
+    commitIndex: isMember && !isInSharedStore ? here.commitIndex : (sources.heads.get(id) ?? 0),
   }
 }
 
 /**
- * `stopped`: no majority of its voters can be reached from here. `electing`: it has one, and no known leader. `thin`: it is led, and a
- * voter is missing.
+ * The availability of a partition, as seen from this node.
+ * - `stopped`: no quorum of its voters is reachable.
+ * - `electing`: it has a quorum but no known leader.
+ * - `thin`: it has a leader, but a voter is unreachable.
  */
 export interface PartitionCondition {
   readonly id: number
@@ -80,21 +85,21 @@ export interface PartitionCondition {
   readonly missing: MissingReplicas['missing']
 }
 
-export const partitionConditions = once((sources: StatusSources): readonly PartitionCondition[] => {
+export const partitionConditions = memoize((sources: StatusSources): readonly PartitionCondition[] => {
   const count = sources.state.settings?.partitions ?? 0
   const ids = sources.only === undefined ? Array.from({ length: count + 1 }, (_, id) => id) : [sources.only]
   return ids.map(id => {
     const found = sources.missingOf(id)
     const missing = found?.missing ?? []
-    // The last leader that is known of may be one of those that are gone.
+    // The last known leader may be one of the unreachable voters.
     if (found?.hasMajority === false) return { id, condition: 'stopped', missing }
     if (sources.table.leaderOf(id).leader === null) return { id, condition: 'electing', missing }
     return { id, condition: missing.length > 0 ? 'thin' : 'fine', missing }
   })
 })
 
-/** What has to happen until every data partition has the replicas that the controller wants. */
-export const movesOf = once((sources: StatusSources): PlacementStatus['moves'] => {
+/** Returns the replica changes that remain until every data partition has the placement that the controller wants. */
+export const movesOf = memoize((sources: StatusSources): PlacementStatus['moves'] => {
   return partitionStatuses(sources).flatMap(({ id, voters, learners }) => {
     if (sources.only !== undefined && id !== sources.only) return []
     const wanted = sources.state.wanted.get(id)
@@ -104,8 +109,8 @@ export const movesOf = once((sources: StatusSources): PlacementStatus['moves'] =
     const all = new Set([...wantedVoters, ...wantedLearners, ...voters, ...learners])
     return [...all].flatMap(peerId => {
       const is = seatOf(peerId, voters, learners)
-      const shall = seatOf(peerId, wantedVoters, wantedLearners)
-      return is === shall
+      const target = seatOf(peerId, wantedVoters, wantedLearners)
+      return is === target
         ? []
         : [
             {
@@ -113,7 +118,7 @@ export const movesOf = once((sources: StatusSources): PlacementStatus['moves'] =
               peerId,
               name: sources.state.nodes.get(peerId)?.name ?? peerId,
               from: is,
-              to: shall,
+              to: target,
             },
           ]
     })
@@ -129,7 +134,10 @@ function seatOf(
   return learners.includes(peerId) ? 'learner' : 'none'
 }
 
-/** As its writer says it, where that one was heard; else as this node sees it. What rests there only is that of this node. */
+/**
+ * Returns the archive state that the writer reported, or this node's own if there is no such report. `left` (the
+ * offloaded events) always describes this node.
+ */
 function archiveOf({ running, self }: StatusSources): NodeStatus['archive'] {
   const known = running.flatMap(({ archive }) => archive ?? [])
   const own = running.find(({ peerId }) => peerId === self)?.archive
@@ -139,7 +147,7 @@ function archiveOf({ running, self }: StatusSources): NodeStatus['archive'] {
   return own?.left === undefined ? archive : { ...archive, left: own.left }
 }
 
-/** What is said of the promises: see `cluster-problems.ts`. */
+/** The fields of `status` that come from health checks. See `cluster-problems.ts`. */
 export type ProblemsTold = Pick<
   NodeStatus,
   'problems' | 'problemKinds' | 'problemDetails' | 'notes' | 'promises'
@@ -148,7 +156,7 @@ export type ProblemsTold = Pick<
 export function nodeStatus(
   sources: StatusSources,
   node: NodeStatus['node'],
-  told: ProblemsTold,
+  health: ProblemsTold,
   isBrief: boolean,
 ): NodeStatus {
   const settings = sources.state.settings
@@ -188,11 +196,11 @@ export function nodeStatus(
     quarantined: sources.quarantined,
     commands: sources.commands,
     leaderships: sources.leaderships,
-    ...told,
+    ...health,
   }
 }
 
-/** None unless there are several: that everything fails with the only one is no news. */
+/** Lists the partitions that would stop if each zone failed. The list is empty unless there are at least two zones. */
 export function zonesOf(
   members: readonly Pick<MemberStatus, 'peerId' | 'state' | 'zone'>[],
   partitions: readonly Pick<PartitionStatus, 'id' | 'voters'>[],

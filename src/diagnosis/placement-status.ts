@@ -1,4 +1,5 @@
-// What `placement` says: how replicas and leaderships are spread over the nodes, whether that is as wanted, and what moves.
+// Builds the result of `placement`: the distribution of replicas and leaders, whether it matches the plan, and the
+// pending moves.
 
 import type { PlacementStatus } from '../api/node-api.ts'
 import { placementChanges } from '../cluster/wanted-placement.ts'
@@ -30,7 +31,7 @@ export function placementStatus(sources: StatusSources): PlacementStatus {
     }))
   const moves = movesOf(sources)
   const isLedAsWanted = nodes.every(({ leads, wantedLeads }) => leads === wantedLeads)
-  // A node that has just joined calls for places that nobody has written down yet.
+  // After a node joins, the controller may not have recorded the new placement yet.
   const isPlanned = Object.keys(placementChanges(sources.state)).length === 0
   return { partitions, nodes, moves, asWanted: isPlanned && moves.length === 0 && isLedAsWanted }
 }

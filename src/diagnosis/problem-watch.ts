@@ -1,5 +1,5 @@
-// Since when each promise has been broken, as this node sees it. It looks again and again, also when nobody asks: a loss is told when it has
-// lasted longer than the promise is patient, and whoever asks hears since when.
+// Tracks how long each health check has been failing on this node. The checks run periodically, even without a `status`
+// call, so that a problem has a start time and can be reported once its grace period is over.
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { seldom } from '../time/seldom.ts'
@@ -10,18 +10,18 @@ import { lookMs } from './promises.ts'
 import type { StatusSources } from './status-sources.ts'
 
 export interface ProblemWatch {
-  /** What does not hold now. `isWhole`: the sources know of the whole cluster what one node can know for all. */
+  /** Returns the current problems. `isClusterWide` means that the sources include the data for cluster-wide checks. */
   look(sources: StatusSources, options?: { readonly isWhole?: boolean }): readonly LastingProblem[]
   stop(): void
 }
 
 export interface LastingProblem extends Problem {
-  /** Wall time. */
+  /** Wall-clock time. */
   readonly sinceMs: number
 }
 
-interface Beginning {
-  /** By the clock's `now`. */
+interface StartTime {
+  /** Monotonic time. */
   readonly atMs: number
   readonly wallMs: number
 }
@@ -29,48 +29,48 @@ interface Beginning {
 export function createProblemWatch(init: {
   readonly clock: Clock
   readonly log: Log
-  /** Without what others would have to be asked for. */
+  /** Returns local data only, without asking other members. */
   readonly sources: () => StatusSources
 }): ProblemWatch {
   const { clock, log } = init
-  /** By promise and id. */
-  let begun: ReadonlyMap<string, Beginning> = new Map()
+  /** Start times, keyed by health check name and finding id. */
+  let startTimes: ReadonlyMap<string, StartTime> = new Map()
 
-  const look: ProblemWatch['look'] = (sources, { isWhole = false } = {}) => {
-    const found = problemsOf(sources).filter(({ promise }) => isWhole || promise.about !== 'cluster')
+  const check: ProblemWatch['look'] = (sources, { isWhole: isClusterWide = false } = {}) => {
+    const found = problemsOf(sources).filter(({ promise }) => isClusterWide || promise.about !== 'cluster')
     const now = { atMs: clock.now(), wallMs: clock.wallTime() }
-    const before = begun
-    const next = new Map<string, Beginning>()
-    // Nobody has looked whether these are over.
-    if (!isWhole)
-      for (const [key, beginning] of before) if (key.startsWith(wholeMark)) next.set(key, beginning)
+    const before = startTimes
+    const next = new Map<string, StartTime>()
+    // Cluster-wide checks did not run, so their start times are kept.
+    if (!isClusterWide)
+      for (const [key, start] of before) if (key.startsWith(clusterWidePrefix)) next.set(key, start)
     const problems = found.flatMap(problem => {
       const { promise, id, tone } = problem
-      const key = `${promise.about === 'cluster' ? wholeMark : ''}${promise.name} ${id}`
-      const beginning = before.get(key) ?? now
-      next.set(key, beginning)
-      const sinceMs = problem.sinceMs ?? beginning.wallMs
-      const isTold = tone !== undefined || now.atMs - beginning.atMs >= (promise.patienceMs ?? 0)
-      if (isTold) return [{ ...problem, sinceMs }]
+      const key = `${promise.about === 'cluster' ? clusterWidePrefix : ''}${promise.name} ${id}`
+      const start = before.get(key) ?? now
+      next.set(key, start)
+      const sinceMs = problem.sinceMs ?? start.wallMs
+      const isReported = tone !== undefined || now.atMs - start.atMs >= (promise.patienceMs ?? 0)
+      if (isReported) return [{ ...problem, sinceMs }]
       return promise.meanwhile === undefined ? [] : [{ ...asPassing(problem, promise.meanwhile), sinceMs }]
     })
-    begun = next
+    startTimes = next
     return problems
   }
 
   const stop = repeat(clock, lookMs, () => {
     try {
-      look(init.sources())
+      check(init.sources())
     } catch (error) {
-      // A disk that cannot be read for a moment, say: whoever only looks must not end the node.
+      // A failed check, such as a transient disk error, must not crash the node.
       const text = `status: this node could not look at itself: ${String(error)}`
       seldom(log, clock, text).warn({}, text)
     }
   })
-  return { look, stop }
+  return { look: check, stop }
 }
 
-const wholeMark = '*'
+const clusterWidePrefix = '*'
 
 function asPassing({ because, ...problem }: Problem, todo: string): Problem {
   const what = because === undefined ? problem.what : `${problem.what}: ${because}`

@@ -1,10 +1,10 @@
-// What is degraded, as this node sees it: the findings of all watchers. Empty when all is well.
+// Runs all health checks and returns their findings. The result is empty if the node sees no problem.
 
 import { type Problem, textOf } from './promise.ts'
 import { watchedPromises } from './promises.ts'
 import type { StatusSources } from './status-sources.ts'
 
-/** `only`: of this partition alone, and of nothing else. */
+/** If `only` is set, runs just the partition checks, for that partition. */
 export function problemsOf(sources: StatusSources, only?: number): Problem[] {
   const asked = only === undefined ? sources : { ...sources, only }
   return watchedPromises

@@ -1,70 +1,77 @@
-// A row of the table of promises: what holds, who watches it, and what is said when it does not hold.
+// The types of health checks and their findings. Released output calls a health check a "promise".
 import type { ProblemKind } from '../api/node-api.ts'
 import { capitalized } from '../core/format.ts'
 import type { StatusSources } from './status-sources.ts'
 
-/** What was found: a promise that does not hold, for something or somebody. */
+/** One violation that a health check found. */
 export interface Finding {
   /**
-   * What it is about: a member, a query, a partition. It stays the same while the words change, and on every node that sees it; what only
-   * this node can have begins with its peer id. So a loss has a beginning, and is told once.
+   * Identifies the subject, such as a member, query or partition. The id stays the same when the text changes, and is
+   * the same on every node; the id of a node-local finding starts with the peer id. This lets a problem keep its start
+   * time and be reported only once.
    */
   readonly id: string
-  /** What does not hold, and for whom. `this node` is put into words for readers elsewhere. */
+  /** Describes the problem and what it affects. Other nodes replace "this node" with the node's name. */
   readonly what: string
-  /** An error that was worded elsewhere. */
+  /** The message of the underlying error. */
   readonly because?: string | undefined
-  /** What to do about it. Null where `what` says it. */
+  /** The suggested fix, or null if `what` includes it. */
   readonly todo: string | null
-  /** Wall time, where it is known; else since this node has found it. */
+  /** The wall-clock time at which the problem began. Defaults to the time at which this node first detected it. */
   readonly sinceMs?: number
   /**
-   * `passing`: something takes its time, and there is nothing to do. `note`: worth knowing, and no problem. Neither counts as a loss.
-   * Left out: the promise does not hold.
+   * `passing` marks a transient condition that needs no action, and `note` is informational. Neither fails the check.
+   * If omitted, the check fails.
    */
   readonly tone?: 'passing' | 'note' | undefined
 }
 
-interface Promised {
-  /** In metrics and answers, so for ever: a word or two. */
+interface Guarantee {
+  /** A name of one or two words. It appears in metrics and API responses, so it must never change. */
   readonly name: string
-  /** What holds, in a sentence. */
+  /** The guarantee, as one sentence. */
   readonly holds: string
-  /** Where it is promised: `G1` to `G7` of docs/concepts.md, and pages of docs by their opening. */
+  /** Where the guarantee is documented: `G1` to `G7` of docs/concepts.md, or pages whose introduction states it. */
   readonly promisedIn: readonly string[]
 }
 
-/** A promise that running nodes watch. */
-export interface WatchedPromise extends Promised {
+/** A guarantee that running nodes monitor. */
+export interface WatchedPromise extends Guarantee {
   readonly kind: ProblemKind
-  /** How much an alert about it matters: `critical` is worth a night's sleep. */
+  /** The severity of an alert. `critical` justifies paging an operator at night. */
   readonly severity: 'critical' | 'warning' | 'info'
-  /** A loss is told after this time at the latest, by a node that can see it. */
+  /** The maximum time until a node that can observe a violation reports it. */
   readonly toldWithinMs: number
-  /** What lasts shorter is not told: it may end by itself. 0 when left out. */
+  /** Shorter violations are not reported, because they may resolve automatically. Defaults to 0. */
   readonly patienceMs?: number
-  /** Left out: nothing is said until then. Else it is said at once, as something that may pass, with these words. */
+  /**
+   * If set, a violation is reported as transient during the grace period, with this advice. If omitted, nothing is
+   * reported until that period ends.
+   */
   readonly meanwhile?: string
-  /** `partition`: `explain` asks for it, too, with `only` in the sources. `cluster`: one node knows it for all, and others are not asked. */
+  /**
+   * The scope of the check. `explain` also runs `partition` checks, with `only` set in the sources. One node evaluates
+   * a `cluster` check for all members.
+   */
   readonly about?: 'partition' | 'cluster'
-  /** Pure, and cheap: it is asked every few seconds. Nothing found: the promise holds, as far as this node can see. */
+  /** Returns the violations that this node can see. It runs every few seconds, so it must be pure and cheap. */
   readonly find: (sources: StatusSources) => readonly Finding[]
 }
 
-/** A promise that nobody can watch, because its loss cannot be seen from within. */
-export interface TestedPromise extends Promised {
-  /** Files of tests that would fail. */
+/** A guarantee that only tests can verify, because a running node cannot detect a violation. */
+export interface TestedPromise extends Guarantee {
+  /** The test files that would fail. */
   readonly tests: readonly string[]
 }
 
-/** A promise that does not hold. */
+/** A finding, with the health check that produced it. */
 export interface Problem extends Finding {
   readonly promise: WatchedPromise
-  /** The line of `status`. */
+  /** The line that `status` prints. */
   readonly text: string
 }
 
-/** As `status` prints it: what is wrong, and what to do. */
+/** Formats a finding for `status`: the problem, then the suggested fix. */
 export function textOf({ what, because, todo, tone }: Omit<Finding, 'id' | 'sinceMs'>): string {
   if (tone === 'passing') return `${what}; ${todo ?? ''}`
   if (because === undefined) return todo === null ? what : `${what}: ${todo}`

@@ -1,6 +1,6 @@
-// The table of promises. Whatever is promised has a row: what holds, who watches it, and what is said when it does not hold. `status`,
-// the dashboard, `explain`, metrics and alerts read it, and the simulator and the chaos run ask it after each fault. A new row needs
-// nothing else than a function that finds the loss, and a case in test/diagnosis/promises.test.ts that makes it do so.
+// The table of all documented guarantees and their health checks. `status`, the dashboard, `explain`, metrics and
+// alerts read it, and the simulator and the chaos tests consult it after each fault. A new check needs only a function
+// that finds violations, and a test case that triggers it.
 import type { TestedPromise, WatchedPromise } from './promise.ts'
 import { ofArchive, ofArchiveChecks, ofOtherArchives } from './watchers/archive.ts'
 import { ofBackups } from './watchers/backups.ts'
@@ -43,14 +43,14 @@ import {
 import { ofHeldUp, ofNeedingQueries } from './watchers/retention.ts'
 import { ofDiskSpace, ofDiskSpeed, ofOwnStore, ofSharedStore } from './watchers/stores.ts'
 
-/** A node looks at each promise so often, also when nobody asks. */
+/** The interval at which a node runs its health checks, even without a `status` call. */
 export const lookMs = 5000
-/** One node for all looks at the whole cluster so often. */
+/** The interval at which one node runs the cluster-wide checks. */
 export const clusterLookMs = 30_000
-/** So long it may take until a connection is known to be broken. */
-const silenceMs = 10_000
+/** The maximum time to detect a broken connection. */
+const disconnectDetectionMs = 10_000
 
-/** In the order in which they are told. */
+/** The health checks, in the order in which their problems are reported. */
 export const watchedPromises: readonly WatchedPromise[] = [
   {
     name: 'own-store',
@@ -67,7 +67,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['production.md', 'library.md'],
     kind: 'node',
     severity: 'critical',
-    toldWithinMs: silenceMs + lookMs,
+    toldWithinMs: disconnectDetectionMs + lookMs,
     find: ofThisNode,
   },
   {
@@ -103,7 +103,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['README.md', 'cli.md', 'http.md'],
     kind: 'partition',
     severity: 'critical',
-    toldWithinMs: silenceMs + lookMs,
+    toldWithinMs: disconnectDetectionMs + lookMs,
     about: 'partition',
     find: sources => [...ofLostMajorities(sources), ...ofElections(sources)],
   },
@@ -113,7 +113,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['production.md', 'operations.md'],
     kind: 'member',
     severity: 'warning',
-    toldWithinMs: silenceMs + lookMs,
+    toldWithinMs: disconnectDetectionMs + lookMs,
     about: 'partition',
     find: sources => [
       ...ofMissingMembers(sources),
@@ -145,7 +145,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['production.md', 'operations.md'],
     kind: 'member',
     severity: 'warning',
-    toldWithinMs: silenceMs + lookMs,
+    toldWithinMs: disconnectDetectionMs + lookMs,
     about: 'partition',
     find: ofLostLinks,
   },
@@ -192,7 +192,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['production.md', 'operations.md'],
     kind: 'replica',
     severity: 'warning',
-    // A move may take hours; this is how long it may stand still.
+    // A move may take hours. This limit applies to the time without progress.
     toldWithinMs: 60_000 + lookMs,
     about: 'partition',
     find: sources => [...ofStandingMoves(sources), ...ofMoves(sources)],
@@ -249,7 +249,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['reactions.md'],
     kind: 'reaction',
     severity: 'warning',
-    // The leader of the controller asks all others so often.
+    // The controller's leader polls the other members at this interval.
     toldWithinMs: clusterLookMs + lookMs,
     about: 'cluster',
     find: ofDefinitions,
@@ -329,7 +329,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['archive.md'],
     kind: 'backup',
     severity: 'warning',
-    // Each member looks so often.
+    // Each member checks the archive every ten minutes.
     toldWithinMs: 600_000 + clusterLookMs,
     about: 'cluster',
     find: sources => [...ofOtherArchives(sources), ...ofOtherKeyLocations(sources)],
@@ -403,7 +403,7 @@ export const watchedPromises: readonly WatchedPromise[] = [
   },
 ]
 
-/** What nobody can see from within a node that runs: its tests would fail. */
+/** The guarantees that a running node cannot monitor, each with the tests that verify it. */
 export const testedPromises: readonly TestedPromise[] = [
   {
     name: 'one-history',
@@ -443,7 +443,11 @@ export const testedPromises: readonly TestedPromise[] = [
     name: 'closed',
     holds: 'Without the secret of the cluster, or the right of a token, nobody joins, reads or writes',
     promisedIn: ['G7', 'access.md', 'http.md'],
-    tests: ['test/e2e/strangers.edge.ts', 'test/mesh/private-network.system.ts', 'test/server/rights.test.ts'],
+    tests: [
+      'test/e2e/strangers.edge.ts',
+      'test/mesh/private-network.system.ts',
+      'test/server/rights.test.ts',
+    ],
   },
   {
     name: 'unique-values',

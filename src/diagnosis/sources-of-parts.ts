@@ -1,4 +1,5 @@
-// What the parts of a node know, for those who watch its promises. A simulated node is made of the same parts, and so has the same sources.
+// Collects the inputs of the health checks from a node's components. A simulated node has the same components, and
+// therefore the same inputs.
 import type { Clock } from '../core/clock.ts'
 import type { NodeParts } from '../runtime/parts/node-parts.ts'
 import type { StatusSources } from './status-sources.ts'
@@ -27,7 +28,7 @@ export function sourcesOfParts(
   }: {
     readonly self: string
     readonly clock: Clock
-    /** By process; null or left out: nobody was asked. */
+    /** The number of refused commands per process manager. Null or omitted if it was not requested. */
     readonly refused?: ReadonlyMap<string, number | null> | undefined
   },
 ): PartSources {

@@ -1,5 +1,5 @@
-// What is slow, and who tells whom: commands by type, questions to queries, handlers, and the traffic between them, in the last hour of the
-// whole cluster. Each node remembers its own in steps of a minute, and whichever is asked adds up what all of them remember.
+// Latency and traffic of commands, queries and handlers across the cluster in the last hour. Each node samples its own
+// counters every minute, and the node that serves a request sums the samples of all members.
 import type { Flow, Speed, SpeedItem } from '../api/activity.ts'
 import { askMembers, type MembersInit } from '../cluster/ask-members.ts'
 import type { Clock } from '../core/clock.ts'
@@ -17,7 +17,7 @@ const trafficKinds = ['event', 'sent', 'sentByHandler'] as const
 type TrafficKind = (typeof trafficKinds)[number]
 type Kind = SpeedItem['kind'] | TrafficKind
 
-/** Of one node, in the last hour. */
+/** The measurements of one node in the last hour. */
 export interface OwnSpeed extends Pick<SpeedItem, 'name' | 'perMinute' | 'rejected' | 'failed'> {
   readonly kind: Kind
   readonly counts: readonly number[]
@@ -27,7 +27,7 @@ export function createSpeed(
   init: MembersInit & {
     readonly clock: Clock
     readonly timings: Readonly<Record<Kind, Pick<Timings, 'read'>>>
-    /** Ends the counting. */
+    /** Stops the sampling when aborted. */
     readonly closed: AbortSignal
   },
 ): {
@@ -35,7 +35,7 @@ export function createSpeed(
   readonly traffic: () => Promise<Traffic & Pick<Flow, 'silent'>>
 } {
   const kinds = Object.entries(init.timings) as [Kind, Pick<Timings, 'read'>][]
-  const look = (): ReadonlyMap<string, Timing> =>
+  const sample = (): ReadonlyMap<string, Timing> =>
     new Map(
       kinds.flatMap(([kind, timings]) =>
         [...timings.read()].map(
@@ -43,14 +43,14 @@ export function createSpeed(
         ),
       ),
     )
-  /** The oldest first. */
-  let looks: readonly ReadonlyMap<string, Timing>[] = [look()]
+  /** The samples, oldest first. */
+  let samples: readonly ReadonlyMap<string, Timing>[] = [sample()]
   const stop = repeat(init.clock, stepMs, () => {
-    looks = [...looks, look()].slice(-stepsMax)
+    samples = [...samples, sample()].slice(-stepsMax)
   })
   init.closed.addEventListener('abort', stop, { once: true })
 
-  const askAll = askMembers(init, 'node.speed', () => speedBetween([...looks, look()]))
+  const askAll = askMembers(init, 'node.speed', () => speedBetween([...samples, sample()]))
   async function ask() {
     const { answers, silent } = await askAll(answerMsMax, undefined)
     return { found: answers.flatMap(({ answer }) => answer ?? []), silent }
@@ -83,27 +83,27 @@ type Timed = OwnSpeed & Pick<SpeedItem, 'kind'>
 
 const isTimed = (speed: OwnSpeed): speed is Timed => !trafficKinds.some(kind => kind === speed.kind)
 
-/** What happened between the looks, by name. Pure. */
-export function speedBetween(looks: readonly ReadonlyMap<string, Timing>[]): readonly OwnSpeed[] {
-  const [first] = looks
-  return [...(looks.at(-1) ?? [])].flatMap(([key, last]) => {
+/** Computes the differences between the samples, per name. */
+export function speedBetween(samples: readonly ReadonlyMap<string, Timing>[]): readonly OwnSpeed[] {
+  const [first] = samples
+  return [...(samples.at(-1) ?? [])].flatMap(([key, last]) => {
     const before = first?.get(key) ?? noTiming
     if (last.count === before.count) return []
     const [kind = '', ...name] = key.split(' ')
-    const totals = looks.map(each => each.get(key)?.count ?? 0)
+    const totals = samples.map(each => each.get(key)?.count ?? 0)
     return [
       {
         ...{ kind: kind as Kind, name: name.join(' ') },
-        perMinute: totals.slice(1).map((count, place) => count - (totals[place] ?? 0)),
+        perMinute: totals.slice(1).map((count, index) => count - (totals[index] ?? 0)),
         rejected: last.rejected - before.rejected,
         failed: last.failed - before.failed,
-        counts: last.counts.map((count, place) => count - (before.counts[place] ?? 0)),
+        counts: last.counts.map((count, index) => count - (before.counts[index] ?? 0)),
       },
     ]
   })
 }
 
-/** Of all nodes; those that took the most time together come first. Pure. */
+/** Sums the measurements of all nodes, and sorts them by total time, largest first. */
 export function addSpeeds(found: readonly OwnSpeed[]): readonly SpeedItem[] {
   const items = [
     ...Map.groupBy(found.filter(isTimed), ({ kind, name }) => `${kind} ${name}`).values(),
@@ -111,17 +111,17 @@ export function addSpeeds(found: readonly OwnSpeed[]): readonly SpeedItem[] {
     const [one] = same
     if (one === undefined) return []
     const sum = (read: (speed: OwnSpeed) => number): number => same.reduce((all, each) => all + read(each), 0)
-    const durations = [...durationsMs, null].map((maxMs, place) => ({
-      ...{ minMs: durationsMs[place - 1] ?? 0, maxMs },
-      count: sum(({ counts }) => counts[place] ?? 0),
+    const durations = [...durationsMs, null].map((maxMs, index) => ({
+      ...{ minMs: durationsMs[index - 1] ?? 0, maxMs },
+      count: sum(({ counts }) => counts[index] ?? 0),
     }))
     const length = Math.max(...same.map(({ perMinute }) => perMinute.length))
     return [
       {
         ...{ kind: one.kind, name: one.name },
-        // Of a node that began later, the first minutes are missing.
-        perMinute: Array.from({ length }, (_, place) =>
-          sum(({ perMinute }) => perMinute[place - length + perMinute.length] ?? 0),
+        // A node that started recently has no samples for the first minutes.
+        perMinute: Array.from({ length }, (_, index) =>
+          sum(({ perMinute }) => perMinute[index - length + perMinute.length] ?? 0),
         ),
         count: durations.reduce((all, { count }) => all + count, 0),
         rejected: sum(({ rejected }) => rejected),

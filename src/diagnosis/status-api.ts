@@ -1,4 +1,4 @@
-// What a running node says of itself and of its cluster, gathered from its parts when it is asked.
+// Serves `status`, `stats`, `placement` and `explain` from the components of a running node.
 
 import type { ArchiveState } from '../api/archive-status.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
@@ -37,22 +37,22 @@ import { systemStats } from './system-stats.ts'
 import { ofFilters } from './watchers/code.ts'
 import { needingQueries, ofNeedingQueries } from './watchers/retention.ts'
 
-/** Leaders that do not say in this time how far consumers are are named. */
+/** Leaders that do not report the progress of consumers within this time are listed in the result. */
 const consumersTimeoutMs = 1000
-/** However many systems scrape a node: what its metrics say of the whole cluster is asked for no more often. */
+/** Metrics refresh cluster-wide data at most once per interval, regardless of the number of scrapers. */
 const scrapeMs = 5000
 
-/** Lines of the log about names in filters; subscriptions may have any. */
-const filtersToldMax = 1000
+/** Limits the log lines about filter names, because subscriptions can use arbitrary names. */
+const loggedFiltersMax = 1000
 
-/** What one status asks others for. */
-interface Asked {
+/** The data that one status call requests from other members. */
+interface RemoteData {
   readonly refused?: ReadonlyMap<string, number | null>
   readonly consumers?: readonly ConsumerStatus[]
   readonly others?: Others
 }
 
-interface Seen {
+interface HealthResult {
   readonly seen: StatusSources
   readonly problems: readonly ClusterProblem[]
 }
@@ -66,31 +66,31 @@ export function createStatusApi(init: {
   readonly log: Log
   readonly parts: NodeParts
   readonly directory: DataDirectory
-  /** Undefined: the events rest on the nodes. */
+  /** Undefined if events are stored on the nodes rather than in a shared store. */
   readonly gate: StoreGate | undefined
   readonly queries: NodeQueries
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly counts: CallCounts
-  /** Refused commands that wait for somebody, by process. */
+  /** Counts the refused commands that await an operator, per process manager. */
   readonly refusedCounts: () => Promise<ReadonlyMap<string, number | null>>
-  /** Never rejects for long: `status` waits for it. */
+  /** Must settle promptly, because `status` waits for it. */
   readonly consumers: (options: { readonly timeoutMs: number }) => Promise<readonly ConsumerStatus[]>
-  /** Filters of the subscriptions that are read. */
+  /** The filters of the active subscriptions. */
   readonly followed: ReadonlySet<EventFilter>
   readonly name: string
-  /** By the clock's `now`. */
+  /** Monotonic time. */
   readonly startedAt: number
   readonly isServing: () => boolean
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
-  /** As {@link StatusSources} has them. */
+  /** See {@link StatusSources}. */
   readonly historyProblems: readonly string[]
-  /** Of what was loaded when the node started. */
+  /** Problems with the files that were loaded at startup. */
   readonly pluginProblems: readonly string[]
   readonly heldUp: () => readonly HeldUp[]
-  /** Null: this node has none. */
+  /** Returns null if this node has no archive. */
   readonly archive: () => ArchiveState | null
-  /** Of the server in front of this node; null without TLS. */
+  /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
   readonly certificateEnds: () => Date | null
 }): StatusApi {
   const { mesh, rpc, clock, log, parts, directory, gate, queries } = init
@@ -127,7 +127,7 @@ export function createStatusApi(init: {
     }
   }
 
-  /** Many may read with the same. */
+  /** Returns the distinct filters, since many subscriptions may share one. */
   const followedFilters = (): readonly EventFilter[] => {
     const named = [...init.followed].map(
       one => [JSON.stringify([one.aggregateTypes, one.eventTypes]), one] as const,
@@ -143,12 +143,12 @@ export function createStatusApi(init: {
   ]
 
   function offloadsOf(peerId: string): boolean | undefined {
-    const archive = others.last().told.find(told => told.peerId === peerId)?.archive
+    const archive = others.last().told.find(report => report.peerId === peerId)?.archive
     return archive === undefined ? undefined : archive?.left !== undefined
   }
 
-  /** What is not given was not asked for. */
-  const sources = ({ refused, consumers = [], others }: Asked = {}): StatusSources => ({
+  /** Omitted arguments stand for data that was not requested from other members. */
+  const sources = ({ refused, consumers = [], others }: RemoteData = {}): StatusSources => ({
     ...sourcesOfParts(parts, { self: mesh.peerId, clock, refused }),
     consumers,
     silent: others?.silent ?? [],
@@ -200,36 +200,36 @@ export function createStatusApi(init: {
     problemsOf: partition => problemsOf(sources(), partition).map(({ text }) => text),
   })
 
-  const toldFilters = new Set<string>()
-  /** Whoever writes a file looks at the log, and not at the status. */
-  const tellFilters = (seen: StatusSources): void => {
+  const loggedFilters = new Set<string>()
+  /** Logs filter problems too, because a developer who edits a file watches the log rather than `status`. */
+  const logFilterProblems = (seen: StatusSources): void => {
     for (const finding of [...ofFilters(seen), ...ofNeedingQueries(seen)]) {
       const text = textOf(finding)
-      if (toldFilters.has(text) || toldFilters.size >= filtersToldMax) continue
-      toldFilters.add(text)
+      if (loggedFilters.has(text) || loggedFilters.size >= loggedFiltersMax) continue
+      loggedFilters.add(text)
       log[finding.tone === 'note' ? 'info' : 'warn']({}, text)
     }
   }
-  // What is loaded on a thread is told with a later look.
+  // Files that load on a worker thread are covered by a later check.
   clock.soon(() => {
-    // A node may be closed in the moment in which it has started.
-    if (!init.closed.aborted) tellFilters(sources())
+    // The node may have been closed immediately after it started.
+    if (!init.closed.aborted) logFilterProblems(sources())
   })
   const watch = createProblemWatch({
     clock,
     log,
     sources() {
       const seen = sources()
-      tellFilters(seen)
+      logFilterProblems(seen)
       return seen
     },
   })
   init.closed.addEventListener('abort', watch.stop, { once: true })
-  /** Null: a file that does not load does not say its name. */
+  /** Returns null unless all files have loaded, because the name in an unloaded file is unknown. */
   const runs = (): readonly string[] | null => {
     const all = parts.reactions.status()
     if (all.some(({ state }) => state === 'loading' || state === 'failed')) return null
-    // While files are replaced, both names run on the nodes, and are one.
+    // During a rolling rename, members run the same reaction under both names, so the original name identifies it.
     return all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
   }
   const others = createOthers({
@@ -238,29 +238,30 @@ export function createStatusApi(init: {
     levelOf: peerId => parts.membership.heardLevel(peerId) ?? levelOf(parts.state().nodes.get(peerId) ?? {}),
     here: () => ({ problems: watch.look(sources()), runs: runs(), archive: init.archive() }),
   })
-  const askForCluster = async (): Promise<Asked> => {
+  const askForCluster = async (): Promise<RemoteData> => {
     const [refused, consumers] = await Promise.all([
       init.refusedCounts(),
       init.consumers({ timeoutMs: consumersTimeoutMs }),
     ])
     return { refused, consumers }
   }
-  const askSeldom = reusing(clock, scrapeMs, askForCluster)
+  const askForClusterCached = cached(clock, scrapeMs, askForCluster)
 
-  /** `own`: no member is asked, but for what metrics say of the whole cluster. */
-  async function look(own: boolean): Promise<Seen> {
-    const [asked, said] = await Promise.all([
-      own ? askSeldom() : askForCluster(),
+  /** With `own`, members are not polled for problems. Only the cluster-wide data for metrics is requested. */
+  async function checkHealth(own: boolean): Promise<HealthResult> {
+    const [asked, reports] = await Promise.all([
+      own ? askForClusterCached() : askForCluster(),
       own ? others.last() : others.ask(),
     ])
-    const seen = sources({ ...asked, others: said })
+    const seen = sources({ ...asked, others: reports })
     const problems = watch.look(seen, { isWhole: true })
-    return { seen, problems: tellOnce({ ...identity, problems }, own ? [] : said.told) }
+    return { seen, problems: tellOnce({ ...identity, problems }, own ? [] : reports.told) }
   }
   const stop = repeat(clock, clusterLookMs, async () => {
-    // Somebody has to, also while nobody looks: its metrics say for all what only a comparison shows.
+    // The controller's leader runs the cluster-wide checks periodically, so that its metrics show problems that only a
+    // comparison of members reveals.
     if (!parts.controller.isLeader()) return
-    await look(false).catch((error: unknown) =>
+    await checkHealth(false).catch((error: unknown) =>
       log.debug({ error: String(error) }, 'status: the cluster could not be looked at; tried again'),
     )
   })
@@ -269,7 +270,7 @@ export function createStatusApi(init: {
   return {
     async status({ brief = false, own = false } = {}) {
       const [{ seen: found, problems }, levelLeftMs] = await Promise.all([
-        look(own),
+        checkHealth(own),
         own ? null : parts.controller.levelLeftMs(),
       ])
       const seen = { ...found, levelLeftMs }
@@ -314,8 +315,8 @@ export function createStatusApi(init: {
   }
 }
 
-/** What was found in the last `ageMsMax` is good enough. */
-function reusing<Found>(clock: Clock, ageMsMax: number, find: () => Promise<Found>): () => Promise<Found> {
+/** Caches the result of `find` for `ageMsMax`. */
+function cached<Found>(clock: Clock, ageMsMax: number, find: () => Promise<Found>): () => Promise<Found> {
   let last: { readonly atMs: number; readonly found: Promise<Found> } | undefined
   return () => {
     const atMs = clock.now()
@@ -324,7 +325,7 @@ function reusing<Found>(clock: Clock, ageMsMax: number, find: () => Promise<Foun
   }
 }
 
-/** On a shared store a partition is as far as the store says; the group only elects. */
+/** With a shared store, the commit index comes from the store, because the Raft group only elects a leader. */
 function viewedStatus({ engine, sharedFeed }: NodeParts, partition: number): RaftStatus | null {
   const status = engine.status(partition)
   if (status === undefined) return null

@@ -1,4 +1,4 @@
-// What a node knows of itself and its cluster: all that watchers and `status` go by, gathered from its parts.
+// The inputs of `status` and of the health checks: everything that a node knows about itself and its cluster.
 
 import type { ArchiveState } from '../api/archive-status.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
@@ -21,105 +21,119 @@ import type { HeldUp } from '../runtime/removal/sweeper.ts'
 import type { Truncation } from '../store/shared-log.ts'
 import type { OddNames } from './filter-names.ts'
 
-/** A member in contact that does not say what is wrong with it. `older`, `starting`: it does not know the question, or not yet. */
+/**
+ * A connected member that did not report its problems. `older` means that its release lacks the RPC method, and
+ * `starting` that it does not serve the method yet.
+ */
 export interface Silent {
   readonly peerId: string
   readonly name: string
   readonly why: 'silent' | 'older' | 'starting'
 }
 
-/** What a member runs that every member should: its handlers and processes. */
+/** The handlers, process managers and archive of a member, which should be the same on all members. */
 export interface Running {
   readonly peerId: string
   readonly name: string
-  /** `handler mails`, `process savings`. Null: not all of them have loaded. */
+  /** Names such as `handler mails` or `process savings`. Null unless all of them have loaded. */
   readonly runs: readonly string[] | null
-  /** Null: it has none. Left out by members of earlier releases. */
+  /** Null if the member has no archive. Older releases omit this field. */
   readonly archive?: ArchiveState | null
 }
 
-/** A query that reads types with `ends` or `carry`, and does not say that it can do without what these remove. */
+/**
+ * A query that reads aggregate types with `ends` or `carry`, and does not declare that it tolerates the removal of
+ * their events.
+ */
 export interface NeedingQuery extends Pick<QueryReads, 'form'> {
   readonly name: string
   readonly types: readonly string[]
-  /** Some of their events may be gone already: it is newer than that. */
+  /** Whether some of these events may have been removed before the query was added. */
   readonly mayLack: boolean
 }
 
 export interface StatusSources {
-  /** Asks for this partition alone: for `explain`. */
+  /** Restricts the checks to this partition, for `explain`. */
   readonly only?: number
   readonly self: string
-  /** Wall time. */
+  /** Wall-clock time. */
   readonly nowMs: number
   readonly state: ClusterState
   readonly table: LeaderTable
   readonly statusOf: (partition: number) => RaftStatus | undefined
   readonly contacts: Contacts
-  /** Why a member stopped, as it said itself; null when it said nothing. */
+  /** Returns the shutdown reason that a member announced, or null if it announced none. */
   readonly lastWordsOf: (peerId: string) => string | null
-  /** Until the level of the cluster rises. Left out where nobody asked for it. */
+  /** The time until the cluster level rises. Omitted if it was not requested. */
   readonly levelLeftMs?: number | null
-  /** The level that a member understood when it connected last; undefined when this node has not heard it. */
+  /**
+   * Returns the level that a member announced when it last connected, or undefined if this node has not received one.
+   */
   readonly heardLevel: (peerId: string) => number | undefined
-  /** As far as they were asked, with this node. */
+  /** This node and the members that were polled. */
   readonly running: readonly Running[]
-  /** Partitions of which this node has offloaded events to the archive. None when left out. */
+  /** The partitions whose events this node has offloaded to the archive. Defaults to none. */
   readonly offloadedPartitions?: readonly number[]
   /** Whether another member offloads old events, as it last reported. Undefined if it has not reported recently. */
   readonly offloadsOf?: (peerId: string) => boolean | undefined
-  /** Some data are encrypted with keys that rest on the nodes alone. */
+  /** Whether some data is encrypted with keys that are stored only on the nodes. */
   readonly hasKeys: boolean
-  /** Members that were asked for their problems in vain. */
+  /** The members that did not respond to the request for their problems. */
   readonly silent: readonly Silent[]
-  /** Voters that cannot be reached from here; null for none. */
+  /** Returns the voters that this node cannot reach, or null if there are none. */
   readonly missingOf: (partition: number) => MissingReplicas | null
-  /** Moves of partitions that this node leads, and that do not get on. */
+  /** Stalled replica moves in the partitions that this node leads. */
   readonly standing: readonly StandingMove[]
   readonly disk: NodeStatus['disk']
-  /** The disk of this node takes too long for its syncs. `sinceMs`: wall time. `syncMs`: of one of them, about. */
+  /**
+   * Set while this node's disk syncs are too slow. `sinceMs` is wall-clock time, and `syncMs` is the approximate
+   * duration of one sync.
+   */
   readonly slowDisk: { readonly sinceMs: number; readonly syncMs: number } | null
-  /** Why this node is about to stop. */
+  /** The error that is about to stop this node. */
   readonly failure: Error | undefined
-  /** Why it takes no commands: its cluster was begun by mistake. */
+  /** Set if the node refuses commands because its cluster was created by mistake. */
   readonly refusal: Error | null
-  /** As {@link MemberStatus} has it. */
+  /** See {@link MemberStatus}. */
   readonly clockOffsetOf: (peerId: string) => number | null
-  /** Members that this node cannot dial, and those that cannot dial it, though they are connected. */
+  /** Connected members that this node cannot dial (`here`), and those that cannot dial this node (`there`). */
   readonly undialable: { readonly here: readonly string[]; readonly there: readonly string[] }
-  /** Members that have no contact with each other, though both work. */
+  /** Pairs of running members that cannot reach each other. */
   readonly lostLinks: readonly LostLink[]
-  /** That no member has been reached for some time, and what to do. */
+  /** A message with advice, set if no member has been reachable for some time. */
   readonly noContact: string | null
   readonly heads: ReadonlyMap<number, number>
-  /** `problem`: why a shared store cannot be used; null when it can. */
+  /** `problem` says why a shared store is unusable, and is null otherwise. */
   readonly store: NodeStatus['store'] & { readonly problem: string | null }
-  /** Of the node's own store, a line each. */
+  /** Problems of the node's local store, one line each. */
   readonly diskProblems: readonly string[]
-  /** Entries that the shared store lost, as far as this node noticed it since it runs. */
+  /** Losses of entries in the shared store that this node has detected since it started. */
   readonly truncations: readonly Truncation[]
   readonly queries: readonly QueryStatus[]
   readonly reactions: readonly ReactionStatus[]
-  /** Handlers and processes here go on without the order of events; null: they wait for it, or nobody has asked for it. */
+  /**
+   * Set while this node's handlers and process managers run without waiting for the global order. Null if they wait, or
+   * if the order is not in use.
+   */
   readonly unordered: Unordered | null
-  /** Timers of the partitions that this node leads, which do not fire. */
+  /** Timers that cannot fire, in the partitions that this node leads. */
   readonly stuckTimers: readonly StuckTimers[]
   readonly consumers: readonly ConsumerStatus[]
-  /** Unique values that two aggregates hold, by type. */
+  /** Unique values that two aggregates have claimed, by type. */
   readonly twiceHeld: readonly TwiceHeld[]
-  /** Aggregates that this node met and could not load. */
+  /** Aggregates that this node failed to load. */
   readonly quarantined: QuarantineStatus
   readonly commands: NodeStatus['commands']
   readonly leaderships: number
-  /** When callers over TLS will refuse the certificate of this node; null without TLS. */
+  /** The expiry time of this node's TLS certificate, or null without TLS. */
   readonly certificateEndsMs: number | null
-  /** Kinds of events that rest here and that nothing which is loaded can read, a line each. */
+  /** Stored event kinds that no loaded aggregate can read, one line each. */
   readonly historyProblems: readonly string[]
   readonly oddNames: readonly OddNames[]
-  /** Of this node. None when left out. */
+  /** The queries on this node that block retention. Defaults to none. */
   readonly needingQueries?: readonly NeedingQuery[]
-  /** In the partitions that this node leads. Nothing when left out. */
+  /** Blocked removals of events in the partitions that this node leads. Defaults to none. */
   readonly heldUp?: readonly HeldUp[]
-  /** Files of the config directory that were not loaded, a line each. */
+  /** Files of the config directory that failed to load, one line each. */
   readonly pluginProblems: readonly string[]
 }

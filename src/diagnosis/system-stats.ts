@@ -1,4 +1,4 @@
-// What `stats` says of a node: what rests on its disk, and what was asked of it since it runs.
+// Builds the result of `stats`: what a node stores, and the calls that it has served since it started.
 import type { CommandCounts, SystemStats } from '../api/inspection.ts'
 import type { NodeStatus } from '../api/node-api.ts'
 import { isForReaders, removedEventType } from '../core/system-types.ts'
@@ -6,24 +6,24 @@ import type { QueryStatus } from '../query/query.ts'
 import type { EventKind, LocalStore } from '../store/store.ts'
 import type { CallCounts } from './call-counts.ts'
 
-export function systemStats(facts: {
+export function systemStats(input: {
   readonly node: Omit<SystemStats['node'], 'memoryBytes'>
   readonly store: LocalStore
-  /** Data partitions with a replica here. */
+  /** The number of data partitions with a replica on this node. */
   readonly partitions: number
   readonly commands: CommandCounts
   readonly questions: ReturnType<CallCounts['questions']>
   readonly queries: readonly QueryStatus[]
   readonly status: Pick<NodeStatus, 'members' | 'partitions' | 'quarantined'>
 }): SystemStats {
-  const { node, store, commands, queries, status } = facts
+  const { node, store, commands, queries, status } = input
   const { events, entries, bytes, commits } = store.statistics()
   const members = status.members.filter(({ state }) => state !== 'removed')
   return {
     node: { ...node, memoryBytes: process.memoryUsage.rss() },
     store: {
       location: store.location,
-      partitions: facts.partitions,
+      partitions: input.partitions,
       events,
       entries,
       bytes,
@@ -35,7 +35,7 @@ export function systemStats(facts: {
       total: queries.length,
       running: queries.filter(({ state }) => state === 'running').length,
       lagMax: Math.max(0, ...queries.map(({ lag }) => lag)),
-      ...facts.questions,
+      ...input.questions,
     },
     mesh: {
       members: members.length,
@@ -46,11 +46,14 @@ export function systemStats(facts: {
   }
 }
 
-/** Each closing of books is one more beginning, and an aggregate that has ended is none: until the events before the word of that are removed. */
+/**
+ * Counts the aggregates of a type. Until the events before a tombstone are removed, each carried-forward state counts
+ * as an extra start and an ended aggregate is still counted, so the count is corrected for those tombstones.
+ */
 function countAggregates(store: LocalStore, type: string, kinds: readonly EventKind[]): number {
-  const beginnings = kinds.reduce((sum, kind) => sum + kind.aggregates, 0)
-  const words = kinds.find(({ eventType }) => eventType === removedEventType)?.events
-  return words === undefined ? beginnings : beginnings - Math.max(0, words - store.countRemoved(type))
+  const starts = kinds.reduce((sum, kind) => sum + kind.aggregates, 0)
+  const tombstones = kinds.find(({ eventType }) => eventType === removedEventType)?.events
+  return tombstones === undefined ? starts : starts - Math.max(0, tombstones - store.countRemoved(type))
 }
 
 function aggregatesByType(store: LocalStore): SystemStats['store']['aggregates'] {

@@ -1,19 +1,22 @@
-// What `doctor` says of one thing: how it is, and what to do.
+// The result of one `doctor` check, and helpers that build results.
 
 export interface DoctorCheck {
-  /** What was looked at: `history`, `disk`. */
+  /** The subject of the check, such as `history` or `disk`. */
   readonly name: string
-  /** `warning` is worth a look and no failure; `skipped` could not be looked at, and the text says why. */
+  /**
+   * `warning` deserves attention but is not a failure. `skipped` means that the check could not run; `text` gives the
+   * reason.
+   */
   readonly state: 'ok' | 'warning' | 'failed' | 'skipped'
   readonly text: string
-  /** What to do about it; null when there is nothing to do. */
+  /** The suggested fix, or null if no action is needed. */
   readonly remedy: string | null
-  /** For programs. */
+  /** Machine-readable details. */
   readonly details?: unknown
 }
 
 export interface DoctorProgress {
-  /** `replaying`, `verifying`. */
+  /** The current phase: `replaying` or `verifying`. */
   readonly what: string
   readonly done: number
   readonly total: number

@@ -1,4 +1,5 @@
-// Mistakes in the code of aggregates that a replay survives: `apply` that returns nothing, or changes the state that it is given.
+// Detects bugs in aggregate code that do not make a replay fail: an `apply` that returns nothing or mutates its input
+// state.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { applyEvent } from '../../core/decide.ts'
 import { deepFreeze } from '../../core/deep-freeze.ts'
@@ -7,41 +8,42 @@ import type { StoredEvent } from '../../core/record.ts'
 import { applyStored } from '../../partition/aggregate-code.ts'
 import { type DoctorCheck, notOk, ok } from './doctor-check.ts'
 
-/** Events of one type that are applied to a frozen state too. */
-const triedMax = 20
+/** The number of events per type that are also applied to a frozen copy of the state. */
+const frozenTrialsMax = 20
 
 export interface CodeWatch {
-  /** `applyStored`, watched. */
+  /** An instrumented `applyStored`. */
   readonly apply: typeof applyStored
   checks(): DoctorCheck[]
 }
 
-interface Seen {
+interface ApplyStats {
   tried: number
   isInPlace: boolean
-  /** After which the state was undefined. */
+  /** The events for which `apply` returned undefined. */
   readonly lost: { count: number; first: StoredEvent | null }
 }
 
 export function createCodeWatch(): CodeWatch {
-  const seen = new Map<string, Seen>()
+  const seen = new Map<string, ApplyStats>()
   return {
     apply: (definition, state, event) => {
       const kind = `${definition.type}: apply(${event.type} v${event.version})`
-      let of = seen.get(kind)
-      if (of === undefined) {
-        of = { tried: 0, isInPlace: false, lost: { count: 0, first: null } }
-        seen.set(kind, of)
+      let stats = seen.get(kind)
+      if (stats === undefined) {
+        stats = { tried: 0, isInPlace: false, lost: { count: 0, first: null } }
+        seen.set(kind, stats)
       }
-      const before = of.tried < triedMax && !of.isInPlace ? deepFreeze(copyState(state, true)) : undefined
+      const before =
+        stats.tried < frozenTrialsMax && !stats.isInPlace ? deepFreeze(copyState(state, true)) : undefined
       const next = applyStored(definition, state, event)
       if (before !== undefined) {
-        of.tried += 1
-        of.isInPlace = !canApply(definition, before, event)
+        stats.tried += 1
+        stats.isInPlace = !canApply(definition, before, event)
       }
       if (next === undefined && definition.emptyState !== undefined) {
-        of.lost.count += 1
-        of.lost.first ??= event
+        stats.lost.count += 1
+        stats.lost.first ??= event
       }
       return next
     },

@@ -1,5 +1,5 @@
-// What `doctor` finds without the history: the version of Node, folders and their permissions, files of the config folder,
-// the disk.
+// The `doctor` checks that do not read the history: the Node.js version, directories and their permissions, the files
+// of the config directory, and disk space.
 import { type Stats, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { diskOf } from '../../platform/disk-space.ts'

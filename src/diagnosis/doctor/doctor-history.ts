@@ -1,5 +1,5 @@
-// What `doctor` finds in the history: kinds of events that no file knows, and, with --deep, everything that a replay and the
-// hash chains tell.
+// The `doctor` checks of the history. They find event kinds that no aggregate defines and, with --deep, replay all
+// aggregates and verify the hash chains.
 import { setImmediate as turn } from 'node:timers/promises'
 import type { SnapshotDifference } from '../../api/inspection.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
@@ -20,16 +20,16 @@ import { differenceOf } from '../inspection/snapshot-rebuilder.ts'
 import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, textOf } from './doctor-check.ts'
 import { type CodeWatch, createCodeWatch } from './doctor-code.ts'
 
-/** The index of each partition that is looked at last. */
+/** The last index to check in each partition. */
 export type Ends = ReadonlyMap<number, number>
 
 type Bindings = ReadonlyMap<string, AggregateBinding>
 
-/** Aggregates, and differences, that are named one by one. */
-const namedMax = 10
+/** The maximum number of aggregates or differences that a message lists. */
+const listedMax = 10
 const pageEvents = 1000
 const pageAggregates = 500
-/** A clock that is behind the newest event by more is wrong. */
+/** The clock is considered wrong if it is further behind the newest event than this. */
 const skewMsMax = 5000
 
 export function checkCoverage(
@@ -53,7 +53,7 @@ export function checkCoverage(
       ),
     ]
   }
-  // Whoever embeds a node gives its aggregates in code, which nobody sees from here.
+  // An application that embeds a node passes its aggregates in code, where `doctor` cannot see them.
   const isEmbedded = options.configDirectory === null
   return coverageProblems(kinds, bindings).map(problem =>
     notOk('history', problem, {
@@ -79,7 +79,7 @@ export function checkClock(store: StoreReader, nowMs: number): DoctorCheck {
   })
 }
 
-/** Every entry of every partition up to its end. */
+/** Verifies every entry of every partition, up to the index in `ends`. */
 export async function checkChains(
   store: StoreReader,
   { options, ends }: { readonly options: DoctorOptions; readonly ends: Ends },
@@ -146,7 +146,7 @@ export async function checkChains(
   return indexes === null ? checks : [...checks, indexes]
 }
 
-/** Null where nothing is compressed. */
+/** Returns null if no events are compressed. */
 async function checkBlocks(store: StoreReader, options: DoctorOptions): Promise<DoctorCheck | null> {
   const steps = store.checkBlocks()
   let blocks = 0
@@ -168,24 +168,24 @@ async function checkBlocks(store: StoreReader, options: DoctorOptions): Promise<
   }
 }
 
-interface Misfitting extends MisfitPlace {
+interface ReplayFailure extends MisfitPlace {
   readonly aggregate: AggregateKey
   readonly reason: string
 }
 
-/** Every aggregate of a type that has a file, from its first event; its snapshot must be what the events say. */
+/** Replays every aggregate of a loaded type from its first event, and compares its snapshot with the replayed state. */
 export async function checkReplay(
   store: StoreReader,
-  facts: { readonly bindings: Bindings; readonly options: DoctorOptions; readonly ends: Ends },
+  input: { readonly bindings: Bindings; readonly options: DoctorOptions; readonly ends: Ends },
 ): Promise<DoctorCheck[]> {
-  const { bindings, options, ends } = facts
+  const { bindings, options, ends } = input
   const partitions = readClusterSettings(store)?.partitions ?? 1
   const total = store
     .eventKinds()
     .filter(({ aggregateType }) => bindings.has(aggregateType))
     .reduce((sum, kind) => sum + kind.events, 0)
   const found = { aggregates: 0, events: 0, sealed: 0, elsewhere: 0, stale: 0, snapshots: 0 }
-  const misfits: Misfitting[] = []
+  const misfits: ReplayFailure[] = []
   const differences: SnapshotDifference[] = []
   const code = createCodeWatch()
   for (const [type, binding] of bindings) {
@@ -222,19 +222,19 @@ function replay(
   work: {
     readonly key: AggregateKey
     readonly binding: AggregateBinding
-    /** Of the cluster. */
+    /** The cluster's partition count. */
     readonly partitions: number
     readonly ends: Ends
     readonly code: CodeWatch
   },
 ): {
   readonly events: number
-  readonly misfit: Misfitting | null
+  readonly misfit: ReplayFailure | null
   readonly differences: readonly SnapshotDifference[]
   readonly snapshot: 'none' | 'current' | 'stale'
-  /** Not replayed to its end. */
+  /** The replay stopped at an encrypted event. */
   readonly isSealed: boolean
-  /** Nor is this: its old events rest in the archive only. */
+  /** The replay stopped because old events of the aggregate are offloaded to the archive. */
   readonly isElsewhere?: boolean
 } {
   const { key, binding, partitions, ends, code } = work
@@ -253,7 +253,7 @@ function replay(
       const range = { partition, fromSequence: events + 1, throughIndex, limit: pageEvents }
       const page = store.readAggregate(aggregate, range)
       for (const event of page) {
-        // Keys are not looked for: what rests encrypted is not replayed.
+        // `doctor` does not load keys, so it cannot replay encrypted events.
         if (isLikeSealed(event.data)) {
           const isCompared = !isCurrent || (stored !== undefined && stored.sequence <= events)
           return {
@@ -274,8 +274,8 @@ function replay(
   } catch (error) {
     if (error instanceof HistoryElsewhere)
       return { events, misfit: null, differences, snapshot: 'none', isSealed: false, isElsewhere: true }
-    const place = placeOfMisfit(error)
-    // Data that are no JSON were damaged: the hash chains say where.
+    const location = placeOfMisfit(error)
+    // Event data that is not valid JSON is corrupt. The hash chain check locates the damage.
     if (error instanceof SyntaxError)
       return {
         events,
@@ -284,10 +284,10 @@ function replay(
         snapshot,
         isSealed: false,
       }
-    if (place === undefined) throw error
+    if (location === undefined) throw error
     return {
       events,
-      misfit: { aggregate, ...place, reason: textOf(error) },
+      misfit: { aggregate, ...location, reason: textOf(error) },
       differences,
       snapshot,
       isSealed: false,
@@ -304,7 +304,7 @@ function replayChecks(
     readonly sealed: number
     readonly elsewhere: number
   },
-  misfits: readonly Misfitting[],
+  misfits: readonly ReplayFailure[],
 ): DoctorCheck[] {
   const text = `${counted(found.aggregates, 'aggregate')}, ${counted(found.events, 'event')}`
   const sealed =
@@ -316,7 +316,7 @@ function replayChecks(
       ? ''
       : `; ${counted(found.elsewhere, 'aggregate')} were not looked at, because old events of them rest in the archive only`
   if (misfits.length === 0) return [ok('replay', `${text}: all of them can be read${sealed}${elsewhere}`)]
-  const named = misfits.slice(0, namedMax)
+  const named = misfits.slice(0, listedMax)
   const lines = named.map(
     ({ aggregate, sequence, eventType, version, reason }) =>
       `${aggregate.type}/${aggregate.id}, event ${sequence} (${eventType} v${version}): ${reason}`,
@@ -339,7 +339,7 @@ function snapshotChecks(
     found.stale === 0 ? '' : `; ${found.stale} of other code, ignored and made again by themselves`
   if (differences.length === 0)
     return [ok('snapshots', `${found.snapshots - found.stale} are what the events say${stale}`)]
-  const named = differences.slice(0, namedMax)
+  const named = differences.slice(0, listedMax)
   const lines = named.map(
     ({ aggregate, sequence, found: was, replayed }) =>
       `${aggregate.type}/${aggregate.id}, sequence ${sequence}: ${was}, the events say ${replayed}`,

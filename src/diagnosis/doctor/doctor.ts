@@ -1,4 +1,4 @@
-// `doctor`: looks at an installation from outside, whether its node runs or not, and changes nothing.
+// Implements `doctor`, which inspects an installation without changing it, whether or not its node is running.
 import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -19,7 +19,10 @@ import { checkChains, checkClock, checkCoverage, checkReplay, type Ends } from '
 
 export type { DoctorCheck, DoctorOptions, DoctorProgress } from './doctor-check.ts'
 
-/** `running`: what the node of this directory says of itself; undefined when none answers, or why it did not. */
+/**
+ * Runs all checks. `running` is the status of this directory's node, the error from requesting it, or undefined if no
+ * node is running.
+ */
 export async function examine(
   options: DoctorOptions,
   running: NodeStatus | Error | undefined,
@@ -31,13 +34,13 @@ export async function examine(
     ...(await checkConfig(options, loaded)),
     checkDisk(options),
     ...(await checkStore(options, { loaded, running })),
-    ...ofRunning(options, running),
+    ...checkRunningNode(options, running),
   ]
 }
 
 async function checkStore(
   options: DoctorOptions,
-  facts: { readonly loaded: LoadedAggregates; readonly running: NodeStatus | Error | undefined },
+  input: { readonly loaded: LoadedAggregates; readonly running: NodeStatus | Error | undefined },
 ): Promise<DoctorCheck[]> {
   const path = join(options.dataDirectory, 'glyn.db')
   if (!existsSync(path)) return [skipped('history', `${path} is not there yet`, 'glyn-node start makes it')]
@@ -52,23 +55,23 @@ async function checkStore(
     return [notOk('history', error.message, { remedy })]
   }
   try {
-    await nameLinkedCode(facts.loaded, store)
-    const bindings = facts.loaded.bindings
+    await nameLinkedCode(input.loaded, store)
+    const bindings = input.loaded.bindings
     const checks = [
       ...checkCoverage(store, { bindings, options }),
       checkClock(store, Date.now()),
-      ...(await checkCluster(store, facts.running)),
+      ...(await checkCluster(store, input.running)),
     ]
     if (!options.deep)
       return [...checks, skipped('replay and hash chains', 'they take a while', 'glyn-node doctor --deep')]
-    const ends = endsOf(store, facts.running !== undefined)
+    const ends = endsOf(store, input.running !== undefined)
     return [
       ...checks,
       ...(await checkReplay(store, { bindings, options, ends })),
       ...(await checkChains(store, { options, ends })),
     ]
   } catch (error) {
-    // A file that is damaged says so wherever it is read.
+    // Any read of a corrupt database can throw.
     if (!hasCode(error, 'STORE_CORRUPT', 'EVENT_STORE_ERROR')) throw error
     return [
       notOk('history', error.message, {
@@ -80,7 +83,10 @@ async function checkStore(
   }
 }
 
-/** Beyond what is committed, a node that runs may take back what it wrote; of one that is stopped, all that is there counts. */
+/**
+ * A running node may still truncate uncommitted entries, so the checks stop at its commit index. For a stopped node
+ * they cover the whole log.
+ */
 const endsOf = (store: StoreReader, isRunning: boolean): Ends =>
   new Map(
     store
@@ -110,7 +116,7 @@ async function checkCluster(
   return [ok('cluster', text), members]
 }
 
-function ofRunning(options: DoctorOptions, running: NodeStatus | Error | undefined): DoctorCheck[] {
+function checkRunningNode(options: DoctorOptions, running: NodeStatus | Error | undefined): DoctorCheck[] {
   if (running === undefined)
     return [
       ok('node', 'it is not running'),
@@ -161,42 +167,46 @@ function ofRunning(options: DoctorOptions, running: NodeStatus | Error | undefin
   return checks
 }
 
-// Whether the other members can be reached: as the running node sees it, or, of a stopped node, by dialling them.
+// The reachability of other members comes from the status of a running node. If the node is stopped, `doctor` dials
+// them.
 
 const dialMsMax = 2000
 
 function membersOfStatus({ members, node }: NodeStatus): DoctorCheck {
   const others = members.filter(({ peerId, state }) => peerId !== node.peerId && state !== 'removed')
-  const gone = others.filter(({ reachable }) => !reachable)
+  const unreachable = others.filter(({ reachable }) => !reachable)
   if (others.length === 0) return ok('members', 'this node is the only one')
-  if (gone.length === 0) return ok('members', `all ${others.length} others are connected`)
+  if (unreachable.length === 0) return ok('members', `all ${others.length} others are connected`)
   return notOk(
     'members',
-    `not reachable: ${gone.map(({ name, peerId }) => `${name} (${peerId})`).join(', ')}`,
+    `not reachable: ${unreachable.map(({ name, peerId }) => `${name} (${peerId})`).join(', ')}`,
     {
       remedy:
         'start them, or see what is between; one that never comes back: glyn-node members remove <peer id>',
-      details: { unreachable: gone.map(({ peerId }) => peerId) },
+      details: { unreachable: unreachable.map(({ peerId }) => peerId) },
     },
   )
 }
 
-/** The members as this node knew them when it stopped. A connection is all that is tried: who answers is not asked. */
+/**
+ * Dials the members that this node knew when it stopped. It only opens a connection and does not verify the peer's
+ * identity.
+ */
 async function dialMembers(store: StoreReader, self: string | undefined): Promise<DoctorCheck> {
   const lastIndex = store.recover().find(({ partition }) => partition === controllerPartition)?.lastIndex ?? 0
   const { state } = foldController(store.log(controllerPartition), lastIndex)
   const others = [...state.nodes.values()].filter(node => node.peerId !== self && node.state !== 'removed')
   if (others.length === 0) return skipped('members', 'this node knows of no others')
   const answers = await Promise.all(others.map(reach))
-  const gone = answers.filter(({ error }) => error !== null)
-  if (gone.length === 0) return ok('members', `all ${others.length} others take connections`)
+  const unreachable = answers.filter(({ error }) => error !== null)
+  if (unreachable.length === 0) return ok('members', `all ${others.length} others take connections`)
   return notOk(
     'members',
-    `no connection to ${gone.map(({ node, error }) => `${node.name} (${error})`).join(', ')}`,
+    `no connection to ${unreachable.map(({ node, error }) => `${node.name} (${error})`).join(', ')}`,
     {
       state: 'warning',
       remedy: 'start them, or see what is between; this node needs a majority to work',
-      details: { unreachable: gone.map(({ node }) => node.peerId) },
+      details: { unreachable: unreachable.map(({ node }) => node.peerId) },
     },
   )
 }
@@ -212,7 +222,7 @@ async function reach(
   return { node, error }
 }
 
-/** Null when somebody took the connection. */
+/** Returns null if the connection was accepted, and otherwise the reason for the failure. */
 function dial(address: string): Promise<string | null> {
   const parts = new Map<string, string>()
   try {

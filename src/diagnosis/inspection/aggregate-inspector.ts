@@ -1,4 +1,4 @@
-// What the leader of an aggregate knows of it beside its state: its snapshot, and what its history amounts to.
+// Reads the snapshot and the history statistics of an aggregate on its leader.
 
 import type { AggregateSnapshot, AggregateStats } from '../../api/inspection.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -11,10 +11,10 @@ import type { LocalStore, Snapshot } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { nextTurn } from '../../time/waiting.ts'
 
-/** Events whose bytes are counted: more would be read for minutes. */
+/** Bytes are not counted for longer histories, because reading them could take minutes. */
 const countedEventsMax = 100_000
 const pageEvents = 1000
-/** Aggregates looked at for one page of a listing. */
+/** The number of aggregates scanned for one page of a listing. */
 const listedMax = 500
 
 export interface InspectorInit {
@@ -30,22 +30,27 @@ export interface InspectorInit {
   readonly name: string
 }
 
-/** Answers for the partitions that this node leads; throws NOT_LEADER elsewhere. */
+/** Serves the partitions that this node leads, and throws NOT_LEADER for all others. */
 export interface AggregateInspector {
   snapshot(partition: number, aggregate: AggregateKey): Promise<AggregateSnapshot | null>
   stats(partition: number, aggregate: AggregateKey): Promise<AggregateStats>
-  /** A page of the aggregates led here that have a snapshot, or are long enough for one. Null as `next`: it was the last. */
+  /**
+   * Lists a page of the aggregates led by this node that have a snapshot or enough events for one. `next` is null on
+   * the last page.
+   */
   list(type: string, after: string | null): { readonly ids: readonly string[]; readonly next: string | null }
 }
 
 export function createAggregateInspector(init: InspectorInit): AggregateInspector {
   const { host, engine, store, clock, quarantine, aggregates } = init
 
-  /** After it, everything acknowledged before the call is readable here. Throws NOT_LEADER. */
+  /**
+   * A read barrier: afterwards, everything acknowledged before the call is readable on this node. Throws NOT_LEADER.
+   */
   const confirm = (partition: number, aggregate: AggregateKey): Promise<unknown> =>
     host.loadEvents(partition, aggregate, { fromSequence: 1, limit: 1 })
 
-  /** Null for one that was made of data that are forgotten. */
+  /** Returns null for a snapshot that was built from erased data. */
   function describe(snapshot: Snapshot): AggregateSnapshot | null {
     const { aggregate, sequence, partition, index, definition, timeMs } = snapshot
     const state = init.cipher.openState(snapshot.state, snapshot)?.state
@@ -74,7 +79,7 @@ export function createAggregateInspector(init: InspectorInit): AggregateInspecto
       limit,
     })
 
-  /** Sequences have no gaps, so the last one is found by halving. */
+  /** Sequences have no gaps, so an exponential search finds the last event. */
   function lastEvent(partition: number, aggregate: AggregateKey) {
     let from = 1
     let last = read(partition, aggregate, 1, 1)[0]

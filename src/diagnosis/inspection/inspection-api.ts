@@ -1,4 +1,4 @@
-// Snapshots and statistics of aggregates, wherever their leaders are: asked on the way that commands go.
+// The API for snapshots and aggregate statistics. Requests are routed to the aggregate's leader, as commands are.
 
 import { checkPositive } from '../../api/check-arguments.ts'
 import type {
@@ -28,8 +28,8 @@ const listMethod = 'aggregate.list-led'
 const timeoutMsDefault = 10_000
 const listTimeoutMs = 5000
 const overloadedPauseMs = 500
-/** A summary names so many. */
-const namedMax = 100
+/** The maximum number of failures, and of differences, that a summary lists. */
+const listedMax = 100
 
 export interface InspectionInit {
   readonly self: string
@@ -82,7 +82,7 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
     })
   }
 
-  /** Until it is done; a leader that has its hands full is asked again. */
+  /** Polls the leader until the rebuild is done, and retries while the leader is overloaded. */
   async function rebuildOne(
     aggregate: AggregateKey,
     options: { readonly signal: AbortSignal | undefined; readonly onSequence: (sequence: number) => void },
@@ -103,7 +103,10 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
     }
   }
 
-  /** Of every node, what it leads. Sorted; an aggregate whose leader changed meanwhile may be missing. */
+  /**
+   * Collects the sorted ids of the aggregates that each node leads. An aggregate whose leader changes during the
+   * listing may be missing.
+   */
   async function listAll(type: string, signal: AbortSignal | undefined): Promise<readonly string[]> {
     const members = [...init.state().nodes.values()].filter(({ state }) => state !== 'removed')
     const ids = new Set<string>()
@@ -148,7 +151,7 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
     aggregateStats: (type, id, options = {}) =>
       ask(statsMethod, { type, id }, { ...options, here: inspector.stats }),
     async rebuildSnapshots(type, { id, signal, onProgress } = {}) {
-      // Says what is wrong with the type before anything is listed.
+      // Validate the type before listing anything.
       checkAggregateKey({ type, id: id ?? 'any' })
       rebuilder.check(type)
       const ids = id === undefined ? await listAll(type, signal) : [id]
@@ -162,17 +165,20 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
       }
       for (const [done, each] of ids.entries()) {
         const aggregate = { type, id: each }
-        const tell = (sequence: number): void =>
+        const reportProgress = (sequence: number): void =>
           onProgress?.({ done, total: ids.length, current: { aggregate, sequence } })
-        tell(0)
-        const begun = clock.now()
-        const { result, differences, error } = await rebuildOne(aggregate, { signal, onSequence: tell })
+        reportProgress(0)
+        const startedAt = clock.now()
+        const { result, differences, error } = await rebuildOne(aggregate, {
+          signal,
+          onSequence: reportProgress,
+        })
         summary[result] += 1
-        if (error !== null && summary.failures.length < namedMax) summary.failures.push({ aggregate, error })
+        if (error !== null && summary.failures.length < listedMax) summary.failures.push({ aggregate, error })
         summary.differencesTotal += differences.length
-        summary.differences.push(...differences.slice(0, Math.max(0, namedMax - summary.differences.length)))
-        // Half of the time is for others.
-        if (done + 1 < ids.length) await pause(clock, Math.min(1000, clock.now() - begun))
+        summary.differences.push(...differences.slice(0, Math.max(0, listedMax - summary.differences.length)))
+        // Leave half of the time to other work.
+        if (done + 1 < ids.length) await pause(clock, Math.min(1000, clock.now() - startedAt))
       }
       onProgress?.({ done: ids.length, total: ids.length, current: null })
       return summary

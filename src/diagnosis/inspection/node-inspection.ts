@@ -1,4 +1,4 @@
-// Puts the parts together that look into aggregates: what answers on the leader, and what asks for it.
+// Wires up aggregate inspection: the parts that run on the leader, and the API that calls them.
 import type { InspectionApi } from '../../api/inspection.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'

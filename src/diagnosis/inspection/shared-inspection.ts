@@ -1,4 +1,4 @@
-// What is known of an aggregate beside its state, where the events rest in a shared store: any node can ask that.
+// Reads snapshots and aggregate statistics from a shared store. Any node can serve these requests.
 import type { AggregateSnapshot, InspectionApi } from '../../api/inspection.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -8,7 +8,7 @@ import type { AggregateBinding } from '../../partition/aggregate-host.ts'
 import type { NodeParts } from '../../runtime/parts/node-parts.ts'
 import type { SharedSnapshot, SharedStore } from '../../store/shared-store.ts'
 
-/** Events whose bytes are counted: more would be read for minutes. */
+/** Bytes are not counted for longer histories, because reading them could take minutes. */
 const countedEventsMax = 100_000
 const pageEvents = 1000
 

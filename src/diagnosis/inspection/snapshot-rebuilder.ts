@@ -1,5 +1,5 @@
-// Makes snapshots again from the first event, on the leader of the aggregate, and says where a state was another than the
-// events say. Half of the time at most, so that commands go on.
+// Rebuilds an aggregate's snapshot on its leader by replaying all events, and reports states that differ from the
+// replay. A replay runs at most half of the time, so that commands continue.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { RebuiltSnapshot, SnapshotDifference } from '../../api/inspection.ts'
@@ -20,13 +20,13 @@ import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { pause, within } from '../../time/waiting.ts'
 
 const pageEvents = 500
-/** Replays of one node at the same time. */
+/** The maximum number of concurrent replays on a node. */
 const jobsMax = 8
-/** An outcome that nobody fetched is forgotten. */
+/** A result that no caller fetches is discarded after this time. */
 const keptMs = 60_000
-/** A caller is told how far it is after so long, well within the time of one attempt of the router. */
+/** `step` returns the progress after this time, which is well within the timeout of one routing attempt. */
 const answerMsMax = 1000
-/** An aggregate that is at work just now is tried again, and so often. */
+/** The maximum number of attempts to evict a busy aggregate. */
 const attemptsMax = 20
 const replaysMax = 3
 const pauseMs = 25
@@ -37,7 +37,10 @@ export type RebuildStep =
   | { readonly type: 'done'; readonly rebuilt: RebuiltSnapshot }
 
 export interface SnapshotRebuilder {
-  /** Begins, or looks on: ask again until it is done. Throws NOT_LEADER, OVERLOADED and INVALID_ARGUMENT. */
+  /**
+   * Starts a rebuild or polls its progress. Call it until the result is `done`. Throws NOT_LEADER, OVERLOADED and
+   * INVALID_ARGUMENT.
+   */
   step(partition: number, aggregate: AggregateKey): Promise<RebuildStep>
   /** Throws UNKNOWN_AGGREGATE_TYPE, and INVALID_ARGUMENT for a type without snapshots. */
   check(type: string): AggregateBinding
@@ -45,9 +48,9 @@ export interface SnapshotRebuilder {
 
 interface Job {
   readonly promise: Promise<RebuiltSnapshot>
-  /** How far the replay is. */
+  /** The last replayed sequence. */
   readonly progress: { readonly sequence: number }
-  /** Monotonic; null while it runs. */
+  /** The monotonic time at which the job ended, or null while it runs. */
   readonly ended: { readonly at: number | null }
 }
 
@@ -55,11 +58,11 @@ interface Replayed {
   readonly state: unknown
   readonly sequence: number
   readonly index: number
-  /** As in an actor. */
+  /** Has the same meaning as the actor's `removedSequence`. */
   readonly removedSequence: number
   readonly loss: OpenLoss | undefined
   readonly differences: SnapshotDifference[]
-  /** Ids of those that the data of its events rest encrypted with. */
+  /** The ids of the keys that encrypt the aggregate's events. */
   readonly keys: Set<string>
 }
 
@@ -77,7 +80,7 @@ export function createSnapshotRebuilder(init: {
 
   function begin(partition: number, aggregate: AggregateKey, binding: AggregateBinding): Job {
     const name = `${aggregate.type}\u0000${aggregate.id}`
-    // Forgotten when the next one begins: a timer for each would keep a closed node's process alive.
+    // Expired jobs are removed here, because a timer per job would keep the OS process alive after the node closes.
     for (const [other, { ended }] of jobs) {
       if (ended.at !== null && clock.now() - ended.at >= keptMs) jobs.delete(other)
     }
@@ -120,7 +123,7 @@ export function createSnapshotRebuilder(init: {
         const replayed = await replay(work)
         const { sequence } = replayed
         if (attempt === 1) differences = replayed.differences
-        // It has ended, and needs none.
+        // The aggregate has ended and needs no snapshot.
         if (sequence > 0 && sequence === replayed.removedSequence)
           return { aggregate, result: 'rebuilt', sequence, differences, error: null }
         if (replayed.loss !== undefined)
@@ -140,20 +143,21 @@ export function createSnapshotRebuilder(init: {
         }
         const done = { aggregate, result: 'rebuilt', sequence, differences, error: null } as const
         if (differences.length === 0) return done
-        // What was made from a state that was wrong must not live on in memory, nor in a snapshot that it has made meanwhile.
-        const isForgotten = await forgetActor(aggregate)
-        if (isForgotten && store.latestSnapshot(aggregate)?.state === written.state) return done
+        // A wrong state must not survive in memory, or in a snapshot that the actor wrote during the replay.
+        const isEvicted = await evictActor(aggregate)
+        if (isEvicted && store.latestSnapshot(aggregate)?.state === written.state) return done
       }
       return { aggregate, result: 'busy', sequence: 0, differences, error: 'it was at work all the time' }
     } catch (error) {
-      // Leadership that was lost, and a store that failed, are for the caller; a history that cannot be read is the answer.
+      // Loss of leadership and store failures propagate to the caller. An unreadable history is a result of the
+      // rebuild.
       if (placeOfMisfit(error) === undefined) throw error
       const { message } = toErrorBody(error)
       return { aggregate, result: 'failed', sequence: 0, differences, error: message }
     }
   }
 
-  async function forgetActor(aggregate: AggregateKey): Promise<boolean> {
+  async function evictActor(aggregate: AggregateKey): Promise<boolean> {
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       if (host.forget(aggregate)) return true
       await pause(clock, pauseMs)
@@ -181,7 +185,7 @@ export function createSnapshotRebuilder(init: {
     let removedSequence = 0
     let loss: OpenLoss | undefined
     for (;;) {
-      const begun = clock.now()
+      const startedAt = clock.now()
       const range = { partition, fromSequence: sequence + 1, throughIndex, limit: pageEvents }
       const page = await readElsewhere(store, () => store.readAggregate(aggregate, range))
       for (const event of page.map(cipher.open)) {
@@ -199,11 +203,11 @@ export function createSnapshotRebuilder(init: {
       onSequence(sequence)
       if (page.length < pageEvents)
         return { state, sequence, index, removedSequence, loss, differences, keys }
-      await pause(clock, Math.max(1, clock.now() - begun))
+      await pause(clock, Math.max(1, clock.now() - startedAt))
     }
   }
 
-  /** Undefined for a state that is not JSON. Resolves when it is on the disk, or a newer one. */
+  /** Resolves once this snapshot or a newer one is on disk. Returns undefined if the state is not JSON. */
   async function write(
     partition: number,
     aggregate: AggregateKey,
@@ -232,17 +236,20 @@ export function createSnapshotRebuilder(init: {
     const until = clock.now() + 5000
     for (;;) {
       const found = store.latestSnapshot(aggregate)
-      const isThere =
+      const isWritten =
         found?.definition === definition &&
         (found.sequence > sequence || (found.sequence === sequence && found.state === snapshot.state))
-      if (isThere) return snapshot
+      if (isWritten) return snapshot
       if (clock.now() > until)
         throw new GlynError('UNAVAILABLE', 'the store has not written the snapshot within 5 s')
       await pause(clock, pauseMs)
     }
   }
 
-  /** Only where nothing has happened since; it may be loaded by the question itself, and is the same then. */
+  /**
+   * Compares the in-memory state with the replayed one, unless newer events exist. If this call loads the aggregate,
+   * the two are equal.
+   */
   async function compareMemory(
     partition: number,
     aggregate: AggregateKey,
@@ -255,8 +262,8 @@ export function createSnapshotRebuilder(init: {
       aggregate,
       where: 'memory',
       sequence: loaded.sequence,
-      found: shown(loaded.state),
-      replayed: shown(wanted),
+      found: preview(loaded.state),
+      replayed: preview(wanted),
     }
   }
 
@@ -284,20 +291,20 @@ export function createSnapshotRebuilder(init: {
     check,
     async step(partition, aggregate) {
       const binding = check(aggregate.type)
-      // Throws NOT_LEADER.
+      // This read throws NOT_LEADER on any node but the leader.
       await host.loadEvents(partition, aggregate, { fromSequence: 1, limit: 1 })
       const job = begin(partition, aggregate, binding)
       const rebuilt = await within(clock, answerMsMax, job.promise).catch((error: unknown) => {
-        forgetJob(aggregate, job)
+        removeJob(aggregate, job)
         throw error
       })
       if (rebuilt === undefined) return { type: 'working', sequence: job.progress.sequence }
-      forgetJob(aggregate, job)
+      removeJob(aggregate, job)
       return { type: 'done', rebuilt }
     },
   }
 
-  function forgetJob({ type, id }: AggregateKey, job: Job): void {
+  function removeJob({ type, id }: AggregateKey, job: Job): void {
     const name = `${type}\u0000${id}`
     if (jobs.get(name) === job) jobs.delete(name)
   }
@@ -308,10 +315,10 @@ export function differenceOf(stored: Snapshot, state: unknown): SnapshotDifferen
   const replayed = JSON.parse(JSON.stringify(state ?? null)) as unknown
   if (isDeepStrictEqual(found, replayed)) return []
   const { aggregate, sequence } = stored
-  return [{ aggregate, where: 'snapshot', sequence, found: shown(found), replayed: shown(replayed) }]
+  return [{ aggregate, where: 'snapshot', sequence, found: preview(found), replayed: preview(replayed) }]
 }
 
-const shown = (value: unknown): string => {
+const preview = (value: unknown): string => {
   const text = JSON.stringify(value) ?? 'null'
   return text.length > shownCharactersMax ? `${text.slice(0, shownCharactersMax)}…` : text
 }

@@ -53,7 +53,7 @@ export function ofOtherArchives({ self, running, silent, state }: StatusSources)
   const copying = writer ?? here
   if (copying?.archive === undefined) return []
   const location = copying.archive?.location ?? null
-  const many = copying.archive?.increments ?? 0
+  const writerIncrements = copying.archive?.increments ?? 0
   return running.flatMap(({ peerId, name, archive }): Finding[] => {
     if (archive === undefined || peerId === copying.peerId || state.nodes.get(peerId)?.role !== 'full')
       return []
@@ -68,8 +68,8 @@ export function ofOtherArchives({ self, running, silent, state }: StatusSources)
       return [{ id: peerId, what, because: archive.problem, todo: 'fix that before this node takes over' }]
     }
     // The member's count is up to ten minutes old, and counts never fall.
-    if ((archive.increments ?? 0) - many >= emptyMax) {
-      const what = `node ${copying.name} copies to the archive ${location} and finds ${many} increments there, where node ${name} sees ${archive.increments}`
+    if ((archive.increments ?? 0) - writerIncrements >= emptyMax) {
+      const what = `node ${copying.name} copies to the archive ${location} and finds ${writerIncrements} increments there, where node ${name} sees ${archive.increments}`
       return [
         {
           id: peerId,
@@ -78,7 +78,7 @@ export function ofOtherArchives({ self, running, silent, state }: StatusSources)
         },
       ]
     }
-    if (archive.increments !== 0 || many < emptyMax) return []
+    if (archive.increments !== 0 || writerIncrements < emptyMax) return []
     const what = `node ${name} finds nothing in the archive ${location}, where node ${copying.name} has written`
     return [{ id: peerId, what, todo: 'mount the same folder there' }]
   })

@@ -5,23 +5,23 @@ import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 const dayMs = 24 * 60 * 60 * 1000
-/** Of nightly backups, one may fail. */
+/** Tolerates one failed nightly backup. */
 const ageMsMin = 2 * dayMs
-/** A cluster on several machines that is so old, and never had one, hears of it. */
+/** A multi-machine cluster of this age that has never had a backup gets a note. */
 const withoutMsMax = 3 * dayMs
 
 /**
- * A backup is expected again if it was one of a series, or if the cluster is on several machines: whoever tries something on a laptop is
- * left in peace.
+ * Expects another backup only if the last one was part of a series or the cluster spans several machines. This avoids
+ * warnings for experiments on a laptop.
  */
 export function ofBackups({ state, store, nowMs, running }: StatusSources): Finding[] {
-  // That database has its own backups; and an archive is one.
+  // A shared database has its own backups, and an archive is a backup.
   if (store.type === 'shared' || running.some(({ archive }) => archive != null)) return []
   const [last, before] = state.backups
   const isOnMachines = machinesOf(state) > 1
   if (last === undefined) {
-    const bornMs = bornAt(state.settings?.clusterId ?? '')
-    if (!isOnMachines || bornMs === undefined || nowMs - bornMs < withoutMsMax) return []
+    const createdMs = createdAt(state.settings?.clusterId ?? '')
+    if (!isOnMachines || createdMs === undefined || nowMs - createdMs < withoutMsMax) return []
     const what =
       'this cluster was never told of a backup. Replicas do not replace one: a mistake reaches all of them'
     return [{ id: 'none', what, todo: 'see glyn-node backup --help', tone: 'note' }]
@@ -41,7 +41,7 @@ export function ofBackups({ state, store, nowMs, running }: StatusSources): Find
   ]
 }
 
-/** By their addresses. Those on loopback are one machine. */
+/** Counts the distinct hosts in the members' addresses, ignoring loopback addresses. */
 function machinesOf(state: StatusSources['state']): number {
   const hosts = members(state).map(({ addresses }) =>
     addresses
@@ -51,8 +51,8 @@ function machinesOf(state: StatusSources['state']): number {
   return new Set(hosts.filter(host => host !== undefined)).size
 }
 
-/** Ids of clusters are UUIDs of version 7, which begin with the time. */
-function bornAt(clusterId: string): number | undefined {
+/** Returns the creation time of a cluster. Its id is a version 7 UUID, which starts with a timestamp. */
+function createdAt(clusterId: string): number | undefined {
   const [, high, low] = /^([0-9a-f]{8})-([0-9a-f]{4})-7/.exec(clusterId) ?? []
   return high === undefined || low === undefined ? undefined : Number.parseInt(high + low, 16)
 }

@@ -1,4 +1,5 @@
-// Watches the code of the application: that each event reaches whoever wants it, and that each history has its file.
+// Health checks for application code: every event reaches its readers, and every stored aggregate type has a
+// definition.
 import { cutsPartition } from '../../core/event-order.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
@@ -9,14 +10,14 @@ import type { StatusSources } from '../status-sources.ts'
 import { archiveWaitOf } from './old-events.ts'
 import { entriesBehindMax } from './partitions.ts'
 
-/** Whoever has let an event wait for longer in one partition is named, however few of them there are. */
+/** A reader is reported if an event has waited longer than this in any partition, however small the backlog is. */
 const secondsBehindMax = 300
 
-const late = (lagSeconds: number, lag: number): string =>
+const describeLag = (lagSeconds: number, lag: number): string =>
   `${formatDuration(lagSeconds * 1000)} behind in one partition or more, ${lag === 1 ? 'an entry' : `${lag} entries`} in all`
 
 export const ofQueries = ({ queries }: StatusSources): Finding[] => [
-  ...queries.flatMap(query => queryTrouble(query) ?? []),
+  ...queries.flatMap(query => findQueryProblem(query) ?? []),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
     const behind = held === 0 ? '' : `, and ${held} are held back behind them`
@@ -30,14 +31,14 @@ export const ofQueries = ({ queries }: StatusSources): Finding[] => [
   }),
 ]
 
-function queryTrouble(query: StatusSources['queries'][number]): Finding | null {
+function findQueryProblem(query: StatusSources['queries'][number]): Finding | null {
   const { name, state, lag, lagSeconds } = query
-  const standstill = standstillOf(query)
-  if (standstill !== null) return { id: name, ...standstill }
+  const stall = standstillOf(query)
+  if (stall !== null) return { id: name, ...stall }
   if (state === 'running' && lagSeconds > secondsBehindMax)
     return {
       id: name,
-      what: `query ${name} is ${late(lagSeconds, lag)}`,
+      what: `query ${name} is ${describeLag(lagSeconds, lag)}`,
       todo: 'glyn-node queries shows its speed and its last error',
     }
   if (lag <= entriesBehindMax) return null
@@ -56,7 +57,7 @@ export function ofReactions(sources: StatusSources): Finding[] {
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
       const todo = 'it is slower than the commands, or waits for what it calls'
-      return [{ id: `${kind} ${name}`, what: `${kind} ${name} is ${late(lagSeconds, lag)}`, todo }]
+      return [{ id: `${kind} ${name}`, what: `${kind} ${name} is ${describeLag(lagSeconds, lag)}`, todo }]
     }
     if (state === 'running' || state === 'loading' || lost.length > 0) return []
     const [what, todo] =
@@ -105,7 +106,7 @@ export function ofReactions(sources: StatusSources): Finding[] {
   ]
 }
 
-/** They wait for the order of events, but not for ever. */
+/** Reports reactions that have stopped waiting for the global order, since that wait has a time limit. */
 export function ofCauses({ self, unordered }: StatusSources): Finding[] {
   if (unordered === null) return []
   const { sinceMs, partitions, why } = unordered
@@ -122,7 +123,7 @@ export function ofCauses({ self, unordered }: StatusSources): Finding[] {
   ]
 }
 
-/** Of nodes that can lead: whatever one of them runs, each must. */
+/** Checks that all nodes that can lead run the same handlers and process managers. */
 export function ofDefinitions({ running, state }: StatusSources): Finding[] {
   const leading = running.flatMap(({ runs, ...node }) =>
     runs === null || state.nodes.get(node.peerId)?.role !== 'full' ? [] : [{ ...node, runs }],
@@ -171,7 +172,7 @@ export const ofRefusedCommands = ({ reactions }: StatusSources): Finding[] =>
     ]
   })
 
-/** A consumer with waiting events is named when nobody has asked for them for so long. */
+/** A consumer with pending events is reported if no client has polled it for this long. */
 const silentSecondsMax = 300
 
 export const ofConsumers = ({ consumers, nowMs, running }: StatusSources): Finding[] =>
@@ -196,7 +197,7 @@ export const ofConsumers = ({ consumers, nowMs, running }: StatusSources): Findi
     else if (lagSeconds > secondsBehindMax)
       problems.push({
         id: name,
-        what: `consumer ${name} is ${late(lagSeconds, lag)}`,
+        what: `consumer ${name} is ${describeLag(lagSeconds, lag)}`,
         todo: 'its programs are slower than the commands, or one of them holds on to events',
         sinceMs: nowMs - lagSeconds * 1000,
       })
@@ -209,7 +210,7 @@ export const ofConsumers = ({ consumers, nowMs, running }: StatusSources): Findi
     return problems
   })
 
-/** Aggregates named one by one. */
+/** The maximum number of aggregates that a message lists. */
 const quarantinedNamedMax = 3
 
 export function ofQuarantine({ quarantined: { count, first } }: StatusSources): Finding[] {
@@ -248,7 +249,7 @@ export const ofFilters = ({ oddNames }: StatusSources): Finding[] =>
         todo: 'correct the name, or bring the file of the aggregate',
       })
     }
-    // The filter of a consumer stays as it is.
+    // A consumer's filter cannot be changed.
     if (former.length > 0 && kind !== 'consumer')
       findings.push({
         id: `${reader} ${former.map(([before]) => before).join(' ')}`,
@@ -261,7 +262,7 @@ export const ofFilters = ({ oddNames }: StatusSources): Finding[] =>
     return findings
   })
 
-/** Aggregates named one by one. */
+/** The maximum number of aggregate pairs that a message lists. */
 const holdersNamedMax = 3
 
 export const ofClaims = ({ twiceHeld }: StatusSources): Finding[] =>

@@ -11,7 +11,7 @@ const lagMsMax = 60_000
 export function ofKeyCopy({ self, running, nowMs, hasKeys }: StatusSources): Finding[] {
   const archive = running.find(({ peerId }) => peerId === self)?.archive
   if (archive?.isWriter !== true) return []
-  if (archive.keys !== null) return [...ofLag(archive.keys, nowMs), ...ofCleanup(archive.keys)]
+  if (archive.keys !== null) return [...checkLag(archive.keys, nowMs), ...checkCleanup(archive.keys)]
   if (!hasKeys) return []
   const what = 'the archive has no keys, so encrypted data cannot be read after a restore'
   return [
@@ -19,7 +19,7 @@ export function ofKeyCopy({ self, running, nowMs, hasKeys }: StatusSources): Fin
   ]
 }
 
-function ofLag({ location, problem, copiedAt }: KeyCopyState, nowMs: number): Finding[] {
+function checkLag({ location, problem, copiedAt }: KeyCopyState, nowMs: number): Finding[] {
   const lagMs = copiedAt == null ? null : nowMs - Date.parse(copiedAt)
   if (problem === null && (lagMs ?? 0) < lagMsMax) return []
   const age = lagMs === null ? '' : ` (the copy is ${formatDuration(lagMs)} old)`
@@ -33,7 +33,7 @@ function ofLag({ location, problem, copiedAt }: KeyCopyState, nowMs: number): Fi
   ]
 }
 
-function ofCleanup({ location, cleanupProblem }: KeyCopyState): Finding[] {
+function checkCleanup({ location, cleanupProblem }: KeyCopyState): Finding[] {
   if (cleanupProblem == null) return []
   return [
     {

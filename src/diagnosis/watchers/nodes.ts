@@ -1,4 +1,5 @@
-// Watches the nodes: that each can be reached, knows the time, and runs a release that reads what the others write.
+// Health checks for nodes: each is reachable, has a correct clock, and runs a release that can read what the others
+// write.
 
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
@@ -24,19 +25,19 @@ export function ofThisNode(sources: StatusSources): Finding[] {
           },
     )
   }
-  // The others are named where they are missed.
+  // If a partition has lost its quorum, that finding already names the unreachable members.
   if (noContact !== null && partitionConditions(sources).every(({ condition }) => condition !== 'stopped'))
     found.push({ id: `${self} is alone`, what: noContact, todo: null })
   return found
 }
 
-/** Those without whom all goes on; the others are named with what stops. */
+/** Reports unreachable members whose absence stops no partition. The quorum check reports the others. */
 export function ofMissingMembers(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   return memberStatuses(sources).flatMap(
     ({ name, peerId, state, reachable, unreachableSince, isMissing, noContactWith }): Finding[] => {
       const without = partitions.filter(({ missing }) => missing.some(voter => voter.peerId === peerId))
-      // Others reach it: it is the way that is missing.
+      // Other members can reach this peer, so the problem is the link.
       if (noContactWith.includes(sources.self)) return []
       if (state === 'removed' || reachable || without.some(({ condition }) => condition === 'stopped'))
         return []
@@ -58,7 +59,7 @@ export function ofMissingMembers(sources: StatusSources): Finding[] {
   )
 }
 
-/** The one with the most lost links is named first, and for each of them once. */
+/** Reports each broken link once, grouped by node, starting with the node that has the most. */
 export function ofLostLinks({ self, state, lostLinks, only }: StatusSources): Finding[] {
   if (only !== undefined && !lostLinks.some(link => link.includes(self))) return []
   const found: Finding[] = []
@@ -109,7 +110,7 @@ export function ofAddresses({ state, self, undialable }: StatusSources): Finding
   return [...found, { id, what: `${others} cannot reach this node at ${addressesOf(self)}`, todo }]
 }
 
-/** Before its end, a certificate that nobody has renewed is named. */
+/** A certificate is reported this long before it expires. */
 const renewMs = 14 * 24 * 60 * 60 * 1000
 
 export function ofCertificate({ self, certificateEndsMs, nowMs }: StatusSources): Finding[] {
@@ -125,7 +126,7 @@ export function ofCertificate({ self, certificateEndsMs, nowMs }: StatusSources)
   ]
 }
 
-/** Clocks that differ by more are named. */
+/** The maximum tolerated clock skew. */
 const clockMsMax = 1000
 
 export function ofClocks(sources: StatusSources): Finding[] {
@@ -135,8 +136,8 @@ export function ofClocks(sources: StatusSources): Finding[] {
   const sorted = known.map(({ ms }) => ms).sort((a, b) => a - b)
   const differenceMs = (sorted.at(-1) ?? 0) - (sorted[0] ?? 0)
   if (differenceMs <= clockMsMax) return []
-  const right = sorted[sorted.length >> 1] ?? 0
-  const off = known.filter(({ ms }) => Math.abs(ms - right) > clockMsMax)
+  const medianMs = sorted[sorted.length >> 1] ?? 0
+  const off = known.filter(({ ms }) => Math.abs(ms - medianMs) > clockMsMax)
   if (known.length - off.length < majorityOf(known.length))
     return [
       {
@@ -147,16 +148,16 @@ export function ofClocks(sources: StatusSources): Finding[] {
     ]
   return off.map(({ name, peerId, ms }) => {
     const who = peerId === sources.self ? 'this node' : `node ${name} (${peerId})`
-    const way = ms > right ? 'ahead of' : 'behind'
+    const way = ms > medianMs ? 'ahead of' : 'behind'
     return {
       id: peerId,
-      what: `the clock of ${who} is ${formatDuration(Math.abs(ms - right))} ${way} those of most members`,
+      what: `the clock of ${who} is ${formatDuration(Math.abs(ms - medianMs))} ${way} those of most members`,
       todo: 'synchronise it, for example with chrony or systemd-timesyncd. It gives events wrong times',
     }
   })
 }
 
-/** Silence is no answer: who does not say that all is well with it may not be well. */
+/** Reports members that did not respond, since they cannot be assumed to be healthy. */
 export const ofSilence = ({ silent }: StatusSources): Finding[] =>
   silent.map(({ peerId, name, why }) => {
     const id = peerId
@@ -175,7 +176,7 @@ export const ofSilence = ({ silent }: StatusSources): Finding[] =>
     }
   })
 
-/** A member with an older release is no problem, as long as it can read what the others write. */
+/** Reports members whose release cannot read what the others write. An older release is otherwise acceptable. */
 export const ofReleases = (sources: StatusSources): Finding[] =>
   memberStatuses(sources).flatMap(node =>
     node.state === 'removed' || node.level >= sources.state.level

@@ -8,7 +8,7 @@ export function ofOldEvents({ running }: StatusSources): Finding[] {
   return running.flatMap(({ peerId, name, archive }): Finding[] => {
     if (archive === undefined || archive === null) return []
     const { location, damage = null, left } = archive
-    const holder = left?.location ?? location
+    const offloadLocation = left?.location ?? location
     const damaged: Finding[] =
       damage === null
         ? []
@@ -20,21 +20,21 @@ export function ofOldEvents({ running }: StatusSources): Finding[] {
               todo: 'the writer repairs it if a node still has those events. Otherwise put the object back from a copy of the archive, and run glyn-node archive repair. Until then, glyn-node restore recovers everything except the damaged range, and no event is offloaded to a damaged object',
             },
           ]
-    const away: Finding[] =
+    const unreadable: Finding[] =
       left === undefined || left.problem === null
         ? []
         : [
             {
               id: `${peerId}/away`,
-              what: `old events that node ${name} has offloaded to the archive ${holder} cannot be read`,
+              what: `old events that node ${name} has offloaded to the archive ${offloadLocation} cannot be read`,
               because: left.problem,
               todo:
-                holder === location
+                offloadLocation === location
                   ? 'fix the archive. Readers that need these events wait, and everything else continues'
-                  : `start the node with --archive ${holder}, or replace the contents of ${location} with a copy of that archive`,
+                  : `start the node with --archive ${offloadLocation}, or replace the contents of ${location} with a copy of that archive`,
             },
           ]
-    const held: Finding[] =
+    const blocked: Finding[] =
       left === undefined || left.heldUpBy === null
         ? []
         : [
@@ -45,7 +45,7 @@ export function ofOldEvents({ running }: StatusSources): Finding[] {
               tone: 'note',
             },
           ]
-    return [...damaged, ...away, ...held]
+    return [...damaged, ...unreadable, ...blocked]
   })
 }
 

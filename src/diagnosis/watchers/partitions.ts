@@ -1,4 +1,4 @@
-// Watches the partitions: that each takes commands, and has its replicas where they belong.
+// Health checks for partitions: each accepts commands and has its replicas on the planned nodes.
 
 import { placeableNodes } from '../../cluster/cluster-state.ts'
 import type { StandingMove } from '../../cluster/move-watch.ts'
@@ -11,10 +11,10 @@ import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { formatAbsence, formatPartitions } from './words.ts'
 
-/** A replica or a query that is further behind is named. */
+/** A replica or query is reported if it lags by more entries than this. */
 export const entriesBehindMax = 10_000
 
-/** One line for all that waits for the same: who is gone, what that stops, and what to do about it. */
+/** Returns one finding for all partitions without a quorum, with the unreachable nodes, the effect and the fix. */
 export function ofLostMajorities(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   const stopped = partitions.filter(({ condition }) => condition === 'stopped')
@@ -68,7 +68,7 @@ export function ofMoves(sources: StatusSources): Finding[] {
   ]
 }
 
-/** As far as this node leads: only a leader knows how far the others are. */
+/** Checks only the partitions that this node leads, because only a leader knows the progress of its followers. */
 export function ofReplicasBehind(sources: StatusSources): Finding[] {
   const groups = new Map<string, { partitions: number[]; most: number }>()
   for (const { id } of partitionConditions(sources)) {
@@ -91,18 +91,18 @@ export function ofReplicasBehind(sources: StatusSources): Finding[] {
   }))
 }
 
-/** What a cluster has that nobody gave another number. */
+/** The default replication factor. */
 const replicasDefault = 3
 
 /**
- * Fewer machines hold each event than `replicas` says. One or two nodes that never had more are how everybody begins, and no problem; it is one
- * where there were more, or where somebody chose the number.
+ * Reports fewer copies of each event than `replicas` requires. A new cluster of one or two nodes gets only a note. It
+ * is a problem if the cluster once had more nodes, or if an operator chose the replication factor.
  */
 export function ofCopies({ state, store }: StatusSources): Finding[] {
   const wanted = state.settings?.replicas ?? 0
   const holding = placeableNodes(state)
   const count = holding.length
-  // A shared store keeps its own copies, and what a new node belongs to is not known yet.
+  // A shared store does its own replication, and a new node does not know its cluster yet.
   if (store.type === 'shared' || count === 0 || count >= wanted) return []
   const id = 'copies'
   const hadMore = [...state.nodes.values()].some(({ role, state }) => role === 'full' && state !== 'active')
@@ -118,7 +118,7 @@ export function ofCopies({ state, store }: StatusSources): Finding[] {
       },
     ]
   }
-  // Of an even number, one only listens.
+  // With an even number of replicas, one is a learner.
   const survives = (oddAtMost(count) - 1) / 2
   return [
     {
@@ -129,14 +129,14 @@ export function ofCopies({ state, store }: StatusSources): Finding[] {
   ]
 }
 
-const stepsInWords: Readonly<Record<StandingMove['step'], string>> = {
+const stepDescriptions: Readonly<Record<StandingMove['step'], string>> = {
   'add-learner': 'is to get a copy',
   promote: 'is to get a vote',
   demote: 'is to give up its vote',
   remove: 'is to give up its copy',
   transfer: 'is to lead',
 }
-const waitsInWords: Readonly<Record<StandingMove['waitsFor'], readonly [why: string, todo: string]>> = {
+const waitDescriptions: Readonly<Record<StandingMove['waitsFor'], readonly [why: string, todo: string]>> = {
   contact: ['it cannot be reached', 'start it, or look at the network'],
   copy: ['does not catch up', 'look at its log, its disk and its processor'],
   majority: ['too few of the others can be reached', 'start them, or look at the network'],
@@ -146,22 +146,25 @@ const waitsInWords: Readonly<Record<StandingMove['waitsFor'], readonly [why: str
   takeover: ['does not take over', 'look at its log, its disk and its processor'],
 }
 
-/** Moves that do not get on, as the leaders of their partitions see them. Who waits for a node that is gone is told by its absence. */
+/**
+ * Reports stalled moves, as the partitions' leaders see them. A move that waits for an unreachable node is covered by
+ * the finding about that node.
+ */
 export function ofStandingMoves({ standing, state, contacts, only }: StatusSources): Finding[] {
-  const told = standing.filter(
+  const stalled = standing.filter(
     ({ partition, peerId }) => (only === undefined || partition === only) && contacts.of(peerId).isConnected,
   )
-  const groups = Map.groupBy(told, ({ peerId, step, waitsFor }) => `${peerId} ${step} ${waitsFor}`)
+  const groups = Map.groupBy(stalled, ({ peerId, step, waitsFor }) => `${peerId} ${step} ${waitsFor}`)
   return [...groups].flatMap(([id, moves]) => {
     const [first] = moves
     if (first === undefined) return []
     const { peerId, step, waitsFor, standsMs } = first
-    const [why, todo] = waitsInWords[waitsFor]
+    const [why, todo] = waitDescriptions[waitsFor]
     const name = state.nodes.get(peerId)?.name ?? peerId
     return [
       {
         id,
-        what: `the move of partition ${formatIds(moves.map(({ partition }) => partition))} has stood still for ${formatDuration(standsMs)}: node ${name} ${stepsInWords[step]}, and ${why}`,
+        what: `the move of partition ${formatIds(moves.map(({ partition }) => partition))} has stood still for ${formatDuration(standsMs)}: node ${name} ${stepDescriptions[step]}, and ${why}`,
         todo,
       },
     ]

@@ -1,4 +1,4 @@
-// Watches that events go when their time is over, and that no query loses what it needs.
+// Health checks for retention: expired events are removed, and no query loses events that it needs.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import type { QueryReads } from '../../query/define-query.ts'
@@ -17,9 +17,9 @@ export function needingQueries(
   return queries.flatMap(({ name, form, needsEnded = true, filter: { aggregateTypes } }) => {
     const types = needsEnded ? retained.filter(type => aggregateTypes?.includes(type) ?? true) : []
     if (types.length === 0) return []
-    const isWord = (kind: EventKind): boolean =>
+    const isTombstone = (kind: EventKind): boolean =>
       kind.eventType === removedEventType && types.includes(kind.aggregateType)
-    return { name, form, types, mayLack: kinds().some(isWord) }
+    return { name, form, types, mayLack: kinds().some(isTombstone) }
   })
 }
 

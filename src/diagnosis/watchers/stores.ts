@@ -1,16 +1,16 @@
-// Watches where events rest: the disk of this node and its database, or the store that all nodes share.
+// Health checks for storage: this node's disk and database, or the shared store.
 import { formatIds } from '../../core/format.ts'
 import { describeTruncation } from '../../store/shared-log.ts'
 import { isFullSoon, isNearlyFull } from '../disk.ts'
 import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 
-/** What the store of this node says of itself. */
+/** Returns the problems that the local store reports. */
 export const ofOwnStore = ({ self, diskProblems }: StatusSources): Finding[] =>
   diskProblems.map(text => ({ id: `${self} ${text}`, what: text, todo: null }))
 
-/** Where it helps: what this node could do with its history. */
-const orCompress = ({ savesBytes = 0 }: StatusSources['store']): string =>
+/** Suggests compression if it would free a useful amount of space. */
+const compressionAdvice = ({ savesBytes = 0 }: StatusSources['store']): string =>
   savesBytes < savesBytesMin
     ? ''
     : `. Or start it with --compress-after 1000000: old events then leave about ${Math.round(savesBytes / 1024 ** 2)} MiB of glyn.db to new ones`
@@ -24,7 +24,7 @@ export function ofDiskSpace({ self, disk, store }: StatusSources): Finding[] {
       {
         id: self,
         what: `the disk of ${disk.path} is nearly full, ${free} are free`,
-        todo: `make room or enlarge it. When it is full this node hands over what it leads, and stops${orCompress(store)}`,
+        todo: `make room or enlarge it. When it is full this node hands over what it leads, and stops${compressionAdvice(store)}`,
       },
     ]
   }
@@ -33,7 +33,7 @@ export function ofDiskSpace({ self, disk, store }: StatusSources): Finding[] {
     {
       id: self,
       what: `the disk of ${disk.path} is full in ${disk.daysLeft === 1 ? '1 day' : `${disk.daysLeft} days`}, if the history grows as in the last week`,
-      todo: `make room or enlarge it${orCompress(store)}`,
+      todo: `make room or enlarge it${compressionAdvice(store)}`,
     },
   ]
 }
@@ -50,12 +50,12 @@ export const ofDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[]
         },
       ]
 
-/** A loss is told for a day: the log of the node has it for longer. */
-const lossToldMs = 24 * 60 * 60 * 1000
+/** A loss is reported for one day. The node's log keeps it for longer. */
+const lossReportedMs = 24 * 60 * 60 * 1000
 
 export function ofSharedStore({ store, truncations, nowMs }: StatusSources): Finding[] {
   const problems: Finding[] = store.problem === null ? [] : [{ id: 'away', what: store.problem, todo: null }]
-  const [first, ...others] = truncations.filter(({ timeMs }) => nowMs - timeMs < lossToldMs)
+  const [first, ...others] = truncations.filter(({ timeMs }) => nowMs - timeMs < lossReportedMs)
   if (first === undefined) return problems
   const more =
     others.length === 0

@@ -1,16 +1,19 @@
-// Words that several watchers use.
+// Text formatting that several health checks share.
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { PartitionCondition } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 
-/** `for 35 s (it said: the disk is full)`. */
+/** Formats how long a member has been down, such as `for 35 s (it said: the disk is full)`. */
 export function formatAbsence({ nowMs, lastWordsOf }: StatusSources, peerId: string, since: string): string {
-  const lastWords = lastWordsOf(peerId)
-  return `for ${formatDuration(nowMs - Date.parse(since))}${lastWords === null ? '' : ` (it said: ${lastWords})`}`
+  const shutdownReason = lastWordsOf(peerId)
+  return `for ${formatDuration(nowMs - Date.parse(since))}${shutdownReason === null ? '' : ` (it said: ${shutdownReason})`}`
 }
 
-/** `partition 1, 2`, `the controller and partition 1`, or, for all that there are, `inWords`. */
+/**
+ * Formats a list such as `partition 1, 2` or `the controller and partition 1`. Returns `inWords` if the list covers all
+ * partitions.
+ */
 export function formatPartitions(
   partitions: readonly Pick<PartitionCondition, 'id'>[],
   { all, inWords }: { readonly all: readonly unknown[]; readonly inWords: string },
