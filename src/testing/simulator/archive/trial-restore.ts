@@ -1,0 +1,94 @@
+// Restores the archive and the key copy as they are at one moment, as after the loss of all nodes, and compares the result with what was promised.
+import { archiveAsBackup } from '../../../backup/archive/read-archive.ts'
+import { loadKeyCopy } from '../../../backup/keys/read-key-copy.ts'
+import { fillStore } from '../../../backup/restore-backup.ts'
+import type { Clock } from '../../../core/clock.ts'
+import { isGlynError } from '../../../core/errors.ts'
+import type { Positions } from '../../../core/position.ts'
+import { parseToken } from '../../../core/token.ts'
+import { openRow } from '../../../store/event-cipher.ts'
+import type { KeyStore } from '../../../store/key-store.ts'
+import { createMemoryKeyStore } from '../../../store/memory/memory-key-store.ts'
+import { createMemoryStore } from '../../../store/memory/memory-store.ts'
+import type { LocalStore } from '../../../store/store.ts'
+import { type Canon, sameBytes } from '../canon.ts'
+import { createMemoryBucket } from './memory-bucket.ts'
+
+/** Copies of the objects of both locations. */
+export interface StoredObjects {
+  readonly archive: Map<string, Buffer>
+  readonly keys: Map<string, Buffer>
+}
+
+export interface TrialRestore {
+  /** The archive in the form of a backup. */
+  readonly bytes: readonly Buffer[]
+  readonly positions: Positions
+  readonly store: LocalStore
+  readonly keys: KeyStore
+  /** False if a partition had no leader when the restore point was made. */
+  readonly isComplete: boolean
+}
+
+/** Returns a string with the reason if the restore fails. */
+export async function tryRestore(objects: StoredObjects, clock: Clock): Promise<TrialRestore | string> {
+  const { signal } = new AbortController()
+  const archive = createMemoryBucket('the archive', objects.archive).open('restore', clock)
+  const keyCopy = createMemoryBucket('the key copy', objects.keys).open('restore', clock)
+  const bytes: Buffer[] = []
+  async function* source(): AsyncGenerator<Uint8Array> {
+    for await (const part of archiveAsBackup(archive, { atMs: null, signal })) {
+      bytes.push(Buffer.from(part))
+      yield part
+    }
+  }
+  try {
+    const store = createMemoryStore({ storageId: 'trial' })
+    const keys = createMemoryKeyStore()
+    const own = { store, peerId: 'trial', clusterId: 'trial', timeMs: clock.wallTime(), signal }
+    const { token, cluster, restorePoint } = await fillStore(source(), 'the archive', own)
+    await loadKeyCopy(keyCopy, { cluster: cluster.clusterId, into: keys, signal })
+    return { bytes, positions: parseToken(token), store, keys, isComplete: restorePoint?.isMade === true }
+  } catch (error) {
+    if (isGlynError(error)) return `the restore fails: ${error.message}`
+    throw error
+  }
+}
+
+/** Says which of the entries up to `promised` the restore lacks. Null if it has all of them. */
+export function findLostEntry(
+  { positions, store }: TrialRestore,
+  promised: Positions,
+  canon: Canon,
+): string | null {
+  for (const [partition, index] of promised) {
+    const end = positions.get(partition) ?? 0
+    if (end < index)
+      return `a restore ends at entry ${end} of partition ${partition}, and lacks the entries up to ${index}`
+    // The hash covers all earlier entries.
+    const hash = store.log(partition).hash(end)
+    const committed = canon.log(partition)[end - 1]?.entry.hash
+    if (hash !== undefined && (committed === undefined || !sameBytes(hash, committed)))
+      return `entry ${end} of partition ${partition} of a restore is not the committed one`
+  }
+  return null
+}
+
+/** Says which of the events up to `promised` cannot be decrypted, although nobody asked to forget its subject. Null if there is none. */
+export function findLostKey({ store, keys }: TrialRestore, promised: Positions, canon: Canon): string | null {
+  for (const [partition, throughIndex] of promised) {
+    const range = { afterIndex: 0, throughIndex, limit: Number.MAX_SAFE_INTEGER }
+    for (const row of store.readPartition(partition, range).events) {
+      const lost = `after a restore, event ${row.aggregateType}/${row.aggregateId}/${row.sequence} cannot be decrypted`
+      try {
+        const key = keys.find(openRow(keys, row).key ?? '')
+        if (key?.key === null && !canon.mayBeForgotten(key.aggregate))
+          return `${lost}: the key copy lists its subject as forgotten`
+      } catch (error) {
+        if (!isGlynError(error)) throw error
+        return `${lost}: ${error.code === 'KEY_UNAVAILABLE' ? 'its key is not in the key copy' : error.message}`
+      }
+    }
+  }
+  return null
+}

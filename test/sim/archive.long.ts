@@ -1,0 +1,33 @@
+// More seeds of the world `archive`, see `archive-world.ts`.
+import t from 'tap'
+import { simulate } from '../../src/testing/index.ts'
+import { archiveWorld } from './archive-world.ts'
+import { plantedArchiveBugs } from './planted-archive-bugs.ts'
+
+t.setTimeout(600_000)
+
+const seeds = 15
+
+t.test(`the archive keeps its promises in ${seeds} seeds`, async t => {
+  const totals = new Map<string, number>()
+  for (let seed = 1; seed <= seeds; seed += 1) {
+    const { violation, story, archive, restored } = await simulate(archiveWorld(seed))
+    t.equal(violation, null, `seed ${seed}`, { story })
+    for (const [name, count] of Object.entries({ ...archive, restored }))
+      totals.set(name, (totals.get(name) ?? 0) + count)
+  }
+  for (const [name, total] of totals) t.ok(total > 0, `the seeds have exercised ${name}: ${total}`)
+})
+
+t.test('a seed replays exactly, although nonces are random and blocks are copied', async t => {
+  const options = { ...archiveWorld(1), faults: ['join', 'crash'], archive: { keepLocal: true } } as const
+  t.equal((await simulate(options)).traceHash, (await simulate(options)).traceHash)
+})
+
+t.test('the worlds of the planted bugs pass without those bugs', async t => {
+  const worlds = new Map(plantedArchiveBugs.map(bug => [JSON.stringify(bug.world), bug]))
+  for (const { name, world } of worlds.values()) {
+    const { violation, story } = await simulate({ seed: 1, ...world })
+    t.equal(violation, null, name, { story })
+  }
+})
