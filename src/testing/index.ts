@@ -27,6 +27,8 @@ export {
 } from './shared-store/check-shared-store.ts'
 export type { SharedStoreClaim } from './shared-store/claim.ts'
 export { type SimulateOptions, type SimulateReport, simulate } from './simulate.ts'
+export type { ArchiveCounts } from './simulator/archive/archive-counts.ts'
+export type { ArchiveOptions, ArchivePlan, StorageFaultKind } from './simulator/archive/archive-plan.ts'
 export type { SimulatedClient, SimulatedExecuteOptions, SimulatedState } from './simulator/client.ts'
 export type { GrowthStep } from './simulator/growth.ts'
 export type { Invariant, InvariantView } from './simulator/invariant.ts'

@@ -22,6 +22,8 @@ import {
 } from './default-setup.ts'
 import { billing, book, current, daybook, endAndCarry, keeper, porter, ticket } from './ending-setup.ts'
 import { confide, person } from './erasure-setup.ts'
+import { type ArchiveOptions, drawArchivePlan } from './simulator/archive/archive-plan.ts'
+import { customer, withCustomers } from './simulator/archive/customers.ts'
 import type { SimulatedClient } from './simulator/client.ts'
 import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'
@@ -95,6 +97,11 @@ export interface SimulateOptions {
   readonly upgrades?: boolean
   /** Where all events have one order, a partition stands still for some seconds: the others must go on. In some seeds when left out. */
   readonly standstill?: boolean
+  /**
+   * The nodes run with an archive and a key copy, which fail too. Clients also register customers with encrypted events, and an operator
+   * forgets some of them. The seed chooses what is left out of `{}`. `restores` then restores from the archive. Default: no archive.
+   */
+  readonly archive?: ArchiveOptions
   /** What may break. A mix that the seed chooses when left out; none: nothing. */
   readonly faults?: readonly FaultKind[]
   /** Told of everything that happens, a line at a time. */
@@ -147,11 +154,17 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
     invariants: options.invariants ?? [],
     onLine: options.onLine,
   }
-  const { backup, ...report } = await runSimulation(init)
+  const { backup, ...report } = await runSimulation(plan.archive === null ? init : withArchive(init))
   if (!report.ok || backup === null) return { seed, plan, ...report, restored: 0 }
-  const after = await runRestored(init, backup)
+  const after = await runRestored(plan.archive === null ? init : withArchive(init), backup)
   return { seed, plan, ...report, ...after, restored: backup.entries.length }
 }
+
+const withArchive = (init: SimulationInit): SimulationInit => ({
+  ...init,
+  aggregates: [...init.aggregates, customer],
+  workload: withCustomers(init.workload),
+})
 
 function queriesOf({ ordered, ends }: SimulationPlan): readonly AnyQuery[] {
   const others = ordered ? [newest] : []
@@ -193,6 +206,7 @@ async function runRestored(
         upgrades: false,
         standstill: false,
         restores: false,
+        archive: plan.archive && { ...plan.archive, keyHang: 'none', ending: 'none' },
       },
       faultsMs: restoredSeconds * 1000,
     },
@@ -224,6 +238,9 @@ function checkOptions(options: SimulateOptions): void {
   for (const kind of options.faults ?? []) {
     if (!faultKinds.includes(kind)) refuse('a fault', kind, faultKinds.join(', '))
   }
+  for (const name of ['clockJumps', 'upgrades'] as const)
+    if (options.archive !== undefined && options[name] === true)
+      refuse(name, true, 'false, together with archive')
   if (options.aggregates !== undefined && options.workload === undefined)
     refuse('workload', 'missing', 'a function, because the one that comes along is for aggregates that do')
 }
@@ -253,6 +270,8 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     faultsMs: options.seconds === undefined ? dice.integer(4, 15) * 1000 : options.seconds * 1000,
     paceMs: dice.pick([150, 400, 1000]),
     kinds,
+    archive:
+      options.archive === undefined ? null : drawArchivePlan(options.archive, kinds, dice.apart('archive')),
     crashElected: kinds.includes('crash') ? dice.pick([0, 0, 0.3]) : 0,
     timing: { tickMs, electionTicks: dice.pick([5, 8]), heartbeatTicks: 1 },
     clockDriftMax: dice.pick([0, 0.001, 0.05]),
@@ -294,7 +313,7 @@ function drawForOrder(
   const isOurs =
     plan.ordered && [aggregates, handlers, processes, workload, invariants].every(one => one === undefined)
   const draw = (name: 'clockJumps' | 'upgrades' | 'standstill'): boolean =>
-    options[name] ?? (isOurs && plan.isFree && dice.apart(name).chance(0.3))
+    options[name] ?? (isOurs && plan.isFree && options.archive === undefined && dice.apart(name).chance(0.3))
   return {
     clockJumps: draw('clockJumps'),
     upgrades: draw('upgrades'),

@@ -1,6 +1,7 @@
 // Bugs that others have had, each as a change of our own source. The simulator must find every one of them: that is how we
 // know that it sees. `npm run sim:bugs` plants them one after the other in a copy of the source.
 import type { SimulateOptions } from '../../src/testing/index.ts'
+import { plantedArchiveBugs } from './planted-archive-bugs.ts'
 import { featureBugs } from './planted-bugs-of-features.ts'
 
 export interface PlantedBug {
@@ -15,6 +16,7 @@ export interface PlantedBug {
   /** Where it shows, if it is too rare in the worlds that seeds choose. */
   readonly world?: Pick<
     SimulateOptions,
+    | 'archive'
     | 'nodes'
     | 'expect'
     | 'partitions'
@@ -101,6 +103,7 @@ const stillWorld: PlantedBug['world'] = { ...causingWorld, seconds: 0, standstil
 const restoredOrderWorld: PlantedBug['world'] = { ...orderedWorld, seconds: 2, restores: true, faults: [] }
 
 export const plantedBugs: readonly PlantedBug[] = [
+  ...plantedArchiveBugs,
   ...featureBugs,
   {
     name: 'cut-of-the-uncommitted',

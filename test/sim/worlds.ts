@@ -16,9 +16,12 @@ function smallCluster(seed: number): SimulateOptions {
   }
 }
 
+import { archiveWorld } from './archive-world.ts'
+
 export const worlds = {
   /** All is up to the seed. */
   any: (seed: number): SimulateOptions => ({ seed }),
+  archive: archiveWorld,
   /** One order of all events, with all that could disturb it. Small: a seed takes about a second. */
   order(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

@@ -23,6 +23,8 @@ import type { TakenBackup } from './taken-backup.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const pauseMsMax = 3000
+/** An archive accepts only a UUID. */
+const restoredClusterId = '019b76da-a800-7000-8000-000000000002'
 /** So long the leader of a partition may take to say how far it is. */
 const headMsMax = 300
 
@@ -147,6 +149,6 @@ export async function restoreTo(
     yield* bytes
   }
   const { signal } = new AbortController()
-  await fillStore(source(), 'the backup', { store, peerId, clusterId: 'restored', timeMs, signal })
+  await fillStore(source(), 'the backup', { store, peerId, clusterId: restoredClusterId, timeMs, signal })
   for (const known of keys) await disk.keys.join(known)
 }

@@ -157,7 +157,8 @@ export function createErasureWatch(
     },
     read({ id, aggregate, sequence, type, data }) {
       const row = init.canon().aggregate(aggregate)?.events[sequence - 1]
-      if (row?.key === undefined || (type === forgottenEventType && mayBeForgotten(aggregate))) return
+      if (row?.key === undefined || (type === forgottenEventType && init.canon().mayBeForgotten(aggregate)))
+        return
       if (type !== row.type || !isDeepStrictEqual(data, JSON.parse(row.data)))
         violated(`${id} was read as ${type} ${JSON.stringify(data)}, but it is ${row.type} ${row.data}`, row)
     },

@@ -38,6 +38,8 @@ export function createPromiseWatch(init: {
   readonly hasRefusedCommands: () => boolean
   /** Some query needs the events that `ends` or `carry` would remove. */
   readonly isRemovalDisabled: boolean
+  /** Further health checks that have to fail in the healed cluster. */
+  readonly failedChecks: () => readonly string[]
   /** Wanted copies. */
   readonly replicas: () => number
   readonly violated: (text: string) => void
@@ -136,6 +138,7 @@ export function createPromiseWatch(init: {
       ...(init.hasRefusedCommands() ? ['process-commands'] : []),
       ...(init.isRemovalDisabled ? ['ends-allowed'] : []),
       ...(isShort ? ['copies'] : []),
+      ...init.failedChecks(),
     ])
   }
 

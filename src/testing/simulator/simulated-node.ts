@@ -73,6 +73,10 @@ export interface SimulatedWorld {
   readonly optionsOf?: (peerId: string) => Partial<NodeOptions>
   /** Additional tuning of a node. Called at each of its starts. */
   readonly tuningOf?: (peerId: string) => NodeTuning
+  /** Replaces some ports of one process of a node. */
+  readonly portsOf?: (ports: NodePorts, disk: SimulatedDisk) => Partial<NodePorts>
+  /** The wall clocks of the nodes start this far from the true time at most. The default is a minute. */
+  readonly clockOffsetMsMax?: number
   /** Opens the archive or the key location for one process of a node. */
   readonly openObjectStore?: (location: string, peerId: string, process: SimulatedProcess) => ObjectStore
 }
@@ -160,7 +164,8 @@ export function createSimulatedNode(
   }
   const readModels = createSimulatedReadModels(dice.apart('read models'))
   const rate = 1 + dice.between(-world.clockDriftMax, world.clockDriftMax)
-  const wallTimeMs = firstWallTimeMs + dice.between(-60_000, 60_000)
+  const { clockOffsetMsMax = 60_000 } = world
+  const wallTimeMs = firstWallTimeMs + dice.between(-clockOffsetMsMax, clockOffsetMsMax)
   let clockOffMs = 0
   let installed = newRelease
   let release = installed
@@ -313,7 +318,8 @@ export function createSimulatedNode(
     const onStarted = (started: NodeInternals): void => {
       internals = started
     }
-    const api = await startNode(options, tuning, { ...portsOf(own), onStarted })
+    const ports = portsOf(own)
+    const api = await startNode(options, tuning, { ...ports, ...world.portsOf?.(ports, disk), onStarted })
     if (process !== own || state !== 'starting' || internals === undefined) return
     running = { ...internals, api, clock: own.clock }
     state = 'ready'

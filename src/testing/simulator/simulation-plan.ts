@@ -5,6 +5,8 @@ import type { RaftTiming } from '../../partition/raft-engine.ts'
 import type { AnyQuery } from '../../query/define-query.ts'
 import type { AnyHandler } from '../../reaction/define-handler.ts'
 import type { AnyProcess } from '../../reaction/define-process.ts'
+import type { ArchiveCounts } from './archive/archive-counts.ts'
+import type { ArchivePlan } from './archive/archive-plan.ts'
 import type { SimulatedClient } from './client.ts'
 import type { GrowthStep } from './growth.ts'
 import type { Invariant } from './invariant.ts'
@@ -63,6 +65,8 @@ export interface SimulationPlan {
   readonly standstill: boolean
   /** Backups end at restore points. Without them, the order of all events begins anew after a restore. */
   readonly restorePoints: boolean
+  /** Null: the nodes run without an archive. */
+  readonly archive: ArchivePlan | null
   /** Backups are made meanwhile. The last good one becomes another cluster, in which everything has to hold on. */
   readonly restores: boolean
 }
@@ -109,6 +113,8 @@ export interface SimulationReport {
   readonly consumed: number
   /** Subjects that were forgotten. */
   readonly forgotten: number
+  /** What was checked of the archive. Null without one. */
+  readonly archive: ArchiveCounts | null
   /** Commands that were restored from a backup into another cluster; 0 without one. */
   readonly restored: number
 }

@@ -18,6 +18,8 @@ import { refusedAggregate } from '../../reaction/refused-commands.ts'
 import { restoredAggregate } from '../../reaction/restores.ts'
 import { secretAggregate } from '../../runtime/parts/claim-registers.ts'
 import { retentionAggregate } from '../../runtime/removal/retention-aggregate.ts'
+import { createArchiveWorld } from './archive/archive-world.ts'
+import { customer } from './archive/customers.ts'
 import { type Backups, restoreTo, startBackups } from './backups.ts'
 import { type AggregateHistory, Canon } from './canon.ts'
 import { createCauseWatch } from './cause-watch.ts'
@@ -78,7 +80,8 @@ export async function runSimulation(
     aggregates,
     restoredThrough: restored?.positions,
     releasedBefore: restored?.released,
-    mayBeForgotten: aggregate => erasure.mayBeForgotten(aggregate),
+    mayBeForgotten: aggregate =>
+      erasure.mayBeForgotten(aggregate) || archive?.mayBeForgotten(aggregate) === true,
     onRelease: release => ends.released(release),
     wasAsked: (aggregate, commandId) =>
       restored?.wasAsked(aggregate, commandId) === true ||
@@ -148,7 +151,8 @@ export async function runSimulation(
     dice: dice.apart('erasure'),
     forgets: plan.forgets,
     scope,
-    aggregates,
+    // The archive world checks the keys of its own customers.
+    aggregates: new Map([...aggregates].filter(([type]) => type !== customer.type)),
     fleet: () => fleet,
     restoredKeys: restored?.keys ?? [],
   })
@@ -163,7 +167,24 @@ export async function runSimulation(
     ...{ canon: () => canon, now: time.now, violated, isAskedFor: isOrdered },
     olderMember: () => present().find(({ isOlder }) => isOlder)?.peerId,
   })
+  const archive =
+    plan.archive &&
+    createArchiveWorld(plan.archive, {
+      plan,
+      time,
+      story,
+      canon,
+      ledger,
+      violated,
+      dice: dice.apart('archive'),
+      scope,
+      isRestored,
+      fleet: () => fleet,
+      converge: (...wait) => converge(...wait),
+      whatIsNotWhole: state => whatIsNotWhole(state),
+    })
   const world: SimulatedWorld = {
+    ...archive?.nodeSetup,
     time,
     dice: dice.apart('nodes'),
     story,
@@ -238,6 +259,7 @@ export async function runSimulation(
     ...{ time, network, present, violated, nodes: () => [...fleet.nodes, ...fleet.copies] },
     isRemovalDisabled: ends.isRemovalDisabled,
     hasRefusedCommands: () => refusedCommandsOf(canon).length > 0,
+    failedChecks: () => archive?.failedChecks() ?? [],
     replicas: () => ready()[0]?.running?.parts.state().settings?.replicas ?? plan.replicas,
   })
   /** All is whole, and so the nodes say. */
@@ -354,6 +376,7 @@ export async function runSimulation(
       })
     await phases.changeSize()
     if (plan.slowDisk && !isViolated()) await phases.slowDown()
+    await archive?.start()
     if (plan.restores)
       backups = startBackups({
         ...{ time, story, canon, ledger, reactions, violated },
@@ -371,6 +394,7 @@ export async function runSimulation(
     await phases.runUntil(() => time.now() >= endMs)
     isEnding = true
     nemesis.heal()
+    archive?.heal()
     setClocksRight?.()
     for (const copy of fleet.copies) for (const other of present()) network.heal(copy.peerId, other.peerId)
     if (!isViolated()) story.tell('everything is healed')
@@ -390,6 +414,7 @@ export async function runSimulation(
         client: clientOf(2 * plan.clients + visitors),
       })
     await consumers.finish()
+    await archive?.finish()
     if (!isViolated()) await orderPhases.rebuild()
     if (!isViolated()) await orderPhases.rebuildRows(init.agreeing)
     // Removals and the checkpoints of consumers may have been committed meanwhile.
@@ -405,6 +430,7 @@ export async function runSimulation(
     for (const node of [...fleet.nodes, ...fleet.copies]) node.crash()
   }
   const found = violation as Violation | null
+  const backup = backups?.taken() ?? null
   return {
     ok: found === null,
     violation: found?.text ?? null,
@@ -423,7 +449,8 @@ export async function runSimulation(
     removed: [...canon.released.values()].reduce((a, b) => a + b, 0),
     consumed: consumers.handledCount(),
     forgotten: erasure.forgottenCount(),
-    backup: backups?.taken() ?? null,
+    archive: archive?.counts() ?? null,
+    backup: archive === null ? backup : archive.restoreInsteadOf(backup),
   }
 }
 
