@@ -1,4 +1,5 @@
-// One aggregate on the leader of its partition: its committed state, and the state with everything proposed on top.
+// The in-memory actor of one aggregate on its partition's leader. It holds the committed state, and the state with all
+// proposals applied.
 
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey } from '../core/command.ts'
@@ -10,98 +11,101 @@ import { forgottenEventType, isSystemType, removedEventType } from '../core/syst
 import { type AggregateBinding, applyStored } from './aggregate-code.ts'
 import { CommandIds, IdFilter } from './command-ids.ts'
 
-/** Events read at a time while an actor loads: some milliseconds. */
+/** The number of events read at a time while an actor loads. One page takes a few milliseconds. */
 export const loadPageEvents = 1000
 
 export interface AggregateActor {
   readonly key: AggregateKey
-  /** Of the key, as text. */
+  /** The key as a string. */
   readonly name: string
   readonly definition: AnyAggregate
-  /** Names the code: a snapshot is good for the same code only. */
+  /** Identifies the code. A snapshot is valid only for the code that took it. */
   readonly definitionId: string
   readonly partition: number
-  /** The leadership it belongs to. An actor of another term is forgotten, with all it believed. */
+  /** The leadership term that the actor belongs to. Actors of other terms are discarded. */
   readonly term: number
   committedState: unknown
   committedSequence: number
-  /** Index of the entry of the last committed event; 0 for none. */
+  /** The log index of the last committed event, or 0 if there is none. */
   committedIndex: number
-  /** Of the last committed event, by the clock of who decided it; 0 while none was read. */
+  /** The time of the last committed event, by the clock of the node that decided it, or 0 if no event was read. */
   committedTimeMs: number
-  /** What its last snapshot holds; 0 without one that this code can use. */
+  /** The sequence of the last snapshot, or 0 if this code can use none. */
   snapshotSequence: number
-  /** What `handle` sees: committed and proposed. */
+  /** The state that `handle` sees. It includes committed and proposed events. */
   proposedState: unknown
   proposedSequence: number
-  /** Of events; those before it are answered before it. Undefined when none is under way. */
+  /** The last pending proposal of events, if any. Earlier proposals settle before it. */
   lastProposal: Proposal | undefined
-  /** The id of the command that was decided last, whatever came of it. */
+  /** The id of the last decided command, whatever its outcome. */
   lastDecided: string | undefined
-  /** Calls and proposals that need it. An actor with any is not passivated. */
+  /** The number of calls and proposals that use the actor. It is passivated only at 0. */
   holders: number
-  /** Called when nobody needs it any more. */
+  /** Callbacks to run when the last reference is released. */
   readonly onReleased: (() => void)[]
-  /** Rough bytes of the state, for the bound of the cache. */
+  /** The approximate size of the state, for the cache limit. */
   stateBytes: number
-  /** What the cache was told last. */
+  /** The size last reported to the cache. */
   cachedBytes: number
   readonly commandIds: CommandIds
-  /** Of the last event that says that those before it are gone, also of one that is proposed; 0 without any. */
+  /** The sequence of the last removal event, committed or proposed, or 0 if there is none. */
   removedSequence: number
   /** Set while the committed history lacks events and no operator has accepted that. */
   loss: OpenLoss | undefined
   /**
-   * Retries that were rejected or had nothing to do, and whose outcome is kept: their ids, and how many there are. Those that are
-   * proposed count. Undefined for none: so most commands pay nothing for them.
+   * The ids and number of retries without events whose outcome is stored or proposed. It is undefined if there are
+   * none, so most commands pay nothing for this.
    */
   keptRetries: { readonly ids: IdFilter; count: number } | undefined
-  /** Ids of the keys that data in the committed state were encrypted with: a snapshot is sealed with all of them. */
+  /** The ids of the keys that encrypt data in the committed state. A snapshot is sealed with all of them. */
   readonly keys: Set<string>
   /**
-   * What it holds is not so any more: something that it knows was forgotten, or somebody else has written to the aggregate. Nothing
-   * new is decided on it.
+   * True if the state is out of date, for example because data was erased or another writer appended events. No new
+   * command is decided on a stale actor.
    */
   isStale: boolean
 }
 
-/** What was decided on an actor, on its way to the journal. */
+/** A decision on its way to the journal. */
 export interface Proposal {
   readonly actor: AggregateActor
-  /** Of its aggregate and command. */
+  /** Identifies the aggregate and the command. */
   readonly name: string
   readonly record: CommandRecord
   /**
-   * `events`: of the actor's aggregate. The others rest beside it, and say what became of a command without events: of one that keeps its
-   * outcome, or of a retry.
+   * `events` belong to the actor's aggregate. The other kinds are stored beside it and record the outcome of a command
+   * without events: one with `keepsOutcome`, or a retry.
    */
   readonly kind: 'events' | 'kept outcome' | 'kept retry'
-  /** Its command keeps its outcome: written only while no other is kept under its id. */
+  /** If true, the proposal is written only if no other outcome is stored under its command id. */
   readonly keepsOutcome: boolean
   readonly stateAfter: unknown
-  /** For people. */
+  /** A description for error messages. */
   readonly title: string
-  /** Of its entry; 0 while nobody knows it. */
+  /** The log index of the entry, or 0 while it is unknown. */
   index: number
   /** Never rejects. */
   readonly answer: Promise<ProposalAnswer>
-  /** The journal says what came of it. Later answers count for nothing. */
+  /** Called by the journal with the result. Later calls are ignored. */
   readonly settle: (answer: ProposalAnswer) => void
 }
 
 export type ProposalAnswer =
-  /** `keys`: ids of those that the data of its events rest encrypted with, one for each event; none without a subject. */
+  /** `keys` has the id of each event's encryption key. It is empty if the aggregate has no subject. */
   | {
       readonly type: 'committed'
       readonly index: number
       readonly replicas: number
       readonly keys: readonly (string | undefined)[]
     }
-  /** Nothing was written: this command id has led to these events before. */
+  /** Nothing was written, because this command id already produced these events. */
   | { readonly type: 'duplicate'; readonly events: readonly StoredEvent[] }
-  /** Nothing was written: it was decided on what is not so. `sequence`: where the aggregate is, if the journal has said so. */
+  /**
+   * Nothing was written, because the decision used stale state. `sequence` is the actual sequence, if the journal
+   * reported it.
+   */
   | { readonly type: 'conflict'; readonly sequence?: number }
-  /** It may be written or not: the journal knows, and a retry by its command id finds out. */
+  /** The proposal may or may not be written. A retry with the same command id finds out. */
   | { readonly type: 'unknown'; readonly error: GlynError }
 
 export interface ActorInit extends AggregateBinding {
@@ -112,7 +116,7 @@ export interface ActorInit extends AggregateBinding {
 
 export const actorName = ({ type, id }: AggregateKey): string => `${type}\u0000${id}`
 
-/** Before the events after its snapshot, or all of them, were read. */
+/** Creates an actor from a snapshot or the empty state. The caller replays the remaining events. */
 export function newActor(
   { key, definition, definitionId, partition, term }: ActorInit,
   snapshot:
@@ -123,7 +127,7 @@ export function newActor(
         readonly keys?: readonly string[]
       }
     | undefined,
-  /** Command ids that are kept as they are. */
+  /** The number of recent command ids to keep in full, rather than as hashes. */
   recentMax = 0,
 ): AggregateActor {
   return {
@@ -158,13 +162,13 @@ export function newActor(
   }
 }
 
-/** Nothing is under way: what is proposed is what is committed. */
+/** Resets the proposed state to the committed state. No proposal may be pending. */
 export function standStill(actor: AggregateActor): void {
   actor.proposedState = actor.committedState
   actor.proposedSequence = actor.committedSequence
 }
 
-/** An event that was read. */
+/** Applies a stored event to the committed state. */
 export function takeStored(actor: AggregateActor, event: StoredEvent): void {
   actor.committedState = applyStored(actor.definition, actor.committedState, event)
   actor.committedSequence = event.sequence
@@ -179,11 +183,11 @@ export function takeStored(actor: AggregateActor, event: StoredEvent): void {
   }
 }
 
-/** Nothing came after its events were removed, and nothing will. */
+/** Whether the last event is a removal, in which case no more events can follow. */
 export const hasEnded = ({ removedSequence, proposedSequence }: AggregateActor): boolean =>
   removedSequence > 0 && removedSequence === proposedSequence
 
-/** A proposal of events that is committed: their state is known. */
+/** Advances the committed state to that of a committed proposal. */
 export function takeCommitted(
   { actor, record, stateAfter }: Proposal,
   { index, keys }: Extract<ProposalAnswer, { type: 'committed' }>,
@@ -205,6 +209,6 @@ export function keepRetry(actor: AggregateActor, commandId: string): void {
   actor.keptRetries.count += 1
 }
 
-/** Rough bytes in memory, for the bound of the cache. */
+/** Estimates the actor's memory use, for the cache limit. */
 export const actorBytes = (actor: AggregateActor): number =>
   400 + actor.stateBytes + actor.commandIds.bytes + (actor.keptRetries?.ids.bytes ?? 0)

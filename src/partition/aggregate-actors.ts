@@ -1,5 +1,5 @@
-// The actors of the partitions that this node leads: those that somebody needs, those that load, those that rest in a cache. There is one
-// actor of an aggregate at a time, so that everything is decided on top of everything before.
+// Manages the actors of the partitions that this node leads: active, loading and cached ones. An aggregate has only one
+// actor at a time, so each decision builds on all earlier ones.
 import { LRUCache } from 'lru-cache'
 import type { AggregateKey } from '../core/command.ts'
 import { type AggregateActor, actorBytes, actorName } from './aggregate-actor.ts'
@@ -14,8 +14,9 @@ const defaultCacheBytesMax = 128 * 1024 * 1024
 
 export interface AggregateActors {
   /**
-   * Works on the actor of an aggregate, which stays meanwhile. In this turn, if it is in memory or its history is short. Throws
-   * AGGREGATE_QUARANTINED, and {@link TryAgain} while there is one that is stale.
+   * Runs `work` on an aggregate's actor and keeps the actor in memory meanwhile. The work starts synchronously if the
+   * actor is in memory or its history is short. Throws AGGREGATE_QUARANTINED, or {@link TryAgain} while a stale actor
+   * is still in use.
    */
   use<Result>(
     leadership: Leadership,
@@ -23,19 +24,22 @@ export interface AggregateActors {
     binding: AggregateBinding,
     work: (actor: AggregateActor) => Promise<Result>,
   ): Promise<Result>
-  /** One that is in memory, and stays until it is released. Undefined for all others, and for one that is stale or has lost events. */
+  /**
+   * Pins an actor in memory until it is released. Returns undefined if it is not in memory, is stale or has lost
+   * events.
+   */
   hold(leadership: Leadership, key: AggregateKey): AggregateActor | undefined
-  /** One less needs it; with none left it goes to those that may be forgotten. */
+  /** Drops one reference. An actor without references moves to the cache. */
   release(leadership: Leadership, actor: AggregateActor): void
-  /** What the actors of this leadership know is not so any more: it is lost, or the journal has lost events. */
+  /** Marks the actors as stale, because the leadership ended or the journal lost events. */
   outdate(leadership: Leadership): void
-  /** Keys of these aggregates were destroyed: no state in memory may go on knowing what they opened. */
+  /** Discards the state of aggregates whose keys were destroyed, so that no decrypted data stays in memory. */
   forgetKeysOf(aggregates: readonly AggregateKey[]): void
-  /** Loads it anew for its next command, where it is kept in memory. False: it is at work just now. */
+  /** Evicts the actor, so that the next command reloads it. Returns false if it is in use. */
   forget(aggregate: AggregateKey): boolean
-  /** The code of these aggregate types is another: no actor may go on with the former one. */
+  /** Discards the actors of aggregate types whose code was replaced. */
   codeChanged(types: ReadonlySet<string>): void
-  /** All that nobody needs. */
+  /** Evicts all idle actors. */
   forgetIdle(): void
 }
 
@@ -48,18 +52,18 @@ export function createAggregateActors(init: {
   const { quarantine, leaderships, takeSnapshot } = init
   const { isCurrent, notLeader } = leaderships
   const { actorsMax = defaultActorsMax, bytesMax = defaultCacheBytesMax } = init.cache
-  const leastBytes = Math.floor(bytesMax / actorsMax)
+  const actorBytesMin = Math.floor(bytesMax / actorsMax)
   const idle = new LRUCache<string, AggregateActor>({
     maxSize: bytesMax,
-    // This bounds their number, too. With `max` the cache would take the room for all of them when the node starts.
-    sizeCalculation: actor => Math.max(actorBytes(actor), leastBytes),
+    // A minimum size also limits the count. With `max`, the cache would preallocate all slots at startup.
+    sizeCalculation: actor => Math.max(actorBytes(actor), actorBytesMin),
   })
-  /** Grows whenever something is forgotten. */
-  let forgets = 0
+  /** Incremented on invalidation, so that a load in progress can detect it. */
+  let invalidations = 0
 
-  /** For those who need it. */
-  function activate(leadership: Leadership, actor: AggregateActor, holders: number): AggregateActor {
-    actor.holders += holders
+  /** Makes the actor active and adds references to it. */
+  function activate(leadership: Leadership, actor: AggregateActor, references: number): AggregateActor {
+    actor.holders += references
     leadership.actors.set(actor.name, actor)
     return actor
   }
@@ -71,21 +75,21 @@ export function createAggregateActors(init: {
   ): AggregateActor | Promise<AggregateActor> {
     const { partition, term, journal } = leadership
     const name = actorName(key)
-    const forgetsBefore = forgets
+    const invalidationsBefore = invalidations
     const init = { key, ...binding, partition, term }
     const found = quarantine.load(init, () => journal.load(init))
     if (!(found instanceof Promise)) {
       takeSnapshot(found)
       return activate(leadership, found, 1)
     }
-    // Nothing of this aggregate is proposed meanwhile: whoever wants it waits for the same load.
+    // Nothing is proposed for this aggregate meanwhile, because all callers wait for the same load.
     const loading: Loading = {
       holders: 1,
       actor: found.then(
         actor => {
           leadership.loading.delete(name)
           if (actor === undefined || !isCurrent(leadership)) throw notLeader(partition)
-          if (forgets !== forgetsBefore)
+          if (invalidations !== invalidationsBefore)
             throw new TryAgain('something was forgotten meanwhile', () => Promise.resolve())
           takeSnapshot(actor)
           return activate(leadership, actor, loading.holders)
@@ -109,14 +113,14 @@ export function createAggregateActors(init: {
       return active
     }
     if (leadership.loading.has(name)) return undefined
-    // It counts as used when it is released.
+    // The cache records the use when the actor is released.
     const cached = idle.peek(name)
     return cached?.term === leadership.term && cached.partition === leadership.partition
       ? activate(leadership, cached, 1)
       : undefined
   }
 
-  /** Held for the caller. */
+  /** Returns the actor with a reference held for the caller. */
   function acquire(
     leadership: Leadership,
     key: AggregateKey,
@@ -133,7 +137,7 @@ export function createAggregateActors(init: {
     return loading.actor
   }
 
-  /** When all that is under way on it is settled, it is let go, and the next one is loaded as things are then. */
+  /** Waits until the stale actor's pending work has settled. The next attempt loads a fresh actor. */
   const untilReleased = (actor: AggregateActor): TryAgain =>
     new TryAgain(
       `${actor.key.type} ${actor.key.id}: what is under way was decided on what is not so any more`,
@@ -151,7 +155,7 @@ export function createAggregateActors(init: {
     if (actor.isStale || !isCurrent(leadership)) {
       if (idle.peek(name) === actor) idle.delete(name)
     } else if (idle.get(name) !== actor || bytes !== actor.cachedBytes) {
-      // The cache asks for the size of what it does not hold yet, and the actor has grown.
+      // The cache computes sizes only on insertion, and the actor's size has changed.
       idle.delete(name)
       actor.cachedBytes = bytes
       idle.set(name, actor)
@@ -184,8 +188,8 @@ export function createAggregateActors(init: {
       for (const actor of actors.values()) actor.isStale = true
     },
     forgetKeysOf(aggregates) {
-      forgets += 1
-      // What does not fit may be what is forgotten.
+      invalidations += 1
+      // The erased data may have been the cause of the quarantine.
       for (const aggregate of aggregates) quarantine.release(aggregate)
       for (const name of aggregates.map(actorName)) {
         idle.delete(name)
@@ -203,13 +207,13 @@ export function createAggregateActors(init: {
       return true
     },
     codeChanged(types) {
-      forgets += 1
+      invalidations += 1
       for (const [name, { key }] of [...idle.entries()]) if (types.has(key.type)) idle.delete(name)
       for (const { actors } of leaderships.all())
         for (const actor of actors.values()) if (types.has(actor.key.type)) actor.isStale = true
     },
     forgetIdle() {
-      forgets += 1
+      invalidations += 1
       idle.clear()
     },
   }

@@ -1,5 +1,5 @@
-// What the host asks of the code of an aggregate: to be there, to decide, and to apply events, its own and those that others
-// wrote. An event that the code cannot read is named by the error, from where it is met to where it counts.
+// Finds and calls an aggregate's code, to decide commands and apply events. If the code cannot read an event, the error
+// identifies that event.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateGroup, AggregateKey, CommandContext, CommandEnvelope } from '../core/command.ts'
 import { applyEvent, applyNew, decide } from '../core/decide.ts'
@@ -13,7 +13,7 @@ import type { Misfit } from '../core/upcast.ts'
 import { toIsoTime } from '../store/event-envelope.ts'
 import { refusalOf } from './outcomes.ts'
 
-/** An aggregate's code and the name of that code: snapshots of other code are ignored. */
+/** An aggregate's code and its id. Snapshots taken by other code are ignored. */
 export interface AggregateBinding {
   readonly definition: AnyAggregate
   readonly definitionId: string
@@ -26,16 +26,16 @@ export const allowingLoss = (binding: AggregateBinding): AggregateBinding => ({
   allowsLoss: true,
 })
 
-/** The code of this node by aggregate type. With `glyn-node dev` it changes while the node runs. */
+/** This node's code by aggregate type. Under `glyn-node dev` it changes while the node runs. */
 export interface AggregateBindings {
   get(type: string): AggregateBinding | undefined
   has(type: string): boolean
   keys(): Iterable<string>
-  /** Files that could not be loaded, a line each. */
+  /** Returns one line for each file that could not be loaded. */
   problems?(): readonly string[]
 }
 
-/** Throws UNKNOWN_AGGREGATE_TYPE that names those of users, and the files that could not be loaded. */
+/** Throws UNKNOWN_AGGREGATE_TYPE, which lists the user-defined types and the files that could not be loaded. */
 export function findBinding(aggregates: AggregateBindings, type: string): AggregateBinding {
   const binding = aggregates.get(type)
   if (binding !== undefined) return binding
@@ -51,7 +51,7 @@ export function findBinding(aggregates: AggregateBindings, type: string): Aggreg
   )
 }
 
-/** Stands for a type whose code is not loaded: its events have an order, and no state. */
+/** A placeholder for a type whose code is not loaded. Its events have an order but produce no state. */
 const opaqueAggregate: AnyAggregate = {
   type: 'opaque',
   emptyState: null,
@@ -59,15 +59,15 @@ const opaqueAggregate: AnyAggregate = {
   apply: () => null,
 }
 
-/** For what asks nothing of the code of an aggregate: it need not be loaded. */
+/** For operations that do not need the aggregate's code to be loaded. */
 export const findBindingOrOpaque = (aggregates: AggregateBindings, type: string): AggregateBinding =>
   allowingLoss(aggregates.get(type) ?? { definition: opaqueAggregate, definitionId: '' })
 
 type Failed = { readonly type: 'failed'; readonly error: GlynError }
 
 /**
- * What the aggregate's own code throws depends on the state it saw, and waits for it like a rejection. `find`: another aggregate of the
- * group, as in {@link decideInGroup}; for types that are grouped.
+ * Returns an error of the aggregate's code as a result. It depends on the state, so like a rejection it must wait for
+ * that state to commit. For grouped types, `find` looks up another member, as in {@link decideInGroup}.
  */
 export function decideOrFail(
   definition: AnyAggregate,
@@ -87,7 +87,7 @@ export function decideOrFail(
       return decide(definition, state, command, contextOf(envelope, { id, sequence, timeMs }, noGroup))
     return decideInGroup({ definition, state, sequence, id }, command, {
       find,
-      contextOf: (place, group) => contextOf(envelope, { ...place, timeMs }, group),
+      contextOf: (member, group) => contextOf(envelope, { ...member, timeMs }, group),
     })
   } catch (error) {
     if (hasCode(error, 'AGGREGATE_FAILED')) return { type: 'failed', error }
@@ -97,7 +97,7 @@ export function decideOrFail(
   }
 }
 
-/** With all of its group in memory. */
+/** The result of a decision once all required group members are in memory. */
 export type DecidedOrFailed = Exclude<ReturnType<typeof decideOrFail>, { readonly type: 'missing' }>
 
 const contextOf = (
@@ -113,7 +113,10 @@ const contextOf = (
   time: toIsoTime(timeMs),
 })
 
-/** The state after events that were decided elsewhere. Throws AGGREGATE_FAILED: what the code cannot read back is not written. */
+/**
+ * Returns the state after externally decided events. Throws AGGREGATE_FAILED, so that events the code cannot read are
+ * never written.
+ */
 export function stateAfter(
   definition: AnyAggregate,
   state: unknown,
@@ -131,13 +134,16 @@ export function stateAfter(
 
 export interface MisfitPlace {
   readonly misfit: Misfit
-  /** Of the event. */
+  /** The sequence of the event. */
   readonly sequence: number
   readonly eventType: string
   readonly version: number
 }
 
-/** For a replay: nobody else has the state. Returns the one after the event. Throws AGGREGATE_FAILED with a {@link MisfitPlace} as details. */
+/**
+ * Applies an event during replay, when the state is not shared, and returns the new state. Throws AGGREGATE_FAILED with
+ * {@link MisfitDetails}.
+ */
 export function applyStored(definition: AnyAggregate, state: unknown, event: StoredEvent): unknown {
   if (definition === opaqueAggregate) return null
   const { type, version } = event
@@ -149,7 +155,7 @@ export function applyStored(definition: AnyAggregate, state: unknown, event: Sto
   }
 }
 
-/** The failure of `applyEvent`, with the event that it failed at. Other errors stay as they are. */
+/** Adds the event to a failure of `applyEvent`. Other errors are returned unchanged. */
 function misfitAt(error: unknown, event: StoredEvent): unknown {
   if (!hasCode(error, 'AGGREGATE_FAILED')) return error
   const { misfit } = error.details as { readonly misfit: Misfit }
@@ -158,7 +164,7 @@ function misfitAt(error: unknown, event: StoredEvent): unknown {
   return new GlynError('AGGREGATE_FAILED', error.message, { cause: error.cause, details })
 }
 
-/** Undefined for a failure of anything else. */
+/** Returns the event that the code could not read, or undefined for any other error. */
 export function placeOfMisfit(error: unknown): MisfitPlace | undefined {
   if (!hasCode(error, 'AGGREGATE_FAILED')) return undefined
   const details = error.details as Partial<MisfitPlace> | undefined

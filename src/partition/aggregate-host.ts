@@ -1,5 +1,5 @@
-// The aggregates of the partitions that this node leads: decides commands, hands the events to the journal, answers when they are
-// committed. Here its parts are introduced to each other, and told what Raft says.
+// Hosts the aggregates of the partitions that this node leads: it decides commands, passes the events to the journal
+// and replies once they commit. This file wires the parts together and forwards Raft's notifications to them.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import type { Log } from '../core/log.ts'
@@ -30,94 +30,97 @@ export type { LoadedState } from './journal.ts'
 
 const defaultPendingMax = 50_000
 const defaultPendingBytesMax = 128 * 1024 * 1024
-/** Commands that a status names one by one. */
-const namedMax = 10
+/** The maximum number of commands that a status lists. */
+const listedMax = 10
 
 export interface AggregateHostInit {
   readonly journal: Journal
-  /** What Raft says of a partition: for redirects. */
+  /** Returns a partition's Raft status, for redirects. */
   readonly statusOf: (partition: number) => RaftStatus | undefined
   readonly clock: Clock
   readonly log: Log
   readonly aggregates: AggregateBindings
   /**
-   * Resolves when it is recorded that this type is grouped; undefined: nothing is to be recorded. Throws why it cannot be. Left out: no type
-   * needs that.
+   * Resolves once the type is recorded as grouped, or throws why it cannot be. Returns undefined if there is nothing to
+   * record. If omitted, no type needs this.
    */
   readonly recordGrouped?: (type: string) => Promise<void> | undefined
-  /** All members read rejections that rest encrypted. Left out: they do not. */
+  /** Whether all members can read encrypted rejections. Defaults to false. */
   readonly sealsRejections?: () => boolean
-  /** All members know aggregates whose first events count no more. Left out: they do not. */
+  /** Whether all members support aggregates whose first events were removed. Defaults to false. */
   readonly mayRemove?: () => boolean
   /**
-   * Resolves when what is committed now comes after these places in the order of all events; undefined: it does. Rejects with QUERY_LAGGING after
-   * a moment. Left out: there is no such order.
+   * Resolves once new commits come after these positions in the global order, or returns undefined if they already do.
+   * Rejects with QUERY_LAGGING after a short wait. If omitted, there is no global order.
    */
-  readonly whenAllReached?: (places: Positions) => Promise<void> | undefined
-  /** Bounds of the actors that wait for their next command. */
+  readonly whenAllReached?: (positions: Positions) => Promise<void> | undefined
+  /** The limits of the cache of idle actors. */
   readonly cache?: { readonly actorsMax?: number; readonly bytesMax?: number }
-  /** Calls of one node that wait for their answer. */
+  /** The maximum number of pending calls on this node. */
   readonly pendingMax?: number
-  /** Bytes of entries of all partitions that wait for their commit. Below what the store takes before it refuses. */
+  /** The maximum size of uncommitted entries across all partitions. It must be below the store's own limit. */
   readonly pendingBytesMax?: number
-  /** One of its own when left out. */
+  /** Defaults to a new quarantine. */
   readonly quarantine?: Quarantine
-  /** Left out where a deposed leader can still write: then nothing can be claimed. */
+  /** Omitted where a deposed leader can still write, because claims are unsafe there. */
   readonly claims?: ClaimsInit
 }
 
-/** What waits in one partition that this node leads, for people who ask. */
+/** The pending work of a partition that this node leads, for diagnostics. */
 export interface PendingStatus {
-  /** Of commands that wait for their commit: how many, and the oldest of them. */
+  /** The number of commands that wait for their commit. */
   readonly count: number
   readonly oldest: readonly {
     readonly aggregate: AggregateKey
     readonly commandId: string
-    /** Of its entry, 0 where that is not known yet. */
+    /** The log index of the entry, or 0 while it is unknown. */
     readonly index: number
   }[]
-  /** Calls that wait for anything else. */
+  /** The number of calls that wait for anything else. */
   readonly reads: number
 }
 
 export interface AggregateHost extends AggregateReads {
-  /** Only on the leader: throws NOT_LEADER with `details: { leader, term }` elsewhere. */
+  /** Throws NOT_LEADER with `details: { leader, term }` unless this node leads the partition. */
   execute(partition: number, command: CommandEnvelope): Promise<Outcome>
   /**
-   * Events that were decided elsewhere; types whose code is not loaded are welcome. One answer for each, in order. Only on
-   * the leader. The caller has checked them: `api/check-append.ts`.
+   * Appends externally decided events on the leader, even for types whose code is not loaded. Returns one result per
+   * append, in order. The caller validates them first (see `check-append.ts`).
    */
   append(partition: number, appends: readonly Append[]): Promise<readonly AppendAnswer[]>
   committed(partition: number, range: { readonly from: number; readonly to: number }): void
   roleChanged(partition: number, change: RoleChange): void
   read(partition: number, read: ConfirmedRead): void
   readonly recent: NonNullable<Journal['recent']>
-  /** Keys of these aggregates were destroyed: no state in memory may go on knowing what they opened. */
+  /** Discards the state of aggregates whose keys were destroyed, so that no decrypted data stays in memory. */
   forgetKeysOf(aggregates: readonly AggregateKey[]): void
-  /** Loads it anew for its next command, where it is kept in memory. False: it is at work just now. */
+  /** Evicts the actor, so that the next command reloads it. Returns false if it is in use. */
   forget(aggregate: AggregateKey): boolean
-  /** The code of these aggregate types is another: their next commands are decided by it, on states that it makes of their events. */
+  /**
+   * Reports that the code of these types was replaced. The new code rebuilds their state and decides their next
+   * commands.
+   */
   codeChanged(types: ReadonlySet<string>): void
-  /** The store lost events of this partition: nothing in memory may go on knowing them. */
+  /** Reports that the store lost events of this partition. All state built from them is discarded. */
   truncated(partition: number): void
-  /** Calls under way. */
+  /** Returns the number of pending calls. */
   pendingCount(): number
-  /** What waits in one partition that this node leads, or of one of its aggregates. */
+  /** Returns the pending work of a partition that this node leads, or of one of its aggregates. */
   pendingOf(partition: number, aggregate?: AggregateKey): PendingStatus
-  /** Why this node refused the last commands of an aggregate, newest first. */
+  /** Returns why this node refused an aggregate's recent commands, newest first. */
   refusalsOf(aggregate: AggregateKey): readonly Refusal[]
-  /** As {@link Refusals} has them. */
+  /** See {@link Refusals}. */
   readonly refusals: Pick<Refusals, 'toKeep' | 'recall'>
-  /** Of commands that were decided here, by aggregate type and command. */
+  /** The timings of commands decided on this node, by aggregate type and command. */
   readonly timings: Timings
-  /** Events that came of them, by aggregate type and event type; and commands of processes, by process and aggregate type. */
+  /** Counts events by aggregate type and event type, and commands of process managers by process and aggregate type. */
   readonly traffic: TrafficCounts
   /**
-   * What nodes send by themselves waits from now on, until it is opened again. Throws NOT_LEADER, UNAVAILABLE while it is closed already,
-   * and INVALID_ARGUMENT on a shared store.
+   * Holds back commands that nodes send automatically, until the partition is reopened. Throws NOT_LEADER, UNAVAILABLE
+   * if it is already closed, and INVALID_ARGUMENT on a shared store.
    */
   close(partition: number): ClosedPartition
-  /** Nothing commits here any more: whoever still waits is told that the outcome is unknown. */
+  /** Stops committing. Waiting callers are notified that their outcome is unknown. */
   stop(): void
 }
 
@@ -127,7 +130,7 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
   const leaderships: Leaderships = createLeaderships({
     journal,
     statusOf,
-    /** What became of what is under way, the journal knows: callers retry by command id. */
+    /** Only the journal knows the fate of pending proposals, so callers must retry with the same command id. */
     onLost(leadership) {
       const error = unknownOutcome(leadership.partition)
       actors.outdate(leadership)
@@ -169,7 +172,10 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
   })
   const append = createEventAppender({ ...parts, mayRemove })
   const reads = createAggregateReads(parts)
-  /** What the code says of a type that has history may be wrong: until that is known, nobody is told that there is none. */
+  /**
+   * The code may disagree with a type's history about grouping. Reads wait for that check, or they could wrongly report
+   * no history.
+   */
   const recorded = <Result>(type: string, action: () => Promise<Result>): Promise<Result> => {
     const recording = recordGrouped(type)
     return recording === undefined ? action() : recording.then(action)
@@ -178,15 +184,15 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
   return {
     execute(partition, command) {
       const recording = recordGrouped(command.aggregate.type)
-      // To forget asks nothing of the code, nor does it to remove.
-      const asksNothing = [forgetIdPrefix, removeIdPrefix].some(own => command.commandId.startsWith(own))
-      if (recording === undefined || asksNothing) return execute(partition, command)
+      // Erasure and removal do not need the aggregate's code.
+      const needsNoCode = [forgetIdPrefix, removeIdPrefix].some(own => command.commandId.startsWith(own))
+      if (recording === undefined || needsNoCode) return execute(partition, command)
       return recording.then(() => execute(partition, command))
     },
     append(partition, appends) {
       const types = new Set(appends.map(({ aggregate }) => aggregate.type))
       const recording = [...types].flatMap(type => recordGrouped(type) ?? [])
-      // At once, wherever possible: appends keep the order in which they were given.
+      // Appending synchronously where possible preserves the order of the calls.
       if (recording.length === 0) return append(partition, appends)
       return Promise.all(recording).then(() => append(partition, appends))
     },
@@ -220,7 +226,7 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
       const all = [...leadership.underWay.values()]
       const name = aggregate === undefined ? undefined : actorName(aggregate)
       const wanted = name === undefined ? all : all.filter(({ actor }) => actor.name === name)
-      const oldest = wanted.slice(0, namedMax).map(({ actor, record, index }) => ({
+      const oldest = wanted.slice(0, listedMax).map(({ actor, record, index }) => ({
         aggregate: actor.key,
         commandId: record.commandId,
         index,

@@ -1,4 +1,4 @@
-// Linearizable reads on the leader of a partition: each holds everything that was acknowledged before it was asked.
+// Linearizable reads on a partition's leader. Each read includes everything acknowledged before it began.
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import { checkAggregateKey } from '../core/names.ts'
@@ -8,7 +8,7 @@ import { type AggregateBindings, findBinding, findBindingOrOpaque } from './aggr
 import type { Calls } from './calls.ts'
 import type { LoadedState } from './journal.ts'
 
-/** Only on the leader: all of them throw NOT_LEADER elsewhere. */
+/** All methods throw NOT_LEADER unless this node leads the partition. */
 export interface AggregateReads {
   load(partition: number, aggregate: AggregateKey): Promise<LoadedState>
   loadEvents(
@@ -16,14 +16,14 @@ export interface AggregateReads {
     aggregate: AggregateKey,
     range: { readonly fromSequence: number; readonly limit: number },
   ): Promise<readonly StoredEvent[]>
-  /** The sequence of its last event, 0 for none; also of types whose code is not loaded. */
+  /** Returns the sequence of the last event, or 0. The type's code need not be loaded. */
   sequenceOf(partition: number, aggregate: AggregateKey): Promise<number>
-  /** The events that a command id led to; none when it is unknown. */
+  /** Returns the events that a command id produced, or none if the id is unknown. */
   readCommand(
     partition: number,
     command: { readonly aggregate: AggregateKey; readonly commandId: string },
   ): Promise<readonly StoredEvent[]>
-  /** An index up to which everything is committed that was acknowledged before the call. */
+  /** Returns a committed index that covers everything acknowledged before the call. */
   head(partition: number): Promise<number>
 }
 
@@ -37,19 +37,19 @@ export function createAggregateReads(init: {
     async load(partition, aggregate) {
       checkAggregateKey(aggregate)
       findBinding(aggregates, aggregate.type)
-      const { state, ...place } = await calls.run(partition, leadership => {
-        // With each try, as it may be other code by then.
+      const { state, ...rest } = await calls.run(partition, leadership => {
+        // The code may be reloaded between attempts.
         const binding = findBinding(aggregates, aggregate.type)
         return actors.use(leadership, aggregate, binding, leadership.journal.read)
       })
-      return { state: asRemote(aggregate.type, state), ...place }
+      return { state: asRemote(aggregate.type, state), ...rest }
     },
     async loadEvents(partition, aggregate, range) {
       checkAggregateKey(aggregate)
       return await calls.run(partition, async ({ journal }) => {
         const found = await journal.readStream(aggregate, range)
         if (found.length > 0 || aggregates.has(aggregate.type)) return found
-        // A history can be read without its code, to its end; a name that is nowhere is a slip of the pen.
+        // A history can be read without its code, but a type with neither code nor events is probably a typo.
         const [first] = await journal.readStream(aggregate, { fromSequence: 1, limit: 1 })
         if (first === undefined) findBinding(aggregates, aggregate.type)
         return found
@@ -72,7 +72,7 @@ export function createAggregateReads(init: {
   }
 }
 
-/** A copy, as a caller on another node would get it: callers may change what they were given. */
+/** Copies the state as a remote caller would receive it, because callers may mutate it. */
 function asRemote(type: string, state: unknown): unknown {
   try {
     const text = JSON.stringify(state)

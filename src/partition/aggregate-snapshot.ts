@@ -1,4 +1,4 @@
-// A snapshot of an aggregate: only a cache, the events are the truth.
+// Takes snapshots of aggregates. A snapshot is only a cache; the events are the source of truth.
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
@@ -20,7 +20,7 @@ type Snapped = Pick<
   | 'loss'
 >
 
-/** Called whenever the committed state moved on, by a command or by reading a history. Does something when a snapshot is due. */
+/** Takes a snapshot if one is due. It is called whenever a command or a replay advances the committed state. */
 export type TakeSnapshot = (actor: AggregateActor) => void
 
 export const createTakeSnapshot =
@@ -34,9 +34,10 @@ export const createTakeSnapshot =
     const { definition, definitionId, snapshotSequence: from, committedSequence: to } = actor
     if (!isSnapshotDue(definition.snapshotEvery, { from, to })) return
     actor.snapshotSequence = to
-    // Never younger than its last event, whatever clock that is from: a shared store may have lost it, and given its place to another.
-    const facts = { definition: definitionId, timeMs: Math.max(init.clock.wallTime(), actor.committedTimeMs) }
-    const snapshot = snapshotOf(actor, facts, init.log, init.cipher)
+    // A snapshot's time never precedes that of its last event, even with clock skew. That is how a load detects that a
+    // shared store lost the event and reused its sequence.
+    const stamp = { definition: definitionId, timeMs: Math.max(init.clock.wallTime(), actor.committedTimeMs) }
+    const snapshot = snapshotOf(actor, stamp, init.log, init.cipher)
     if (snapshot === undefined) return
     actor.stateBytes = snapshot.state.length
     init.write(snapshot)
@@ -52,12 +53,12 @@ export function isSnapshotDue(
 }
 
 /**
- * Of the committed state, sealed when it was made of data of subjects. Undefined when some of those are forgotten, for an aggregate that has
- * ended, which only its last event says, and, with a line in the log, for a state that is not JSON.
+ * Returns a snapshot of the committed state, sealed if it contains subjects' data. Returns undefined if such data was
+ * erased, if the aggregate has ended (only its last event records that), or if the state is not JSON, which is logged.
  */
 export function snapshotOf(
   actor: Snapped,
-  facts: Pick<Snapshot, 'definition' | 'timeMs'>,
+  stamp: Pick<Snapshot, 'definition' | 'timeMs'>,
   log: Log,
   cipher: Pick<SubjectCipher, 'sealState'>,
 ): Snapshot | undefined {
@@ -67,8 +68,8 @@ export function snapshotOf(
   if (actor.loss !== undefined) return undefined
   const text = actor.isStale ? undefined : textOf(actor, log)
   if (text === undefined) return undefined
-  const place = { aggregate: key, sequence: committedSequence, definition: facts.definition }
-  const state = actor.keys.size === 0 ? text : cipher.sealState(text, { ...place, keys: [...actor.keys] })
+  const context = { aggregate: key, sequence: committedSequence, definition: stamp.definition }
+  const state = actor.keys.size === 0 ? text : cipher.sealState(text, { ...context, keys: [...actor.keys] })
   if (state === undefined) return undefined
   return {
     aggregate: key,
@@ -76,14 +77,11 @@ export function snapshotOf(
     index: committedIndex,
     partition,
     state,
-    ...facts,
+    ...stamp,
   }
 }
 
-/**
- * Undefined for a state that JSON cannot say, or says otherwise (a Map, a Date, an instance of a class): it would come
- * back as another one.
- */
+/** Returns undefined for a state that does not survive a JSON round trip, such as a Map, a Date or a class instance. */
 function textOf({ key, committedState }: Snapped, log: Log): string | undefined {
   try {
     const text = JSON.stringify(committedState)

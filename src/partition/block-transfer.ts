@@ -1,8 +1,10 @@
-// A replica that lacks much takes whole blocks from any member that has them, instead of each entry from the leader: they are a quarter of the
-// size, and their rows are never written. The Raft group stays open: it votes and answers heartbeats with the log that is on the disk,
-// which is whole after each piece. Only appends are dropped meanwhile. Afterwards the leader hears with the next answer how far this replica is.
+// A replica that is far behind fetches whole blocks from any member, instead of single entries from the leader. Blocks
+// are a quarter of the size, and their rows are never written. The Raft group keeps voting and answering heartbeats
+// from the log on disk, which is consistent after each chunk. Only appends are dropped meanwhile. The replica's next
+// response reports its progress to the leader.
 //
-// Earlier releases do not know the question. Whoever has no answer, or no blocks, is as before: the leader sends what is missing.
+// Earlier releases do not know this request. If no member supplies blocks, the leader sends the missing entries as
+// usual.
 
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
@@ -19,27 +21,27 @@ import { pause } from '../time/waiting.ts'
 import type { RaftGroup } from './raft-groups.ts'
 
 const method = 'raft.blocks'
-/** Of deflated text: some ten milliseconds of the disk's thread, during which commits wait. */
-const pieceBytes = 48 * 1024
-const askTimeoutMs = 2000
-/** After a piece there is a pause, as long as it took, but no longer than this: commands come first. */
+/** Compressed bytes per chunk. A chunk occupies the disk thread for about 10 ms, during which commits wait. */
+const chunkBytes = 48 * 1024
+const requestTimeoutMs = 2000
+/** Each chunk is followed by an equally long pause, up to this limit, so that commands take priority. */
 const pauseMsMax = 50
-/** What raft has under way is written first. */
+/** The polling interval while Raft finishes its pending writes. */
 const holdMs = 5
 const holdsMax = 400
-/** After this long others are asked again: a busy partition also lacks much for a moment. */
-const againMs = 30_000
-/** Partitions at once. For others the leader sends entries, as before. */
+/** The delay before another transfer, because a busy partition can also lag briefly. */
+const cooldownMs = 30_000
+/** The limit on concurrent transfers. For further partitions, the leader sends entries. */
 const transfersMax = 4
 
 export interface BlockTransfer {
-  /** To be asked before a message is stepped. True: it is dropped, because blocks come instead. */
+  /** Must be called before a message is stepped. Returns true if a transfer makes the message unnecessary. */
   replaces(group: RaftGroup, message: RaftMessage): boolean
   isUnderWay(partition: number): boolean
   stop(): void
 }
 
-interface Question {
+interface BlocksRequest {
   readonly partition: number
   readonly afterIndex: number
 }
@@ -50,30 +52,30 @@ export function createBlockTransfer(init: {
   readonly store: Pick<LocalStore, 'readBlocks' | 'takeBlocks' | 'fetch'>
   readonly clock: Clock
   readonly log: Log
-  /** Who lacks no more than so many entries gets them from the leader. */
+  /** A replica that lags by at most this many entries gets them from the leader. */
   readonly nearMax: number
   readonly maySpeak: (peerId: string) => boolean
   readonly isConnected: (peerId: string) => boolean
-  /** Its replica has not moved away. */
+  /** Whether the group's replica has not moved away. */
   readonly isAwake: (group: RaftGroup) => boolean
-  /** Runs consensus code. */
+  /** Runs consensus code and handles its errors. */
   readonly guard: (action: () => void) => void
   readonly schedule: (group: RaftGroup) => void
 }): BlockTransfer {
   const { peerId: self, rpc, store, clock, log, nearMax, guard, schedule } = init
   const { readBlocks, takeBlocks } = store
-  /** Partitions that are asked for, and whether blocks come: only then the leader's entries would be in their way. */
-  const underWay = new Map<number, 'asking' | 'taking'>()
-  /** When a partition may be asked for again. */
+  /** The transfers by partition. The leader's entries interfere only once blocks arrive. */
+  const transfers = new Map<number, 'asking' | 'taking'>()
+  /** The earliest time of each partition's next transfer. */
   const notBefore = new Map<number, number>()
   let isStopped = false
 
   rpc.serve(method, (from, body) => {
     if (!init.maySpeak(from)) throw new GlynError('FORBIDDEN', `${from} is no member of this cluster`)
-    const { partition, afterIndex } = decodeJson<Question>(body)
+    const { partition, afterIndex } = decodeJson<BlocksRequest>(body)
     if (readBlocks === undefined) return encodeBlocks({ lastIndex: 0, blocks: [] })
-    // From the archive, where no member has them any more.
-    const read = readElsewhere(store, () => readBlocks(partition, { afterIndex, bytesMax: pieceBytes }))
+    // The blocks come from the archive if they have been offloaded.
+    const read = readElsewhere(store, () => readBlocks(partition, { afterIndex, bytesMax: chunkBytes }))
     return read instanceof Promise ? read.then(encodeBlocks) : encodeBlocks(read)
   })
 
@@ -81,31 +83,36 @@ export function createBlockTransfer(init: {
     readBlocks?.(partition, { afterIndex: 0, bytesMax: 0 }).lastIndex ?? 0
 
   /**
-   * Blocks that bring this replica much further, from the first who has some; the leader is asked last, because it has other work. Who has none,
-   * or does not answer, is `useless` from then on: to wait for it before each piece would take days.
+   * Requests blocks from the first member that is far enough ahead. The leader is asked last, because it is busy. A
+   * member that has none or does not respond is added to `skipped`, since waiting for it before every chunk would take
+   * days.
    */
-  async function ask(group: RaftGroup, leader: string, useless: Set<string>): Promise<readonly SentBlock[]> {
+  async function requestBlocks(
+    group: RaftGroup,
+    leader: string,
+    skipped: Set<string>,
+  ): Promise<readonly SentBlock[]> {
     const { partition, raft } = group
     const afterIndex = lastInBlocks(partition)
     const { voters, learners } = raft.configuration
     const others = [...voters, ...learners].map(peerIdOf).filter(peer => peer !== self && peer !== leader)
     for (const peer of [...others, leader]) {
-      if (useless.has(peer) || !init.maySpeak(peer) || !init.isConnected(peer)) continue
+      if (skipped.has(peer) || !init.maySpeak(peer) || !init.isConnected(peer)) continue
       try {
-        const body = encodeJson({ partition, afterIndex } satisfies Question)
-        const answer = await rpc.request(peer, method, body, { timeoutMs: askTimeoutMs })
+        const body = encodeJson({ partition, afterIndex } satisfies BlocksRequest)
+        const answer = await rpc.request(peer, method, body, { timeoutMs: requestTimeoutMs })
         const { lastIndex, blocks } = decodeBlocks(answer)
         if (lastIndex - raft.lastIndex > nearMax && blocks[0]?.firstIndex === afterIndex + 1) return blocks
       } catch (error) {
         log.debug({ partition, peer, error: String(error) }, 'raft: a member has sent no blocks')
       }
-      useless.add(peer)
+      skipped.add(peer)
     }
     return []
   }
 
-  /** False: what raft has to write does not end, or it leads. */
-  async function hasHeld({ raft }: RaftGroup): Promise<boolean> {
+  /** Suspends Raft's own writes. Returns false if they do not finish, or if this replica leads. */
+  async function suspendWrites({ raft }: RaftGroup): Promise<boolean> {
     for (let attempt = 0; attempt < holdsMax && !isStopped; attempt += 1) {
       if (raft.takeCommitted()) return true
       await pause(clock, holdMs)
@@ -113,13 +120,13 @@ export function createBlockTransfer(init: {
     return false
   }
 
-  /** False: there was nothing to take. */
-  async function takeSome(group: RaftGroup, leader: string, useless: Set<string>): Promise<boolean> {
-    const blocks = await ask(group, leader, useless)
+  /** Transfers one chunk. Returns false if there was nothing to transfer. */
+  async function transferChunk(group: RaftGroup, leader: string, skipped: Set<string>): Promise<boolean> {
+    const blocks = await requestBlocks(group, leader, skipped)
     if (blocks.length === 0 || isStopped || takeBlocks === undefined) return false
     const { partition, raft } = group
-    underWay.set(partition, 'taking')
-    if (!(await hasHeld(group))) return false
+    transfers.set(partition, 'taking')
+    if (!(await suspendWrites(group))) return false
     let isMore = false
     try {
       const end = await takeBlocks(partition, blocks)
@@ -127,9 +134,9 @@ export function createBlockTransfer(init: {
       guard(() => raft.tookCommitted(end))
     } catch (error) {
       guard(() => raft.tookCommitted(null))
-      // Anything else is a failure of the store, which whoever writes next is told.
+      // Any other error is a store failure, which the next write reports.
       if (hasCode(error, 'STORE_CORRUPT')) {
-        // This node has compressed entries by itself since it asked: what was sent does not follow them.
+        // If this node compressed entries since the request, the blocks no longer follow its last block.
         isMore = lastInBlocks(partition) >= (blocks[0]?.firstIndex ?? 0)
         if (!isMore)
           log.warn({ partition, error: String(error) }, 'raft: blocks of another member could not be used')
@@ -142,10 +149,10 @@ export function createBlockTransfer(init: {
   async function run(group: RaftGroup, leader: string): Promise<void> {
     const { partition, raft } = group
     const before = raft.lastIndex
-    const useless = new Set<string>()
+    const skipped = new Set<string>()
     for (let isMore = true; isMore && !isStopped && init.isAwake(group); ) {
       const startedAt = clock.now()
-      isMore = await takeSome(group, leader, useless)
+      isMore = await transferChunk(group, leader, skipped)
       if (isMore) await pause(clock, Math.min(clock.now() - startedAt, pauseMsMax))
     }
     if (raft.lastIndex > before)
@@ -159,11 +166,11 @@ export function createBlockTransfer(init: {
     replaces(group, message) {
       const { partition, raft } = group
       if (message.type !== 'append' || takeBlocks === undefined) return false
-      const state = underWay.get(partition)
+      const state = transfers.get(partition)
       if (state !== undefined) return state === 'taking'
       if (message.commit - raft.lastIndex <= nearMax || partition === controllerPartition) return false
-      if (underWay.size >= transfersMax || clock.now() < (notBefore.get(partition) ?? 0)) return false
-      underWay.set(partition, 'asking')
+      if (transfers.size >= transfersMax || clock.now() < (notBefore.get(partition) ?? 0)) return false
+      transfers.set(partition, 'asking')
       run(group, peerIdOf(message.from))
         .catch((error: unknown) =>
           guard(() => {
@@ -171,12 +178,12 @@ export function createBlockTransfer(init: {
           }),
         )
         .finally(() => {
-          underWay.delete(partition)
-          notBefore.set(partition, clock.now() + againMs)
+          transfers.delete(partition)
+          notBefore.set(partition, clock.now() + cooldownMs)
         })
       return false
     },
-    isUnderWay: partition => underWay.has(partition),
+    isUnderWay: partition => transfers.has(partition),
     stop() {
       isStopped = true
     },

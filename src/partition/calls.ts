@@ -1,20 +1,20 @@
-// A call of the host, from its first try to its answer: counted, and refused when there are too many. One that met something that is not
-// ready, or was decided on what is not so, begins anew, so that nothing it saw before counts.
+// Runs the host's calls, counts them and refuses them under overload. A call that finds something not ready, or that
+// used stale state, restarts from the beginning.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import { Conflict, TryAgain } from './journal.ts'
 import type { Leadership, Leaderships } from './leaderships.ts'
 
-/** How long one call waits for what is not ready. Its caller may have given up before. */
+/** How long a call waits for something that is not ready. Its caller may time out earlier. */
 const waitMsMax = 10_000
-/** Times that a call is decided because somebody else writes to its aggregate. */
+/** The maximum number of attempts when other writers cause conflicts. */
 const attemptsMax = 6
 
 export interface Calls {
   /** Throws NOT_LEADER, OVERLOADED, UNAVAILABLE, and what the action throws. */
   run<Result>(partition: number, action: (leadership: Leadership) => Promise<Result>): Promise<Result>
-  /** One of many parts of a call. Throws OVERLOADED at once. */
+  /** Runs one part of a batched call. Throws OVERLOADED synchronously. */
   part<Result>(start: () => Promise<Result>): Promise<Result>
   count(): number
 }
@@ -25,7 +25,7 @@ export function createCalls(init: {
   readonly leaderships: Leaderships
   readonly callsMax: number
   readonly bytesMax: number
-  /** Of what waits to be written. */
+  /** Returns the number of bytes that wait to be written. */
   readonly bytes: () => number
 }): Calls {
   const { clock, cipher, leaderships, callsMax, bytesMax } = init
@@ -46,7 +46,7 @@ export function createCalls(init: {
     )
   }
 
-  /** Undefined for an error that is the answer. */
+  /** Returns what to wait for before a retry, or undefined if the error is final. */
   function waitOf(error: unknown): (() => Promise<void>) | undefined {
     if (error instanceof TryAgain) return error.until
     if (!hasCode(error, 'KEY_UNAVAILABLE')) return undefined
@@ -54,7 +54,7 @@ export function createCalls(init: {
     return () => cipher.fetch(key)
   }
 
-  /** After a first attempt that ended with this error. */
+  /** Retries a call whose first attempt failed with this error. */
   async function tryAgain<Result>(
     partition: number,
     action: (leadership: Leadership) => Promise<Result>,

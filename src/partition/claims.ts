@@ -1,13 +1,14 @@
-// What only one aggregate in the cluster may hold. Each claim has a register, an aggregate of our own in some partition, which names the last
-// one that was about to take it. Whether that one holds it, only its own events say: whoever wants the claim asks its leader, and puts itself
-// in its place if the answer is no. So to give up a claim costs nothing, and nothing has to be cleaned up after a crash.
+// Claims are values that only one aggregate in the cluster may hold. Each claim has a register, a system aggregate that
+// names the last aggregate to reserve it. Only that aggregate's own events say whether it holds the claim. A contender
+// asks the aggregate's leader, and takes over the register if the answer is no. Releasing a claim is therefore free,
+// and a crash needs no cleanup.
 //
-// There are never two holders, because
-// - a register changes hands only from the entry that was asked about (`after`);
-// - a leader answers for its aggregate only while a majority follows it, and not before the commands are over that have put the aggregate
-//   into the register: what a deposed leader still believes to have reserved, it cannot commit any more.
+// There are never two holders, because:
+// - A register changes hands only from the entry that was checked (`after`).
+// - A leader answers for its aggregate only while it has a quorum, and only after the commands that reserved the claim
+//   have finished. A deposed leader cannot commit what it believes it has reserved.
 //
-// Commands reserve in the order of the texts, and only what is in a register is waited for: no two wait for each other.
+// Commands reserve claims in sorted order and wait only for registered claims, so they cannot deadlock.
 import { type AnyAggregate, type Rejection, reject } from '../core/aggregate.ts'
 import { invariant } from '../core/assert.ts'
 import { claimed, type Holder, heldBy, isAmong, spellingsOf } from '../core/claims.ts'
@@ -22,7 +23,7 @@ import type { Leadership } from './leaderships.ts'
 
 type Reserve = Command<'Reserve', { readonly by: AggregateKey; readonly after: number }>
 
-/** The register of one claim. Its state: who was about to take it last. */
+/** The register of one claim. Its state is the last aggregate that reserved the claim. */
 export const claimAggregate: AnyAggregate = {
   type: `${systemPrefix}claim`,
   emptyState: null,
@@ -38,25 +39,33 @@ export const claimAggregate: AnyAggregate = {
 export const holdsId = `${ownIdPrefix}holds`
 
 export interface ClaimsInit {
-  /** The id of the register. Not the text itself, which may speak of people. Throws when claims cannot be taken, and says why. */
+  /**
+   * Returns the register's id, which hides the claim because it may be personal data. Throws if claims are unavailable.
+   */
   readonly registerOf: (claim: string) => Promise<string>
-  /** Resolves when all that aggregates of the type hold is reserved as its code says it now. Throws UNAVAILABLE. Left out: it is. */
+  /**
+   * Resolves once all claims of the type's aggregates are reserved according to the current code. Throws UNAVAILABLE.
+   * If omitted, they are assumed to be.
+   */
   readonly ready?: (type: string) => Promise<void>
-  /** To the leader of the aggregate, wherever it is. */
+  /** Sends a command to the aggregate's leader. */
   readonly send: (command: CommandEnvelope) => Promise<Outcome>
 }
 
-/** What a command is to have reserved before it is answered. */
+/** The claims that a command must reserve before it is answered. */
 export interface Wanted {
   readonly claims: readonly string[]
-  /** The aggregate has them already, maybe from before its type had claims. All that others hold, too, are found, and not only the first. */
+  /**
+   * True if the aggregate already holds the claims, perhaps from before its type declared any. All conflicts are then
+   * reported, not only the first.
+   */
   readonly isHeld: boolean
 }
 
-/** What a command under way has reserved. */
+/** The reservations of a pending command. */
 export interface Taking {
   reserved?: Wanted & {
-    /** Another one has to begin anew: what this one has reserved, it may not be able to commit. */
+    /** Under a new leadership the command must reserve again, because this one may be unable to commit. */
     readonly leadership: Leadership
     readonly taken: { readonly claim: string; readonly aggregate: AggregateKey }[]
     readonly marks: (() => void)[]
@@ -64,30 +73,40 @@ export interface Taking {
 }
 
 export interface Claims {
-  /** Undefined when all of it is reserved, otherwise the rejection. Throws {@link TryAgain} to reserve first. */
-  check(leadership: Leadership, actor: AggregateActor, wanted: Wanted, taking: Taking): Rejection | undefined
-  /** The command has its answer. */
-  end(taking: Taking): void
-  /** Whether the aggregate holds it, with all that is proposed. Throws {@link TryAgain} while a command may be about to take it. */
+  /**
+   * Returns undefined if all claims are reserved, or else the rejection. Throws {@link TryAgain} to reserve them first.
+   */
+  check(
+    leadership: Leadership,
+    actor: AggregateActor,
+    wanted: Wanted,
+    claimAttempt: Taking,
+  ): Rejection | undefined
+  /** Must be called when the command has finished. */
+  end(claimAttempt: Taking): void
+  /**
+   * Whether the aggregate holds the claim, including proposals. Throws {@link TryAgain} while a command may be about to
+   * take it.
+   */
   holds(leadership: Leadership, actor: AggregateActor, claim: string): boolean
 }
 
-/** Commands that have put their aggregate into the register of a claim. */
+/** Counts the pending commands that have entered their aggregate in a claim's register. */
 interface Mark {
   count: number
   readonly gone: Promise<void>
   readonly resolve: () => void
 }
 
-/** `init`: undefined where a deposed leader can still write, as on a shared store. */
+/** `init` is undefined where a deposed leader can still write, as on a shared store. */
 export function createClaims(init: ClaimsInit | undefined, wallTime: () => number): Claims {
-  /** By aggregate and claim. */
+  /** The inner map is keyed by aggregate and claim. */
   const marks = new WeakMap<Leadership, Map<string, Mark>>()
   let attempts = 0
 
   const nameOf = (aggregate: AggregateKey, claim: string): string => `${actorName(aggregate)}\u0000${claim}`
 
-  /** Returns what takes it away. */
+  /** Returns a function that removes the mark. */
   function mark(leadership: Leadership, name: string): () => void {
     const all = marks.get(leadership) ?? new Map<string, Mark>()
     marks.set(leadership, all)
@@ -107,7 +126,7 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
     }
   }
 
-  /** Puts the aggregate into the register. Returns who holds the claim, if another one does. */
+  /** Enters the aggregate in the register. If another aggregate holds the claim, returns that one instead. */
   async function reserve(
     { registerOf, send }: ClaimsInit,
     key: AggregateKey,
@@ -142,7 +161,8 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
     const { leadership, claims, isHeld, taken } = reserved
     if (!isHeld) await sending.ready?.(key.type)
     attempts += 1
-    // Of this attempt alone, also in a cluster that was restored, where terms begin anew: what an earlier one was told counts no more.
+    // The id is unique to this attempt, even in a restored cluster where terms restart, so no earlier outcome is
+    // replayed.
     const attempt = `${leadership.partition}.${leadership.term}.${attempts}.${wallTime()}`
     const commandId = `${ownIdPrefix}claim/${attempt}`
     const spellings = claims.flatMap(claim => spellingsOf(claim).map(spelling => ({ claim, spelling })))
@@ -155,10 +175,10 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
   }
 
   return {
-    check(leadership, { key }, wanted, taking) {
+    check(leadership, { key }, wanted, claimAttempt) {
       const { claims, isHeld } = wanted
       if (claims.length === 0) return undefined
-      const { reserved } = taking
+      const { reserved } = claimAttempt
       if (reserved?.leadership === leadership && claims.every(claim => reserved.claims.includes(claim))) {
         const { taken } = reserved
         const [first] = taken
@@ -167,14 +187,14 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
         if (claims.includes(first.claim)) return claimed(first.claim)
       }
       invariant(init !== undefined, `${key.type} has claims where a deposed leader can still write`)
-      endTaking(taking)
+      endAttempt(claimAttempt)
       const next = { ...wanted, leadership, taken: [], marks: [] }
-      taking.reserved = next
+      claimAttempt.reserved = next
       throw new TryAgain(`${key.type} ${key.id}: what it claims is not reserved yet`, () =>
         reserveAll(init, key, next),
       )
     },
-    end: endTaking,
+    end: endAttempt,
     holds(leadership, actor, claim) {
       const { key, definition } = actor
       if (isAmong(heldBy(definition, holderOf(actor)), claim)) return true
@@ -188,15 +208,15 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
   }
 }
 
-/** With all that is proposed. */
+/** Describes the aggregate as a claim holder, including its proposals. */
 export const holderOf = (actor: AggregateActor): Holder => ({
   id: actor.key.id,
   state: actor.proposedState,
-  // One that has ended holds nothing, as one that has not begun.
+  // An ended aggregate holds no claims, like one without events.
   sequence: hasEnded(actor) ? 0 : actor.proposedSequence,
 })
 
-function endTaking({ reserved }: Taking): void {
+function endAttempt({ reserved }: Taking): void {
   if (reserved !== undefined) for (const unmark of reserved.marks.splice(0)) unmark()
 }
 
@@ -206,7 +226,7 @@ async function isHeldBy(send: ClaimsInit['send'], aggregate: AggregateKey, claim
     const { type } = await send({ aggregate, command, commandId: holdsId, metadata: {} })
     return type === 'rejected'
   } catch (error) {
-    // Its code cannot say it any more. Then it keeps what it has taken.
+    // Its code can no longer answer, so the aggregate keeps the claim.
     if (hasCode(error, 'UNKNOWN_AGGREGATE_TYPE', 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) return true
     throw error
   }

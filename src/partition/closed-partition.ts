@@ -1,18 +1,18 @@
-// A partition that is closed for a moment, while a restore point is made: what people send goes on, and what nodes send by themselves waits.
-// Why, is told in `runtime/parts/restore-points.ts`.
+// Closes a partition briefly while a restore point is made. Client commands continue, but commands that nodes send
+// automatically wait. See `restore-points.ts` for the reason.
 import { GlynError } from '../core/errors.ts'
 import type { Leadership } from './leaderships.ts'
 
 export interface ClosedPartition {
-  /** Resolves when it is open again, or this node leads it no more. */
+  /** Resolves when the partition reopens or this node stops leading it. */
   readonly opened: Promise<void>
-  /** Resolves when everything is committed that was proposed before the call. */
+  /** Resolves once everything proposed before the call is committed. */
   settled(): Promise<void>
-  /** How far it is. Throws UNAVAILABLE when it has been open since. */
+  /** Returns the commit index. Throws UNAVAILABLE if the partition has reopened. */
   index(): number
   /**
-   * Resolves when a majority has confirmed that nobody else has led it since it was closed. Throws UNAVAILABLE when it has been open since,
-   * and what a read throws.
+   * Resolves once a quorum confirms that no other node has led the partition since it closed. Throws UNAVAILABLE if it
+   * has reopened, and any error of a read.
    */
   confirm(): Promise<void>
   open(): void

@@ -1,5 +1,5 @@
-// The answer to a command that was decided, now or before. It waits until all that it speaks of is committed; where the command led to
-// no events and its outcome must stay, that is proposed first.
+// Builds the reply to a decided command. A reply waits until the state it depends on is committed. If a command
+// produced no events and its outcome must be durable, the outcome is proposed first.
 import type { Clock } from '../core/clock.ts'
 import type { CommandEnvelope } from '../core/command.ts'
 import type { Decided } from '../core/decide.ts'
@@ -28,28 +28,30 @@ import {
 import type { Proposals } from './proposals.ts'
 import { openRejection, sealRejection } from './sealed-rejections.ts'
 
-/** What a command has looked at in its group, by name. It stays in memory until there is an answer. */
+/** The group members that a command has read, by name. They stay in memory until the reply. */
 export type Others = Map<string, AggregateActor>
 
 export interface CommandAnswersInit {
   readonly clock: Clock
   readonly journal: Pick<Journal, 'keepsRetries' | 'cipher'>
-  /** All members read rejections that are encrypted. */
+  /** Whether all members can read encrypted rejections. */
   readonly sealsRejections: () => boolean
   readonly proposals: Proposals
 }
 
 interface CommandAnswers {
-  /** When the proposal is committed. `isReplayed`: an earlier attempt has made it. */
+  /** Resolves once the proposal commits. `isReplayed` means that an earlier attempt made the proposal. */
   answerOf(
     leadership: Leadership,
     proposal: Proposal,
     envelope: CommandEnvelope,
     isReplayed: boolean,
   ): Promise<Outcome>
-  /** The outcome that these events were the first time. */
+  /** Rebuilds the original outcome from the stored events. */
   replayed(leadership: Leadership, events: readonly StoredEvent[], envelope: CommandEnvelope): Outcome
-  /** There may be nothing to store, but the answer speaks of a state: it must be the state of a leader, and a committed one. */
+  /**
+   * Even with nothing to store, the reply depends on a state, which must be committed and confirmed as the leader's.
+   */
   withoutEvents(
     leadership: Leadership,
     actor: AggregateActor,
@@ -76,7 +78,7 @@ export function createCommandAnswers({
     const keeping = decided.type === 'failed' ? undefined : keep(leadership, actor, envelope, decided)
     if (keeping !== undefined) {
       const kept = await answerOf(leadership, keeping, envelope, false)
-      // Of a retry only what is small is kept.
+      // The stored rejection of a retry may be truncated.
       const isShortened = keeping.kind === 'kept retry' && decided.type === 'rejected'
       return isShortened ? rejectedWith(decided.rejection, commandId) : kept
     }
@@ -93,8 +95,9 @@ export function createCommandAnswers({
   }
 
   /**
-   * What must be the outcome for ever: of a command that keeps its outcome, and of a retry, because an earlier attempt may still arrive,
-   * here or at the next leader. In the journal it comes after all that the decision was based on.
+   * Proposes an outcome that must be permanent: that of a command with `keepsOutcome`, or of a retry, whose earlier
+   * attempt may still reach this leader or the next. It follows everything that the decision was based on in the
+   * journal.
    */
   function keep(
     leadership: Leadership,
@@ -104,12 +107,12 @@ export function createCommandAnswers({
   ): Proposal | undefined {
     if (!keepsOutcome && (retry !== true || !journal.keepsRetries || isSystemType(actor.key.type)))
       return undefined
-    // It refuses whatever comes, for ever.
+    // An ended aggregate refuses every command permanently, so nothing needs storing.
     if (hasEnded(actor)) return undefined
-    const facts = { sequence: actor.proposedSequence, hasSubject: actor.definition.subject !== undefined }
+    const details = { sequence: actor.proposedSequence, hasSubject: actor.definition.subject !== undefined }
     const { events } = keepsOutcome
-      ? toKeep(facts.hasSubject ? sealed(decided, actor, commandId) : decided, facts.sequence)
-      : toKeepOfRetry(decided, facts)
+      ? toKeep(details.hasSubject ? sealed(decided, actor, commandId) : decided, details.sequence)
+      : toKeepOfRetry(decided, details)
     return proposals.propose(leadership, actor, {
       commandId,
       timeMs: clock.wallTime(),
@@ -134,9 +137,9 @@ export function createCommandAnswers({
     envelope: CommandEnvelope,
     isReplayed: boolean,
   ): Promise<Outcome> {
-    return answer.then(told => {
-      if (told.type !== 'committed') return notWritten(leadership, actor, told, envelope)
-      const { index, replicas, keys } = told
+    return answer.then(result => {
+      if (result.type !== 'committed') return notWritten(leadership, actor, result, envelope)
+      const { index, replicas, keys } = result
       const rows = withKeys(toStoredEvents(record, { partition: leadership.partition, index }), keys)
       return toOutcome(rows, envelope, { replicas, isReplayed })
     })
@@ -145,16 +148,16 @@ export function createCommandAnswers({
   async function notWritten(
     leadership: Leadership,
     actor: AggregateActor,
-    told: Exclude<ProposalAnswer, { type: 'committed' }>,
+    result: Exclude<ProposalAnswer, { type: 'committed' }>,
     envelope: CommandEnvelope,
   ): Promise<Outcome> {
-    if (told.type === 'unknown') throw told.error
-    const events = told.type === 'duplicate' ? told.events : await keptByOthers(leadership, envelope)
+    if (result.type === 'unknown') throw result.error
+    const events = result.type === 'duplicate' ? result.events : await keptByOthers(leadership, envelope)
     if (events.length === 0) throw new Conflict(actor)
     return replayed(leadership, events, envelope)
   }
 
-  /** Where others write too, one of them may have decided this command. */
+  /** On a shared store, another writer may have decided this command. */
   async function keptByOthers(
     { journal }: Leadership,
     { aggregate, commandId, keepsOutcome }: CommandEnvelope,
@@ -167,9 +170,9 @@ export function createCommandAnswers({
   function toOutcome(
     events: readonly StoredEvent[],
     envelope: CommandEnvelope,
-    facts: { readonly replicas: number; readonly isReplayed: boolean },
+    details: { readonly replicas: number; readonly isReplayed: boolean },
   ): Outcome {
-    const accepted = acceptedWith(events, facts)
+    const accepted = acceptedWith(events, details)
     if (accepted.aggregate.type !== keptOutcomeType) return accepted
     return fromKept(accepted, envelope, kept => openRejection(journal.cipher, kept, envelope))
   }
@@ -179,9 +182,9 @@ export function createCommandAnswers({
     events: readonly StoredEvent[],
     envelope: CommandEnvelope,
   ): Outcome {
-    const [left] = events
-    if (left !== undefined && isRemovedOutcome(events, envelope.commandId))
-      return acceptedOnce(envelope, { left, replicas: journal.replicasAt(left.index) })
+    const [firstEvent] = events
+    if (firstEvent !== undefined && isRemovedOutcome(events, envelope.commandId))
+      return acceptedOnce(envelope, { left: firstEvent, replicas: journal.replicasAt(firstEvent.index) })
     const lost = refuseLostAnswer(events, envelope)
     if (lost !== undefined) return rejectedWith(lost, envelope.commandId)
     const replicas = journal.replicasAt(events.at(-1)?.index ?? 0)
@@ -191,7 +194,7 @@ export function createCommandAnswers({
   return { answerOf, replayed, withoutEvents }
 }
 
-/** The one whose last proposal is committed last: with it, all that the decision was based on. */
+/** Returns the actor whose last proposal commits last. That commit covers everything that the decision was based on. */
 function latestOf(actor: AggregateActor, others: Others): AggregateActor {
   let latest = actor
   for (const other of others.values())
@@ -199,14 +202,14 @@ function latestOf(actor: AggregateActor, others: Others): AggregateActor {
   return latest
 }
 
-/** As a later reader gets them. */
+/** Adds the key ids, so that the events look as they will when read back. */
 const withKeys = (
   rows: readonly StoredEvent[],
   keys: readonly (string | undefined)[],
 ): readonly StoredEvent[] =>
   keys.length === 0
     ? rows
-    : rows.map((row, place) => {
-        const key = keys[place]
+    : rows.map((row, at) => {
+        const key = keys[at]
         return key === undefined ? row : { ...row, key }
       })

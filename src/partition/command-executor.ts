@@ -1,5 +1,5 @@
-// Commands on the leader of their partition: each is decided on all that was proposed before it, and answered when what it was decided on,
-// and what it led to, is committed. One whose id has led to an outcome before gets that.
+// Executes commands on their partition's leader. Each command is decided on top of all earlier proposals, and answered
+// once those and its own events are committed. A command id that already has an outcome gets that outcome again.
 
 import { invariant } from '../core/assert.ts'
 import { claimCommand, claimed, claimedTwice, heldBy, newClaims } from '../core/claims.ts'
@@ -52,20 +52,20 @@ import { acceptLoss, type RemoveOrder, refuseEnded, removeEvents, tellForgotten 
 import type { OtherEvents } from './proposals.ts'
 import type { Refusals } from './refusals.ts'
 
-type Accepting = Extract<DecidedOrFailed, { readonly type: 'accepted' }>
+type AcceptedDecision = Extract<DecidedOrFailed, { readonly type: 'accepted' }>
 
-interface Deciding {
+interface DecisionContext {
   readonly taking: Taking
   readonly others: Others
   readonly timeMs: number
 }
 
-/** Of all commands that cannot look at others. */
+/** Shared by all commands of ungrouped types. */
 const noOthers: Others = new Map()
 
 interface CommandExecutorInit extends CommandAnswersInit {
   readonly log: Log
-  /** All members know aggregates whose first events count no more. */
+  /** Whether all members support aggregates whose first events were removed. */
   readonly mayRemove: () => boolean
   readonly aggregates: AggregateBindings
   readonly calls: Calls
@@ -74,10 +74,10 @@ interface CommandExecutorInit extends CommandAnswersInit {
   readonly refusals: Refusals
   readonly timings: Timings
   readonly traffic: TrafficCounts
-  /** Resolves when it is recorded that the type is grouped. */
+  /** Resolves once the type is recorded as grouped. */
   readonly recordGrouped: (type: string) => Promise<void> | undefined
   /** See `AggregateHostInit`. */
-  readonly whenAllReached?: ((places: Positions) => Promise<void> | undefined) | undefined
+  readonly whenAllReached?: ((positions: Positions) => Promise<void> | undefined) | undefined
 }
 
 export function createCommandExecutor(
@@ -91,7 +91,7 @@ export function createCommandExecutor(
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    taking: Taking,
+    claimAttempt: Taking,
     others = noOthers,
   ): Promise<Outcome> {
     const { commandId, behind } = envelope
@@ -103,18 +103,22 @@ export function createCommandExecutor(
     }
     const found = leadership.journal.eventsOf(actor, commandId)
     const first = found instanceof Promise ? await found : found
-    // One that is new is decided in this turn, or throws.
+    // A new command is decided synchronously from here on, or throws.
     actor.lastDecided = first.length > 0 ? commandId : undefined
     if (first.length > 0) return replayed(leadership, first, envelope)
     const kept = leadership.journal.keptOf(actor, envelope)
     if (kept.length > 0) return replayed(leadership, kept, envelope)
     const timeMs = clock.wallTime()
-    const decided = decideNow(leadership, actor, envelope, { taking, others, timeMs })
+    const decided = decideNow(leadership, actor, envelope, { taking: claimAttempt, others, timeMs })
     if (decided.type === 'missing')
-      return await executeWith(leadership, actor, envelope, { taking, others, key: decided.aggregate })
+      return await executeWith(leadership, actor, envelope, {
+        taking: claimAttempt,
+        others,
+        key: decided.aggregate,
+      })
     if (decided.type !== 'accepted' || decided.events.length === 0)
       return await withoutEvents(leadership, actor, envelope, { decided, others })
-    const proposal = propose(leadership, actor, envelope, { decided, taking, others, timeMs })
+    const proposal = propose(leadership, actor, envelope, { decided, taking: claimAttempt, others, timeMs })
     if ('type' in proposal)
       return await withoutEvents(leadership, actor, envelope, { decided: proposal, others })
     actor.lastDecided = commandId
@@ -125,7 +129,7 @@ export function createCommandExecutor(
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    { taking, others, timeMs }: Deciding,
+    { taking: claimAttempt, others, timeMs }: DecisionContext,
   ): ReturnType<typeof decideOrFail> {
     const { commandId, command } = envelope
     if (commandId.startsWith(forgetIdPrefix)) return tellForgotten(actor, command.data as Forgotten)
@@ -136,7 +140,7 @@ export function createCommandExecutor(
     if (refused !== undefined) return refused
     if (isRemoval) return removeEvents(actor, command.data as RemoveOrder)
     if (command.type === acceptLossCommand) return acceptLoss(actor)
-    if (command.type === claimCommand) return claimHeld(leadership, actor, taking)
+    if (command.type === claimCommand) return claimHeld(leadership, actor, claimAttempt)
     return decideOrFail(actor.definition, actor.proposedState, envelope, {
       sequence: actor.proposedSequence,
       timeMs,
@@ -144,16 +148,21 @@ export function createCommandExecutor(
     })
   }
 
-  /** Instead of a proposal it may return why the events cannot be. */
+  /** Returns the proposal, or the reason why the events cannot be proposed. */
   function propose(
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    { decided, taking, others, timeMs }: Deciding & { readonly decided: Accepting },
+    {
+      decided,
+      taking: claimAttempt,
+      others,
+      timeMs,
+    }: DecisionContext & { readonly decided: AcceptedDecision },
   ): Proposal | DecidedOrFailed {
-    // One that has ended holds nothing, whatever `claims` says of the empty state.
+    // An ended aggregate holds no claims, whatever `claims` returns for the empty state.
     if (actor.definition.claims !== undefined && !envelope.commandId.startsWith(removeIdPrefix)) {
-      const refused = refuseTaken(leadership, actor, decided.state, taking)
+      const refused = refuseTaken(leadership, actor, decided.state, claimAttempt)
       if (refused !== undefined) return refused
     }
     const { commandId, command, metadata } = envelope
@@ -165,7 +174,7 @@ export function createCommandExecutor(
           commandId,
           timeMs,
           metadata: JSON.stringify(metadata),
-          events: closingBooks(actor, decided.events),
+          events: withCarryRemoval(actor, decided.events),
           stateAfter: decided.state,
           title: command.type,
           kind: 'events',
@@ -174,17 +183,20 @@ export function createCommandExecutor(
         decided.others && changesOf(leadership, envelope, decided.others, others),
       )
     } catch (error) {
-      // Events that fit no entry together are refused like one that is too large by itself.
+      // Events that together exceed the entry size are rejected like a single oversized event.
       const rejection = envelope.keepsOutcome === true ? refusalOf(error) : undefined
       if (rejection !== undefined) return { type: 'rejected', rejection }
-      // The end of another one may only be proposed: the answer waits for its commit.
+      // The other aggregate's end may only be proposed so far, so the reply must wait for its commit.
       if (hasCode(error, 'AGGREGATE_ENDED')) return { type: 'failed', error }
       throw error
     }
   }
 
-  /** Where they carry the state on, it is said first that those before them count no more. Until that may be said, the next closing does. */
-  function closingBooks(
+  /**
+   * If the events carry the state forward, prepends a removal of the earlier events. While the cluster does not support
+   * that, it is left to a later carry event.
+   */
+  function withCarryRemoval(
     { definition, proposedSequence: through }: AggregateActor,
     events: readonly RecordedEvent[],
   ): readonly RecordedEvent[] {
@@ -196,17 +208,17 @@ export function createCommandExecutor(
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    taking: Taking,
+    claimAttempt: Taking,
   ): Promise<Outcome> {
     const others: Others = new Map()
     try {
-      return await executeOn(leadership, actor, envelope, taking, others)
+      return await executeOn(leadership, actor, envelope, claimAttempt, others)
     } finally {
       for (const other of others.values()) actors.release(leadership, other)
     }
   }
 
-  /** Another one of the group. Undefined while it is not in memory. Throws what is wrong with its type. */
+  /** Returns another group member, or undefined if it is not in memory. Throws if its type is unknown or ungrouped. */
   function findOther(leadership: Leadership, others: Others, key: AggregateKey): Member | undefined {
     const name = actorName(key)
     let actor = others.get(name)
@@ -222,17 +234,21 @@ export function createCommandExecutor(
     return memberOf(actor)
   }
 
-  /** The command from its beginning, with one more aggregate in memory. */
+  /** Loads one more group member and restarts the command. */
   async function executeWith(
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    { taking, others, key }: { readonly taking: Taking; readonly others: Others; readonly key: AggregateKey },
+    {
+      taking: claimAttempt,
+      others,
+      key,
+    }: { readonly taking: Taking; readonly others: Others; readonly key: AggregateKey },
   ): Promise<Outcome> {
     await recordGrouped(key.type)
     return await actors.use(leadership, key, findBinding(aggregates, key.type), () => {
       const stale = [actor, ...others.values()].find(({ isStale }) => isStale)
-      if (stale === undefined) return executeOn(leadership, actor, envelope, taking, others)
+      if (stale === undefined) return executeOn(leadership, actor, envelope, claimAttempt, others)
       const { type, id } = stale.key
       throw new TryAgain(`${type} ${id}: something has changed while others were loaded`, () =>
         Promise.resolve(),
@@ -240,7 +256,10 @@ export function createCommandExecutor(
     })
   }
 
-  /** A command id has one outcome in each aggregate, and this is one of them. */
+  /**
+   * Prepares the events of other group members. A command id has one outcome per aggregate, so it must be unused in
+   * each.
+   */
   function changesOf(
     leadership: Leadership,
     envelope: CommandEnvelope,
@@ -258,26 +277,26 @@ export function createCommandExecutor(
         before.length > 0 ||
         proposals.find(leadership, actor, { commandId: envelope.commandId }) !== undefined ||
         journal.keptOf(actor, { commandId: envelope.commandId }).length > 0
-      if (!isUsed) return { actor, events: closingBooks(actor, events), stateAfter: state }
+      if (!isUsed) return { actor, events: withCarryRemoval(actor, events), stateAfter: state }
       const name = `${aggregate.type}/${aggregate.id}`
       const text = `the command id ${envelope.commandId} was sent to ${name} before, which this command changes, too; send it with an id of its own`
       throw new GlynError('INVALID_ARGUMENT', text)
     })
   }
 
-  /** Undefined when everything that the events take is reserved. */
+  /** Returns undefined if all claims that the events take are reserved. */
   function refuseTaken(
     leadership: Leadership,
     actor: AggregateActor,
     stateAfter: unknown,
-    taking: Taking,
+    claimAttempt: Taking,
   ): DecidedOrFailed | undefined {
     try {
       const before = holderOf(actor)
       const taken = newClaims(actor.definition, before, stateAfter)
       const rejection =
         claimedTwice(actor.definition, before, stateAfter) ??
-        claims.check(leadership, actor, { claims: taken, isHeld: false }, taking)
+        claims.check(leadership, actor, { claims: taken, isHeld: false }, claimAttempt)
       return rejection === undefined ? undefined : { type: 'rejected', rejection }
     } catch (error) {
       if (hasCode(error, 'AGGREGATE_FAILED')) return { type: 'failed', error }
@@ -285,20 +304,20 @@ export function createCommandExecutor(
     }
   }
 
-  /** Of {@link claimCommand}. */
-  function claimHeld(leadership: Leadership, actor: AggregateActor, taking: Taking): Decided {
+  /** Decides a {@link claimCommand}. */
+  function claimHeld(leadership: Leadership, actor: AggregateActor, claimAttempt: Taking): Decided {
     const { definition, key, proposedState: state } = actor
     if (definition.claims === undefined) {
       const text = `${key.type} has no claims: say in its file what it holds, and start the nodes with it`
       throw new GlynError('UNKNOWN_COMMAND', text)
     }
     const held = { claims: heldBy(definition, holderOf(actor)), isHeld: true }
-    const rejection = claims.check(leadership, actor, held, taking)
+    const rejection = claims.check(leadership, actor, held, claimAttempt)
     return rejection === undefined ? { type: 'accepted', events: [], state } : { type: 'rejected', rejection }
   }
 
-  /** Rejected: it holds what another one wants. */
-  async function tellWhetherHeld(partition: number, envelope: CommandEnvelope): Promise<Outcome> {
+  /** Answers whether the aggregate holds a claim. A rejection means that it does. */
+  async function answerHoldsRequest(partition: number, envelope: CommandEnvelope): Promise<Outcome> {
     const { aggregate, commandId, command } = envelope
     const { claim } = command.data as { readonly claim: string }
     return await calls.run(partition, leadership =>
@@ -313,11 +332,14 @@ export function createCommandExecutor(
     )
   }
 
-  /** Undefined: it need not wait for the order of events. What is in the log of its own partition comes first anyway. */
+  /**
+   * Waits for the global order to reach `after`, or returns undefined if there is no need. The command's own partition
+   * is ordered by its log.
+   */
   function whenInOrder(partition: number, { after }: CommandEnvelope): Promise<void> | undefined {
     if (after === undefined) return undefined
-    const places = new Map([...parseToken(after)].filter(([other]) => other !== partition))
-    const reached = init.whenAllReached?.(places)
+    const positions = new Map([...parseToken(after)].filter(([other]) => other !== partition))
+    const reached = init.whenAllReached?.(positions)
     return reached && calls.part(() => reached)
   }
 
@@ -325,15 +347,15 @@ export function createCommandExecutor(
     const { aggregate, commandId } = envelope
     checkAggregateKey(aggregate)
     checkName('command id', commandId)
-    if (commandId === holdsId) return await tellWhetherHeld(partition, envelope)
-    // A type whose file is gone forgets all the same, and loses its events: that asks nothing of its code.
-    const asksNothing =
+    if (commandId === holdsId) return await answerHoldsRequest(partition, envelope)
+    // Erasure and removal do not need the code, so they also work for a type whose file is gone.
+    const needsNoCode =
       commandId.startsWith(forgetIdPrefix) ||
       commandId.startsWith(removeIdPrefix) ||
       envelope.command.type === acceptLossCommand
-    const find = asksNothing ? findBindingOrOpaque : findBinding
+    const find = needsNoCode ? findBindingOrOpaque : findBinding
     find(aggregates, aggregate.type)
-    const taking: Taking = {}
+    const claimAttempt: Taking = {}
     const startedMs = clock.now()
     const time = (end: 'done' | 'rejected' | 'failed'): void => {
       if (isSystemType(aggregate.type)) return
@@ -343,11 +365,11 @@ export function createCommandExecutor(
       const inOrder = whenInOrder(partition, envelope)
       if (inOrder !== undefined) await inOrder
       const outcome = await calls.run(partition, leadership =>
-        // The code is looked up with each try, as it may be another by then.
+        // The code may be reloaded between attempts.
         actors.use(leadership, aggregate, find(aggregates, aggregate.type), actor =>
           actor.definition.grouped === true
-            ? executeInGroup(leadership, actor, envelope, taking)
-            : executeOn(leadership, actor, envelope, taking),
+            ? executeInGroup(leadership, actor, envelope, claimAttempt)
+            : executeOn(leadership, actor, envelope, claimAttempt),
         ),
       )
       if (outcome.type === 'rejected') refusals.note(envelope, outcome)
@@ -358,7 +380,8 @@ export function createCommandExecutor(
       if (error instanceof NotNext) throw error
       refusals.note(envelope, { error })
       time('failed')
-      // A command that was accepted keeps its outcome, also when its events cannot be read any more, or it would have to wait now.
+      // An accepted command keeps its outcome, even if its aggregate is now quarantined or the command would have to
+      // wait.
       if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'QUERY_LAGGING')) throw error
       return await calls.run(partition, async leadership => {
         for (const key of [aggregate, retriesKey(aggregate)]) {
@@ -368,7 +391,7 @@ export function createCommandExecutor(
         throw error
       })
     } finally {
-      claims.end(taking)
+      claims.end(claimAttempt)
     }
   }
 
@@ -384,13 +407,13 @@ const memberOf = ({ definition, proposedState, proposedSequence }: AggregateActo
   sequence: proposedSequence,
 })
 
-/** Who tells whom, in numbers: for people who look at the flow of their application. */
+/** Message counts for the view of an application's flow. */
 export interface TrafficCounts {
   readonly event: PairCounts
   readonly sent: PairCounts
 }
 
-const ofProcesses = `${ownIdPrefix}out/`
+const processCommandPrefix = `${ownIdPrefix}out/`
 
 function countTraffic(
   { event: events, sent }: TrafficCounts,
@@ -399,7 +422,10 @@ function countTraffic(
 ): void {
   if (outcome.type === 'rejected' || outcome.replayed || isSystemType(type)) return
   for (const event of outcome.events) events.add(type, event.type)
-  if (!commandId.startsWith(ofProcesses)) return
-  const process = commandId.slice(ofProcesses.length, commandId.indexOf('/', ofProcesses.length))
+  if (!commandId.startsWith(processCommandPrefix)) return
+  const process = commandId.slice(
+    processCommandPrefix.length,
+    commandId.indexOf('/', processCommandPrefix.length),
+  )
   sent.add(process, type)
 }

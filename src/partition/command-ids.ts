@@ -1,60 +1,63 @@
-// The command ids of one aggregate, as far as its actor knows them: most commands are new, and to ask the store whether one is costs
-// more than the command itself. Ids are remembered by their hashes, in some eight bytes each.
+// Tracks the command ids of one aggregate in memory. Most commands are new, and checking that in the store costs more
+// than the command itself. Ids are kept as hashes, about eight bytes each.
 
-/** Places of the smallest table, a power of two as all. */
-const placesMin = 64
-/** Of the largest, for one and a half million ids. With more, every id may be held. */
-const placesMax = 2 ** 21
-/** More than this share of them is never taken, so that a search is short. */
+/** The size of the smallest table. All sizes are powers of two. */
+const slotsMin = 64
+/** The size of the largest table, which holds 1.5 million ids. Beyond that, every id counts as possibly present. */
+const slotsMax = 2 ** 21
+/** The maximum load factor, which keeps probes short. */
 const loadMax = 0.75
 
 /**
- * What it does not hold was never added; of a million others, next to a thousand that were, hardly one seems to be held. Open
- * addressing with linear probing. 0 is a free place.
+ * A hash set without false negatives. With a thousand ids added, fewer than one in a million others is a false
+ * positive. It uses open addressing with linear probing, and 0 marks a free slot.
  */
 export class IdFilter {
-  #places: Uint32Array | undefined
+  #slots: Uint32Array | undefined
   #taken = 0
   #isPastBound = false
 
   add(id: string): void {
     if (this.#isPastBound) return
-    const places = this.#places ?? new Uint32Array(placesMin)
-    this.#places = places
-    const hash = placeable(id)
-    const place = placeOf(places, hash)
-    if (places[place] === hash) return
-    places[place] = hash
+    const slots = this.#slots ?? new Uint32Array(slotsMin)
+    this.#slots = slots
+    const hash = nonZeroHash(id)
+    const slot = findSlot(slots, hash)
+    if (slots[slot] === hash) return
+    slots[slot] = hash
     this.#taken += 1
-    if (this.#taken > places.length * loadMax) this.#grow(places)
+    if (this.#taken > slots.length * loadMax) this.#grow(slots)
   }
 
-  /** False: it was never added. */
+  /** Returns false only if the id was never added. */
   mayHold(id: string): boolean {
-    const places = this.#places
-    if (places === undefined) return this.#isPastBound
-    const hash = placeable(id)
-    return places[placeOf(places, hash)] === hash
+    const slots = this.#slots
+    if (slots === undefined) return this.#isPastBound
+    const hash = nonZeroHash(id)
+    return slots[findSlot(slots, hash)] === hash
   }
 
   get bytes(): number {
-    return this.#places?.byteLength ?? 0
+    return this.#slots?.byteLength ?? 0
   }
 
-  #grow(places: Uint32Array): void {
-    if (places.length === placesMax) {
+  #grow(slots: Uint32Array): void {
+    if (slots.length === slotsMax) {
       this.#isPastBound = true
-      this.#places = undefined
+      this.#slots = undefined
       return
     }
-    const larger = new Uint32Array(places.length * 2)
-    for (const hash of places) if (hash !== 0) larger[placeOf(larger, hash)] = hash
-    this.#places = larger
+    const larger = new Uint32Array(slots.length * 2)
+    for (const hash of slots) if (hash !== 0) larger[findSlot(larger, hash)] = hash
+    this.#slots = larger
   }
 }
 
-/** As hash32, but of UTF-16 units: it is never stored, and this is faster. 0 says that a place is free. */
-function placeable(id: string): number {
+/**
+ * Like hash32, but over UTF-16 units, which is faster and safe because it is never stored. It never returns 0, which
+ * marks a free slot.
+ */
+function nonZeroHash(id: string): number {
   let hash = 0x811c9dc5
   for (let at = 0; at < id.length; at += 1) hash = Math.imul(hash ^ id.charCodeAt(at), 0x01000193)
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
@@ -62,19 +65,22 @@ function placeable(id: string): number {
   return (hash ^ (hash >>> 16)) >>> 0 || 1
 }
 
-/** Where the hash is, or would be. There is always a free place. */
-function placeOf(places: Uint32Array, hash: number): number {
-  let place = hash & (places.length - 1)
-  while (places[place] !== 0 && places[place] !== hash) place = (place + 1) & (places.length - 1)
-  return place
+/** Returns the slot that holds the hash or would hold it. There is always a free slot. */
+function findSlot(slots: Uint32Array, hash: number): number {
+  let slot = hash & (slots.length - 1)
+  while (slots[slot] !== 0 && slots[slot] !== hash) slot = (slot + 1) & (slots.length - 1)
+  return slot
 }
 
 export class CommandIds {
   readonly #seen = new IdFilter()
-  /** The last ones, as they are. */
+  /** The most recent ids, in full. */
   readonly #recent: Set<string>
   readonly #recentMax: number
-  /** The ids of events up to this sequence were not read, because a snapshot stood for them; 0 for none. */
+  /**
+   * The ids of events up to this sequence are unread, because a snapshot replaced those events. It is 0 if all were
+   * read.
+   */
   unreadThrough: number
 
   constructor(init: { readonly unreadThrough: number; readonly recentMax: number }) {
@@ -83,7 +89,7 @@ export class CommandIds {
     this.#recent = init.recentMax === 0 ? none : new Set()
   }
 
-  /** Of a command that was committed. */
+  /** Records the id of a committed command. */
   remember(commandId: string): void {
     this.#seen.add(commandId)
     if (this.#recentMax === 0) return
@@ -95,17 +101,17 @@ export class CommandIds {
     }
   }
 
-  /** False: no committed command of the aggregate has it. True: the store knows. */
+  /** Returns false if no committed command has this id. If it returns true, the store must be checked. */
   mayHold(commandId: string): boolean {
     return this.unreadThrough > 0 || this.#seen.mayHold(commandId)
   }
 
-  /** True: one of the last `recentMax` committed commands has it. */
+  /** Whether one of the last `recentMax` committed commands has this id. */
   isRecent(commandId: string): boolean {
     return this.#recent.has(commandId)
   }
 
-  /** Rough, in memory. */
+  /** The approximate memory use. */
   get bytes(): number {
     return this.#recent.size * 100 + this.#seen.bytes
   }

@@ -1,72 +1,75 @@
-// Followers learn how far their groups are committed: mostly from the next append of the group, and otherwise from what is sent to them anyway,
-// because to a busy node a frame costs more than an entry.
+// Notifies followers of new commit indexes. They usually learn them from the group's next append. Otherwise the
+// notification is piggybacked on other frames, because a frame costs a busy node more than an entry.
 import type { Clock } from '../core/clock.ts'
 import type { RaftGroup } from './raft-groups.ts'
 import type { RaftOutbox } from './raft-transport.ts'
 
-/** So long news waits for a frame to travel with, if there were any lately. After a pause it leaves at once. */
-const newsMsMax = 5
+/**
+ * How long a notification waits for a frame to join, if others were sent recently. After an idle period it is sent at
+ * once.
+ */
+const delayMsMax = 5
 
 export interface CommitNews {
-  /** Some followers of this group do not know how far it is committed. */
+  /** Records that some followers do not know the group's commit index. */
   tellSoon(group: RaftGroup): void
-  /** To be called before frames leave: adds to them what their receivers do not know. */
+  /** Adds pending notifications to the outgoing frames. It must be called before they are flushed. */
   tellAlong(): void
 }
 
 export function createCommitNews(init: {
   readonly clock: Clock
   readonly outbox: Pick<RaftOutbox, 'post' | 'receivers'>
-  /** Runs consensus code. */
+  /** Runs consensus code and handles its errors. */
   readonly guard: (action: () => void) => void
-  /** The group has something to send. */
+  /** Schedules a group that has messages to send. */
   readonly schedule: (group: RaftGroup) => void
 }): CommitNews {
   const { clock, outbox, guard, schedule } = init
-  /** Groups with news, and since when, oldest first. */
-  const untold = new Map<RaftGroup, number>()
-  let toldAt = Number.NEGATIVE_INFINITY
-  let isAwaited = false
+  /** The groups with pending notifications and when each began to wait, oldest first. */
+  const pending = new Map<RaftGroup, number>()
+  let notifiedAt = Number.NEGATIVE_INFINITY
+  let isScheduled = false
 
-  /** Those that no frame went to. */
-  function tellRest(): void {
-    isAwaited = false
-    toldAt = clock.now()
-    for (const group of untold.keys()) {
+  /** Sends the notifications that found no frame to join. */
+  function notifyRemaining(): void {
+    isScheduled = false
+    notifiedAt = clock.now()
+    for (const group of pending.keys()) {
       group.raft.sendCommitIndex()
       if (group.raft.hasReady()) schedule(group)
     }
-    untold.clear()
+    pending.clear()
   }
 
   function waitForFrames(): void {
-    const [since] = untold.values()
-    const waitMs = since === undefined ? 0 : since + newsMsMax - clock.now()
-    if (since === undefined) isAwaited = false
+    const [since] = pending.values()
+    const waitMs = since === undefined ? 0 : since + delayMsMax - clock.now()
+    if (since === undefined) isScheduled = false
     else if (waitMs > 0) clock.after(waitMs, waitForFrames)
-    else guard(tellRest)
+    else guard(notifyRemaining)
   }
 
   return {
     tellSoon(group) {
       const now = clock.now()
-      if (!untold.has(group)) untold.set(group, now)
-      if (isAwaited) return
-      isAwaited = true
-      if (now - toldAt < newsMsMax) waitForFrames()
-      else clock.soon(() => guard(tellRest))
+      if (!pending.has(group)) pending.set(group, now)
+      if (isScheduled) return
+      isScheduled = true
+      if (now - notifiedAt < delayMsMax) waitForFrames()
+      else clock.soon(() => guard(notifyRemaining))
     },
     tellAlong() {
-      if (untold.size === 0) return
+      if (pending.size === 0) return
       const receivers = outbox.receivers()
-      for (const group of untold.keys()) {
+      for (const group of pending.keys()) {
         for (const to of receivers) {
           const message = group.raft.commitNewsFor(to)
           if (message === null) continue
           outbox.post(group.partition, [message])
-          toldAt = clock.now()
+          notifiedAt = clock.now()
         }
-        if (!group.raft.hasNewCommitIndex) untold.delete(group)
+        if (!group.raft.hasNewCommitIndex) pending.delete(group)
       }
     },
   }

@@ -1,5 +1,5 @@
-// Events that nobody here decided (an import, a program that uses the node as a store), on the leader of their partition: they are
-// appended where the sequence fits that their author expected.
+// Appends externally decided events on their partition's leader, if the expected sequence matches. They come from an
+// import, or from a client that uses the node as an event store.
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
@@ -24,14 +24,17 @@ import type { Leadership } from './leaderships.ts'
 import { acceptedOnce, aggregateEnded, isRemovedOutcome } from './outcomes.ts'
 import type { Proposals } from './proposals.ts'
 
-/** `failed`: this one was not appended, or nobody knows; the others of the same call have answers of their own. */
+/**
+ * `failed` means that this append was not written or its outcome is unknown. Other appends of the call have their own
+ * results.
+ */
 export type AppendAnswer = AppendResult | { readonly type: 'failed'; readonly error: GlynError }
 
-/** Some milliseconds. */
+/** This many aggregates take a few milliseconds. */
 const aggregatesPerTurn = 20
 
-interface Given {
-  /** In the call. */
+interface IndexedAppend {
+  /** The position in the call's list of appends. */
   readonly place: number
   readonly append: Append
 }
@@ -43,16 +46,19 @@ export function createEventAppender(init: {
   readonly calls: Calls
   readonly actors: AggregateActors
   readonly proposals: Proposals
-  /** All members know aggregates whose first events count no more. */
+  /** Whether all members support aggregates whose first events were removed. */
   readonly mayRemove: () => boolean
 }): (partition: number, appends: readonly Append[]) => Promise<readonly AppendAnswer[]> {
   const { clock, cipher, aggregates, calls, actors, proposals } = init
-  /** In this turn. */
+  /** The number of aggregates started in this turn of the event loop. */
   let begun = 0
 
-  /** An import has thousands at once, and each is loaded: others have their turn in between. Undefined: there is room now. */
-  function whenRoom(): Promise<void> | undefined {
-    if (begun >= aggregatesPerTurn) return nextTurn(clock).then(whenRoom)
+  /**
+   * An import loads thousands of aggregates at once, so it must yield to other work. Returns undefined if this turn has
+   * capacity left.
+   */
+  function throttle(): Promise<void> | undefined {
+    if (begun >= aggregatesPerTurn) return nextTurn(clock).then(throttle)
     if (begun === 0)
       clock.soon(() => {
         begun = 0
@@ -61,8 +67,10 @@ export function createEventAppender(init: {
     return undefined
   }
 
-  /** Appends of one aggregate are proposed at once: what they need is there before. */
-  async function prepareKeys(partition: number, group: readonly Given[]): Promise<void> {
+  /**
+   * Prepares the encryption keys first, because the appends of one aggregate are proposed without waiting in between.
+   */
+  async function prepareKeys(partition: number, group: readonly IndexedAppend[]): Promise<void> {
     const [first] = group
     const definition =
       first === undefined ? undefined : aggregates.get(first.append.aggregate.type)?.definition
@@ -73,7 +81,7 @@ export function createEventAppender(init: {
     if (wanted.length > 0) await cipher.prepare(partition, aggregate, wanted)
   }
 
-  /** What is to be proposed is proposed at once, so that appends of one aggregate stay in their order. */
+  /** Proposes synchronously, so that the appends of one aggregate stay in order. */
   function appendOne(leadership: Leadership, actor: AggregateActor, append: Append): Promise<AppendResult> {
     const { commandId, expectedSequence, timeMs, metadata, events } = append
     const same = proposals.find(leadership, actor, append)
@@ -106,37 +114,37 @@ export function createEventAppender(init: {
     }
   }
 
-  /** Takes what has no answer yet, one after the other. */
+  /** Processes the appends that have no result yet, in order. */
   async function appendGroup(
     leadership: Leadership,
     actor: AggregateActor,
-    { group, answers }: { readonly group: readonly Given[]; readonly answers: AppendAnswer[] },
+    { group, answers }: { readonly group: readonly IndexedAppend[]; readonly answers: AppendAnswer[] },
   ): Promise<void> {
-    // What cannot be tried stands in the way of those behind it: they would be made on something else than their author meant.
+    // A failed append blocks the later ones, which would otherwise build on a state that their author did not intend.
     let obstacle: GlynError | undefined
-    let again: Error | undefined
+    let retryError: Error | undefined
     await Promise.all(
       group
-        .filter(({ place }) => answers[place] === undefined)
-        .map(async ({ place, append }) => {
-          if (again !== undefined) return
+        .filter(({ place: slot }) => answers[slot] === undefined)
+        .map(async ({ place: slot, append }) => {
+          if (retryError !== undefined) return
           if (obstacle !== undefined) {
-            answers[place] = { type: 'failed', error: obstacle }
+            answers[slot] = { type: 'failed', error: obstacle }
             return
           }
           try {
-            answers[place] = await calls.part(() => appendOne(leadership, actor, append))
+            answers[slot] = await calls.part(() => appendOne(leadership, actor, append))
           } catch (error) {
-            if (error instanceof Conflict || error instanceof TryAgain) again = error
+            if (error instanceof Conflict || error instanceof TryAgain) retryError = error
             else if (!isGlynError(error)) throw error
             else {
               obstacle = error
-              answers[place] = { type: 'failed', error }
+              answers[slot] = { type: 'failed', error }
             }
           }
         }),
     )
-    if (again !== undefined) throw again
+    if (retryError !== undefined) throw retryError
   }
 
   return async (partition, appends) => {
@@ -146,12 +154,13 @@ export function createEventAppender(init: {
         const [first] = group
         invariant(first !== undefined, 'a group has members')
         const { aggregate } = first.append
-        const room = whenRoom()
-        if (room !== undefined) await room
+        const throttled = throttle()
+        if (throttled !== undefined) await throttled
         try {
           await calls.run(partition, async leadership => {
             await prepareKeys(partition, group)
-            // Another store may have had types that this one lacks. A record of one's own with such a type has a slip of the pen in it.
+            // Another store may have had types that this node lacks. In a user's own past records, an unknown type is a
+            // typo.
             const isPast = group.some(({ append }) => append.commandId.startsWith(pastIdPrefix))
             const binding = (isPast ? findBinding : findBindingOrOpaque)(aggregates, aggregate.type)
             await actors.use(leadership, aggregate, allowingLoss(binding), actor =>
@@ -160,7 +169,7 @@ export function createEventAppender(init: {
           })
         } catch (error) {
           if (!isGlynError(error)) throw error
-          for (const { place } of group) answers[place] ??= { type: 'failed', error }
+          for (const { place: slot } of group) answers[slot] ??= { type: 'failed', error }
         }
       }),
     )
@@ -173,34 +182,34 @@ async function answerOf(
   { actor, answer, record }: Proposal,
   isReplayed: boolean,
 ): Promise<AppendResult> {
-  const told = await answer
-  switch (told.type) {
+  const result = await answer
+  switch (result.type) {
     case 'committed':
       return isReplayed
-        ? duplicateOf(toStoredEvents(record, { partition, index: told.index }))
-        : { type: 'appended', index: told.index }
+        ? duplicateOf(toStoredEvents(record, { partition, index: result.index }))
+        : { type: 'appended', index: result.index }
     case 'duplicate':
-      return told
+      return result
     case 'conflict':
-      // Without a sequence it was made on top of another one that was not written.
-      if (told.sequence === undefined || isReplayed) throw new Conflict(actor)
-      return { type: 'conflict', sequence: told.sequence }
+      // Without a sequence, the proposal was built on another one that was not written.
+      if (result.sequence === undefined || isReplayed) throw new Conflict(actor)
+      return { type: 'conflict', sequence: result.sequence }
     case 'unknown':
-      throw told.error
+      throw result.error
   }
 }
 
 /**
- * The sequence that these events have to follow. An aggregate whose first events are gone begins elsewhere with the event that says so. Throws
- * INVALID_ARGUMENT for a deletion anywhere else: nobody removes events by appending some. An end, and closed books, may come after all events, or after
- * some: the others were removed while an export was made.
+ * Returns the sequence that these events must follow. An imported aggregate whose first events were removed starts with
+ * the removal event. Throws INVALID_ARGUMENT for a deletion anywhere else, because appending must not remove events. An
+ * end or a carry may follow all events or only some, if the others were removed during the export.
  */
 function sequenceBefore({ proposedSequence }: AggregateActor, { aggregate, events }: Append): number {
-  const place = events.findLastIndex(({ type }) => type === removedEventType)
-  if (place === -1) return proposedSequence
-  const { through = 0, reason } = (JSON.parse(events[place]?.data ?? '{}') ?? {}) as Partial<Removed>
+  const slot = events.findLastIndex(({ type }) => type === removedEventType)
+  if (slot === -1) return proposedSequence
+  const { through = 0, reason } = (JSON.parse(events[slot]?.data ?? '{}') ?? {}) as Partial<Removed>
   const isAnnounced = reason === (events.length === 1 ? 'ended' : 'carried')
-  if (place === 0 && Number.isSafeInteger(through) && through > 0 && (proposedSequence === 0 || isAnnounced))
+  if (slot === 0 && Number.isSafeInteger(through) && through > 0 && (proposedSequence === 0 || isAnnounced))
     return Math.max(proposedSequence, through)
   throw new GlynError(
     'INVALID_ARGUMENT',
@@ -210,14 +219,14 @@ function sequenceBefore({ proposedSequence }: AggregateActor, { aggregate, event
 
 const duplicateOf = (events: readonly StoredEvent[]): AppendResult => ({ type: 'duplicate', events })
 
-/** By aggregate, in the order given. */
-function byAggregate(appends: readonly Append[]): readonly (readonly Given[])[] {
-  const groups = new Map<string, Given[]>()
-  for (const [place, append] of appends.entries()) {
+/** Groups the appends by aggregate, preserving their order. */
+function byAggregate(appends: readonly Append[]): readonly (readonly IndexedAppend[])[] {
+  const groups = new Map<string, IndexedAppend[]>()
+  for (const [slot, append] of appends.entries()) {
     const name = actorName(append.aggregate)
     const group = groups.get(name)
-    if (group === undefined) groups.set(name, [{ place, append }])
-    else group.push({ place, append })
+    if (group === undefined) groups.set(name, [{ place: slot, append }])
+    else group.push({ place: slot, append })
   }
   return [...groups.values()]
 }

@@ -1,36 +1,39 @@
-// Gives room back: deletes the logs of replicas that moved away, while the node works on.
+// Frees disk space by deleting the logs of replicas that moved away, while the node keeps running.
 //
-// The last entries go first, some with each write. So what is left is a whole log at every moment, also after a crash, and a leader
-// that makes this node a replica again goes on where it ends. What the replica promised with its votes and acknowledgements outlives
-// its log: its term and vote stay, and so does the place where the log ended (see `RaftInit.formerEnd`).
+// A log is deleted from its end, a few entries per write. The remainder is always a valid log, even after a crash, and
+// a leader that adds this replica again continues from there. The replica's votes and acknowledgements must outlive its
+// log, so its term, its vote and the former end of the log are kept (see `RaftInit.formerEnd`).
 import type { Clock } from '../core/clock.ts'
 import type { LogEnd } from '../raft/raft.ts'
 import type { LocalStore, RecoveredPartition } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import { retryWhenOverloaded } from './raft-writes.ts'
 
-/** With one event each they take about as long as a commit (measured: 7 ms). Entries may have a thousand events. */
+/**
+ * With one event per entry, deleting this many takes about as long as a commit (measured: 7 ms). An entry may hold a
+ * thousand events.
+ */
 const entriesMax = 256
-const entriesAtFirst = 16
-/** Commands wait behind a write, and it behind them. One that takes longer is too large. */
+const initialEntries = 16
+/** A deletion and commands delay each other. A write that takes longer than this was too large. */
 const writeMsMax = 100
-/** Between two writes; where the disk is busy, so many times as long as the last one took. */
+/** The minimum pause between writes. On a busy disk the pause is a multiple of the last write's duration. */
 const pauseMsMin = 50
 const pausesPerWrite = 5
 
 export interface GivenUpLogs {
-  /** Where the log ended that this replica gave up; null for one that never did. */
+  /** Returns where the dropped log ended, or null if this replica never dropped one. */
   formerEndOf(partition: number): LogEnd | null
-  /** A log that is empty, or is being deleted: it has no Raft group. */
+  /** Whether the log is deleted or being deleted, and so has no Raft group. */
   has(partition: number): boolean
-  /**
-   * Whether the deletion of a log that is found at a start has to go on: it is empty, or was damaged where it ends now, so that nobody can say
-   * what follows.
-   */
+  /** Whether a deletion must continue at startup, because the log is empty or its current end is damaged. */
   isUnusable(recovered: RecoveredPartition): boolean
-  /** Deletes the log. Resolves when nothing is left, or `takeBack` or `stop` ended it. Rejects with what the store fails with. */
+  /** Deletes the log. Resolves when it is gone, or when `reclaim` or `stop` interrupts. Rejects if the store fails. */
   giveUp(recovered: RecoveredPartition): Promise<void>
-  /** What is left, to go on with. Undefined while a write is under way, or what is left is damaged at its end: to be asked again. */
+  /**
+   * Stops the deletion and returns the remaining log. Returns undefined during a write or while the end is damaged; the
+   * caller retries later.
+   */
   takeBack(partition: number): RecoveredPartition | undefined
   stop(): void
 }
@@ -40,7 +43,7 @@ export function createGivenUpLogs(init: {
   readonly clock: Clock
 }): GivenUpLogs {
   const { store, clock } = init
-  const left = new Map<number, { recovered: RecoveredPartition; isWriting: boolean }>()
+  const remaining = new Map<number, { recovered: RecoveredPartition; isWriting: boolean }>()
   const formerEnds = readFormerEnds(store.settings())
   let isStopped = false
 
@@ -52,18 +55,18 @@ export function createGivenUpLogs(init: {
 
   return {
     formerEndOf: partition => formerEnds.get(partition) ?? null,
-    has: partition => left.has(partition),
+    has: partition => remaining.has(partition),
     isUnusable,
     async giveUp(recovered) {
       const { partition } = recovered
       const one = { recovered, isWriting: false }
-      left.set(partition, one)
-      // The end that others count on: of this log, or of an earlier one that it had not reached again.
+      remaining.set(partition, one)
+      // Other replicas rely on the later of this log's end and that of a previously dropped log.
       const own = endOf(store, recovered)
       const former = formerEnds.get(partition)
       const end = isBefore(own, former) ? former : own
-      let entries = entriesAtFirst
-      while (one.recovered.lastIndex > 0 && left.get(partition) === one && !isStopped) {
+      let entries = initialEntries
+      while (one.recovered.lastIndex > 0 && remaining.get(partition) === one && !isStopped) {
         const startedAt = clock.now()
         const rest = withoutLast(one.recovered, entries)
         one.isWriting = true
@@ -84,7 +87,8 @@ export function createGivenUpLogs(init: {
           },
         )
         formerEnds.set(partition, end)
-        // The store could not delete it, and has told why. A leader that wants this replica again gets all of it.
+        // The store could not delete the entries and has reported why. A leader that adds this replica again gets the
+        // remaining log.
         if (store.log(partition).term(rest.lastIndex + 1) !== undefined) {
           one.isWriting = false
           return
@@ -98,10 +102,10 @@ export function createGivenUpLogs(init: {
       }
     },
     takeBack(partition) {
-      const one = left.get(partition)
+      const one = remaining.get(partition)
       if (one === undefined || one.isWriting) return undefined
       if (one.recovered.lastIndex > 0 && isUnusable(one.recovered)) return undefined
-      left.delete(partition)
+      remaining.delete(partition)
       return one.recovered
     },
     stop() {
@@ -110,7 +114,10 @@ export function createGivenUpLogs(init: {
   }
 }
 
-/** Partitions of which a store has only the beginning: their logs were deleted, or are being deleted, and did not come back. */
+/**
+ * Returns the partitions of which the store has only a prefix, because their logs were dropped and not replicated
+ * again.
+ */
 export function givenUpIn(store: Pick<LocalStore, 'log' | 'recover' | 'settings'>): readonly number[] {
   const formerEnds = readFormerEnds(store.settings())
   return store

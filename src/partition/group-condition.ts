@@ -1,5 +1,5 @@
-// Whether a command may still be decided that was sent with `unless`: its leader looks for events of the group that came after what the
-// caller has read.
+// Checks a command's `unless` condition. The leader scans the group for events after the position that the caller has
+// read.
 import { reject } from '../core/aggregate.ts'
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
@@ -27,8 +27,8 @@ interface Found {
 }
 
 /**
- * The refusal, undefined when nothing came. What is proposed right after the call is proposed on what it has seen. Throws {@link TryAgain}
- * while there is more to look at than one turn has time for, and while such an event waits for its commit.
+ * Returns the rejection, or undefined if no event matches. The result holds for a proposal made synchronously after the
+ * call. Throws {@link TryAgain} if the scan needs more than one turn, or while a matching event waits for its commit.
  */
 export type CheckGroupCondition = (
   leadership: Leadership,
@@ -45,8 +45,10 @@ export function createGroupCondition({
   readonly clock: Clock
   readonly log: Log
 }): CheckGroupCondition {
-  /** How far the history was looked through for a command already. What is committed stays as it is. */
-  const lookedThrough = new WeakMap<CommandEnvelope, number>()
+  /**
+   * The index up to which each command's scan has got. Committed entries never change, so the scan can resume there.
+   */
+  const scannedThrough = new WeakMap<CommandEnvelope, number>()
 
   const isGrouped = (type: string): boolean => findBinding(aggregates, type).definition.grouped === true
   const currentNames = (aggregateType: string, type: string): readonly string[] => {
@@ -60,8 +62,8 @@ export function createGroupCondition({
     return aggregateTypes
   }
 
-  /** Not refused: during an upgrade, whoever sends it may know a newer file. */
-  function tellUnknown(eventTypes: readonly string[], types: readonly string[]): void {
+  /** Unknown event types only cause a warning, because during an upgrade the sender may have newer code. */
+  function warnOfUnknownTypes(eventTypes: readonly string[], types: readonly string[]): void {
     const isKnown = (eventType: string): boolean =>
       types.some(type => {
         const { definition } = findBinding(aggregates, type)
@@ -82,9 +84,9 @@ export function createGroupCondition({
     invariant(journal.look !== undefined, 'a grouped type where a deposed leader can still write')
     const { eventTypes, aggregateIds } = unless
     const types = typesOf(unless)
-    if (eventTypes !== undefined) tellUnknown(eventTypes, types)
+    if (eventTypes !== undefined) warnOfUnknownTypes(eventTypes, types)
     const isWanted = (aggregateType: string, type: string): boolean => {
-      // What is gone may have been such an event.
+      // A removed event may have matched.
       if (type === removedEventType || eventTypes === undefined || eventTypes.includes(type)) return true
       const now = currentNames(aggregateType, type)
       return eventTypes.some(wanted => currentNames(aggregateType, wanted).some(name => now.includes(name)))
@@ -97,7 +99,7 @@ export function createGroupCondition({
 
     const afterIndex = indexAfter(unless, partition)
     const { events, throughIndex, isAll, lastIndex } = journal.look(
-      lookedThrough.get(envelope) ?? afterIndex,
+      scannedThrough.get(envelope) ?? afterIndex,
       types,
     )
     if (afterIndex > lastIndex) {
@@ -115,7 +117,7 @@ export function createGroupCondition({
       }
     }
     if (!isAll) {
-      lookedThrough.set(envelope, throughIndex)
+      scannedThrough.set(envelope, throughIndex)
       const why = `partition ${partition} is looked through from ${afterIndex} to ${lastIndex}, and is at ${throughIndex}`
       throw new TryAgain(why, () => pause(clock, 0))
     }

@@ -1,8 +1,9 @@
-// The port between the host of aggregates and the place where their events rest. Its adapters are the Raft logs that this node
-// replicates (raft-journal.ts) and a store that all nodes share (shared-journal.ts). Both take what is decided in its order, so that the
-// next command is decided at once, and say later what came of it.
+// The port between the aggregate host and event storage. Its adapters are the replicated Raft logs (raft-journal.ts)
+// and a shared store (shared-journal.ts). Both accept proposals in order and report the results later, so the next
+// command can be decided at once.
 //
-// The one real difference: others may write to a shared store too. It answers `conflict` then, and the command is decided again.
+// The main difference is that a shared store may have other writers. It then reports `conflict`, and the command is
+// decided again.
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
@@ -16,64 +17,67 @@ import type { RecentEntries } from './recent-entries.ts'
 
 export interface Journal {
   readonly cipher: SubjectCipher
-  /** Whether it can keep, beside an aggregate, what became of retries that led to no events. */
+  /** Whether the journal can store the outcomes of retries that produced no events. */
   readonly keepsRetries: boolean
-  /** For a partition that this node leads from now on. */
+  /** Opens the journal of a partition that this node has begun to lead. */
   lead(partition: number, term: number): PartitionJournal
-  /** Of appends that wait for their answer, in all partitions. */
+  /** Returns the size of pending appends across all partitions. */
   bytes(): number
-  /** A cache: may be lost. */
+  /** Snapshots are a cache, so the write may be lost. */
   writeSnapshot(snapshot: Snapshot): void
-  /** Raft says that entries from..to are committed and durable here. */
+  /** Called when entries from..to are committed and durable on this node. */
   committed(partition: number, range: { readonly from: number; readonly to: number }): void
-  /** Raft has confirmed a read. */
+  /** Called when Raft has confirmed a read. */
   read(partition: number, read: ConfirmedRead): void
-  /** Events that were committed a moment ago, where this node leads the partition and still knows all of the range. Left out where others write, too. */
+  /**
+   * Returns recently committed events, if this node leads the partition and has the whole range in memory. Omitted on a
+   * shared store.
+   */
   recent?(
     partition: number,
     range: Parameters<RecentEntries['between']>[0],
   ): readonly StoredEvent[] | undefined
-  /** Nothing is written any more. */
+  /** Stops all writing. */
   stop(): void
 }
 
-/** A state with its place. It holds all that is committed through `index`. */
+/** An aggregate's state and position. It includes everything committed up to `index`. */
 export interface LoadedState {
   readonly state: unknown
   readonly sequence: number
-  /** How far the partition was. */
+  /** The partition's log index at the time of the read. */
   readonly index: number
-  /** It has ended, or was deleted. */
+  /** Set if the aggregate has ended or was deleted. */
   readonly hasEnded?: true
 }
 
-/** One partition, while this node leads it. */
+/** The journal of one partition while this node leads it. */
 export interface PartitionJournal {
-  /** Raft says that this leader may serve. */
+  /** Called when Raft allows this leader to serve. */
   serve(): void
-  /** Once all that its predecessors committed is known here. */
+  /** True once this node has everything that earlier leaders committed. */
   canServe(): boolean
   /**
-   * An actor from the newest snapshot of its code and the events after it; at once where they are near. Undefined when the leadership
-   * has ended meanwhile.
+   * Loads an actor from the newest usable snapshot and the later events, synchronously if possible. Resolves to
+   * undefined if the leadership ends meanwhile.
    */
   load(actor: ActorInit): AggregateActor | Promise<AggregateActor | undefined>
   /**
-   * Takes a proposal, on top of those of its aggregate that were taken before, and settles it later, in that order. One that was decided
-   * on what is not written is not written either. Returns the index that it will have, 0 while nobody knows. Throws when it did not take
-   * it.
+   * Accepts a proposal on top of the aggregate's earlier ones, and settles them in order. A proposal that builds on an
+   * unwritten one is not written either. Returns its future index, or 0 if that is unknown. Throws if it is not
+   * accepted.
    */
   append(proposal: Proposal): number
   /**
-   * The same for proposals of several aggregates that are committed together or not at all, `last` after the others. Returns the index of
-   * the first; the others follow it. Left out where that cannot be done.
+   * Appends proposals of several aggregates atomically, with `last` at the end. Returns the index of the first; the
+   * rest follow it. Omitted if unsupported.
    */
   appendTogether?(others: readonly Proposal[], last: Proposal): number
-  /** Of an append that does not fit what the actor knows: most likely a conflict or a duplicate. */
+  /** Resolves an append that does not match the actor's sequence. It is most likely a conflict or a duplicate. */
   judge(actor: AggregateActor, append: Append): Promise<AppendResult>
   /**
-   * What is committed of these aggregate types after an index, as far as one turn has time for: through `throughIndex`. `isAll`: nothing
-   * more is committed. Left out where others write, too.
+   * Scans committed events of these types after an index, up to `throughIndex`, which is as far as one turn allows.
+   * `isAll` means that the scan reached the commit index. Omitted on a shared store.
    */
   look?(
     afterIndex: number,
@@ -82,51 +86,54 @@ export interface PartitionJournal {
     readonly events: readonly StoredEvent[]
     readonly throughIndex: number
     readonly isAll: boolean
-    /** Of the log, with all that is proposed. */
+    /** The last index of the log, including proposals. */
     readonly lastIndex: number
   }
-  /** The events that a command id has led to, as far as that must be known before it is decided: {@link append} finds the others. */
+  /**
+   * Returns the events that a command id produced, if they must be known before deciding. {@link append} detects other
+   * duplicates.
+   */
   eventsOf(actor: AggregateActor, commandId: string): readonly StoredEvent[] | Promise<readonly StoredEvent[]>
-  /** What is kept of this command, which led to no events before, as far as that must be known before it is decided. */
+  /** Returns the stored outcome of a command without events, if it must be known before deciding. */
   keptOf(
     actor: AggregateActor,
     command: { readonly commandId: string; readonly keepsOutcome?: boolean },
   ): readonly StoredEvent[]
   /**
-   * For a decision without events: resolves once what the actor had proposed is committed, and was the last word at some moment after
-   * the call. `index`: how far the partition was; `events`: what the command id has led to before, if that is found only now. Throws
-   * {@link Conflict}.
+   * Confirms a decision without events. Resolves once the actor's proposals are committed and its state was current at
+   * some moment after the call. `index` is the partition's position, and `events` are earlier events of this command id
+   * that were only found now. Throws {@link Conflict}.
    */
   confirm(
     actor: AggregateActor,
     commandId: string,
   ): Promise<{ readonly index: number; readonly events: readonly StoredEvent[] }>
-  /** The committed state, with all that was acknowledged before the call. Throws {@link Conflict}. */
+  /** Returns the committed state, including everything acknowledged before the call. Throws {@link Conflict}. */
   read(actor: AggregateActor): Promise<LoadedState>
-  /** The sequence of the last event, where that can be had without an actor. Linearizable, as all below. */
+  /** Returns the last event's sequence without loading an actor. This and the reads below are linearizable. */
   sequenceOf?(aggregate: AggregateKey): Promise<number>
   readStream(
     aggregate: AggregateKey,
     range: { readonly fromSequence: number; readonly limit: number },
   ): Promise<readonly StoredEvent[]>
-  /** The events that a command id led to; none when it is unknown. */
+  /** Returns the events that a command id produced, or none if the id is unknown. */
   readCommand(aggregate: AggregateKey, commandId: string): Promise<readonly StoredEvent[]>
-  /** An index up to which everything is committed that was acknowledged before the call. */
+  /** Returns a committed index that covers everything acknowledged before the call. */
   head(): Promise<number>
-  /** Left out where others write, too. */
+  /** Omitted on a shared store. */
   readonly commits?: {
-    /** All that this leader has acknowledged is committed through it. */
+    /** Returns a committed index that covers everything this leader has acknowledged. */
     index(): number
-    /** Resolves when everything is committed that was proposed before the call. */
+    /** Resolves once everything proposed before the call is committed. */
     settled(): Promise<void>
   }
-  /** Disks that are known to hold the entry. */
+  /** Returns the number of disks known to hold the entry. */
   replicasAt(index: number): number
-  /** The leadership is lost. */
+  /** Called when the leadership ends. */
   end(): void
 }
 
-/** `bytes`: of all that one command yields. Throws MESSAGE_TOO_LARGE. */
+/** Throws MESSAGE_TOO_LARGE if `bytes`, the size of all events of one command, exceeds the limit. */
 export function checkEntrySize({ actor, title }: Proposal, bytes: number): void {
   if (bytes <= limits.entryBytesMax) return
   throw new GlynError(
@@ -135,7 +142,7 @@ export function checkEntrySize({ actor, title }: Proposal, bytes: number): void 
   )
 }
 
-/** What was decided is not so: it is decided again, on another actor. Never leaves the host. */
+/** The decision used stale state and must be repeated on a fresh actor. This error never leaves the host. */
 export class Conflict extends Error {
   override readonly name = 'Conflict'
 
@@ -145,12 +152,18 @@ export class Conflict extends Error {
   }
 }
 
-/** The command that this one follows was not the last to be decided, so its caller has to wait for the answer to that. Never leaves the node. */
+/**
+ * The command's predecessor was not the last one decided, so the caller must wait for the predecessor's reply. This
+ * error never leaves the node.
+ */
 export class NotNext extends Error {
   override readonly name = 'NotNext'
 }
 
-/** Something is not ready: a key has to be made or fetched, an actor knows what was forgotten. Never leaves the host. */
+/**
+ * The call must wait and restart, for example for a key or for a stale actor's release. This error never leaves the
+ * host.
+ */
 export class TryAgain extends Error {
   override readonly name = 'TryAgain'
   readonly until: () => Promise<void>

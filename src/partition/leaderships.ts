@@ -1,5 +1,5 @@
-// The partitions that a host leads now, with what it keeps of each while it does. Raft says when a leadership begins and
-// ends; what belongs to one that ended counts no more, also when this node leads the same partition again.
+// Tracks the partitions that a host leads and the state of each leadership. Raft reports when a leadership begins and
+// ends. The state of an ended leadership is never reused, even if this node leads the partition again.
 import { GlynError } from '../core/errors.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { RaftStatus, RoleChange } from '../raft/raft.ts'
@@ -10,31 +10,33 @@ export interface Leadership {
   readonly partition: number
   readonly term: number
   readonly journal: PartitionJournal
-  /** Those that somebody needs just now. */
+  /** The actors in use. */
   readonly actors: Map<string, AggregateActor>
   readonly loading: Map<string, Loading>
-  /** By aggregate and command id, in their order: the same id asked again while the first is under way waits for the first. */
+  /**
+   * The pending proposals in order, by aggregate and command id. A repeated command waits for the first one's proposal.
+   */
   readonly underWay: Map<string, Proposal>
-  /** Calls without an answer. */
+  /** The number of unanswered calls. */
   calls: number
-  /** While a restore point is made: see `closed-partition.ts`. Undefined: it is open. */
+  /** Set while the partition is closed for a restore point. See `closed-partition.ts`. */
   closed: { readonly opened: Promise<void>; readonly open: () => void } | undefined
 }
 
-/** A history on its way into memory, and how many wait for it. */
+/** An actor that is loading, and the number of callers that wait for it. */
 export interface Loading {
   readonly actor: Promise<AggregateActor>
   holders: number
 }
 
 export interface Leaderships {
-  /** Throws NOT_LEADER, also while this node leads but may not serve yet. */
+  /** Throws NOT_LEADER unless this node leads the partition and may serve. */
   serving(partition: number): Leadership
-  /** Also one that may not serve yet. */
+  /** Returns the leadership even if it may not serve yet. */
   of(partition: number): Leadership | undefined
   all(): Iterable<Leadership>
   isCurrent(leadership: Leadership): boolean
-  /** What callers are told here, as far as this replica knows the leader. */
+  /** Returns the error for callers, which names the leader if this replica knows it. */
   notLeader(partition: number): GlynError
   roleChanged(partition: number, change: RoleChange): void
   loseAll(): void
@@ -43,7 +45,7 @@ export interface Leaderships {
 export function createLeaderships(init: {
   readonly statusOf: (partition: number) => RaftStatus | undefined
   readonly journal: Pick<Journal, 'lead'>
-  /** It is not current any more. */
+  /** Called after the leadership has ended. */
   readonly onLost: (leadership: Leadership) => void
 }): Leaderships {
   const { statusOf, journal, onLost } = init
@@ -98,7 +100,7 @@ export function createLeaderships(init: {
   }
 }
 
-/** `details` name the leader, as far as this replica knows: routers follow. All errors here are worth another try with the same id. */
+/** `details` names the leader, if known, so that routers can follow. The caller may retry with the same command id. */
 export function notLeader(partition: number, status: RaftStatus | undefined): GlynError {
   const known = status?.role === 'leader' ? null : (status?.leader ?? null)
   const leader = known === null ? null : peerIdOf(known)
@@ -108,7 +110,7 @@ export function notLeader(partition: number, status: RaftStatus | undefined): Gl
   })
 }
 
-/** The command may be in the log or not: the log knows, and a retry by its id finds out. */
+/** The command may or may not be in the log. A retry with the same id finds out. */
 export const unknownOutcome = (partition: number): GlynError =>
   new GlynError(
     'OUTCOME_UNKNOWN',

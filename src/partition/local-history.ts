@@ -1,5 +1,5 @@
-// The history of aggregates in the store of this node. A long one is read page by page, in turns with others and with everything else:
-// a load that held the thread for longer than an election timeout would cost this node every leadership it has.
+// Reads aggregate histories from the local store. Long histories are read page by page, interleaved with other work,
+// because blocking the thread for an election timeout would cost this node all its leaderships.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { HistoryElsewhere } from '../core/history-elsewhere.ts'
@@ -20,19 +20,22 @@ import { IdFilter } from './command-ids.ts'
 import { TryAgain } from './journal.ts'
 import { keptOutcomeType, retriesKey, retriesPrefix } from './outcomes.ts'
 
-/** Events whose command ids are read at once: about as long as the store takes to look for one id. */
+/** Reading this many events for their command ids takes about as long as one id lookup in the store. */
 const olderIdsPerRead = 32
-/** Aggregates with retries that are kept are known by heart, so that others need not be searched for any. Of more, each is. */
+/**
+ * Up to this many aggregates with stored retries are tracked in memory, so that others need no lookup. Beyond that,
+ * every aggregate is checked.
+ */
 const retriedMax = 500
 
-/** What is read of a partition, and how far it is committed. */
+/** A partition and its commit index, which bounds a read. */
 interface Range {
   readonly partition: number
   readonly throughIndex: number
 }
 
 export interface LocalHistory {
-  /** At once what has one page of history at most, else a promise. `isWanted` false ends it: undefined. */
+  /** Loads synchronously if the history fits one page. Resolves to undefined if `isWanted` becomes false. */
   load(
     init: ActorInit,
     options: { readonly throughIndex: number; readonly isWanted: () => boolean },
@@ -45,17 +48,17 @@ export interface LocalHistory {
     aggregate: AggregateKey,
     command: Range & { readonly commandId: string },
   ): readonly StoredEvent[]
-  /** As they are stored: what is encrypted stays so. */
+  /** Returns events as stored, without decrypting them. */
   readonly readPartition: LocalStore['readPartition']
-  /** The same as {@link readCommand}, but most ids are known to be new without a look. */
+  /** Like {@link readCommand}, but recognises most new ids without reading the store. */
   eventsOf(actor: AggregateActor, command: Range & { readonly commandId: string }): readonly StoredEvent[]
-  /** A retry to this aggregate is kept from now on. */
+  /** Records that this aggregate now has a stored retry. */
   retried(aggregate: AggregateKey): void
-  /** This node serves one more partition: its predecessors may have kept retries there. */
+  /** Called when this node begins to serve a partition, where earlier leaders may have stored retries. */
   leads(): void
 }
 
-/** Pauses after each page, and until events that rest in the archive are here. */
+/** A load yields after each page, and while archived events are fetched. */
 type Steps<Result> = Generator<Promise<void> | undefined, Result, void>
 
 interface Load {
@@ -73,20 +76,20 @@ export function createLocalHistory(init: {
   readonly cipher: Pick<SubjectCipher, 'open' | 'openState'>
 }): LocalHistory {
   const { store, clock, cipher } = init
-  /** The next one to go on stands first. There are no more than callers that wait for one, and those the host bounds. */
+  /** The queue of loads. It is bounded because the host limits the number of waiting callers. */
   const loads: Load[] = []
-  /** Where retries are kept. What is proposed and not written yet is in it too, so nothing is taken out again. */
+  /** The aggregates with stored retries. It includes unwritten proposals, so nothing is ever removed. */
   const retried = new IdFilter()
   let isRetriedRead = false
   let hasManyRetried = false
 
   function resume(): void {
     const load = loads.shift()
-    if (load !== undefined) goOn(load)
+    if (load !== undefined) advance(load)
     if (loads.length > 0) clock.soon(resume)
   }
 
-  function goOn(load: Load): void {
+  function advance(load: Load): void {
     const { steps, isWanted, resolve, reject } = load
     try {
       const step = isWanted() ? steps.next() : { done: true as const, value: undefined }
@@ -116,7 +119,7 @@ export function createLocalHistory(init: {
     }
   }
 
-  /** Whoever asks begins anew when the events are here. */
+  /** Makes the call restart once the archived events have been fetched. */
   function orFetch<Result>(read: () => Result): Result {
     try {
       return read()
@@ -127,7 +130,7 @@ export function createLocalHistory(init: {
     }
   }
 
-  /** Snapshot, if it is one of this code, and the events after it. Pauses after each page. */
+  /** Loads the snapshot, if this code took it, and the later events. Yields after each page. */
   function* loadActor(actorInit: ActorInit, throughIndex: number): Steps<AggregateActor> {
     const { key, definition, definitionId, partition } = actorInit
     const found = definition.snapshotEvery === undefined ? undefined : store.latestSnapshot(key)
@@ -136,7 +139,7 @@ export function createLocalHistory(init: {
         ? found
         : undefined
     const opened = usable === undefined ? undefined : cipher.openState(usable.state, usable)
-    // One that holds what is forgotten cannot be opened any more: the events say what is left.
+    // A snapshot with erased data cannot be decrypted, so the state is rebuilt from the events.
     const snapshot = usable === undefined || opened === undefined ? undefined : { ...usable, ...opened }
     const actor = newActor(actorInit, snapshot)
     for (;;) {
@@ -181,8 +184,8 @@ export function createLocalHistory(init: {
   }
 
   /**
-   * Reads some of the command ids that a snapshot stood for, the newest first. To be called when the store had to be asked for
-   * one: so what is spent on reading is never much more than what was spent on asking, and ends it.
+   * Reads some command ids that a snapshot covers, newest first. It is called after each lookup in the store, so
+   * reading never costs much more than the lookups that it eventually makes unnecessary.
    */
   function readOlderIds(actor: AggregateActor, throughIndex: number): void {
     const { key, partition, commandIds } = actor
@@ -194,13 +197,13 @@ export function createLocalHistory(init: {
     try {
       read = store.readAggregate(key, { partition, fromSequence, throughIndex, limit })
     } catch (error) {
-      // The store goes on to be asked for each id, which takes less than to fetch them.
+      // Looking up each id in the store is cheaper than fetching the archived events.
       if (error instanceof HistoryElsewhere) return
       throw error
     }
     for (const event of read) commandIds.remember(event.commandId)
     commandIds.unreadThrough = fromSequence - 1
-    // Those of events that are gone only the store knows.
+    // Only the store knows the command ids of removed events.
     const removed = read.findLast(({ type }) => type === removedEventType)
     if (removed === undefined) return
     actor.removedSequence = Math.max(actor.removedSequence, removed.sequence)

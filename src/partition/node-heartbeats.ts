@@ -1,49 +1,50 @@
-// Heartbeats between nodes, for all quiescent Raft groups: however many of them two nodes share, they say one thing to each other.
+// Node-level heartbeats for quiescent Raft groups. Two nodes exchange one heartbeat, however many groups they share.
 //
-// A node is watched by two others. It sends these a small frame every other tick, and everybody else one now and then, so that what a node
-// sends and gets while nothing happens does not grow with the cluster. When a watcher does not hear it any more, it tells all members. On each
-// node, the groups that trusted the silent one then go on by themselves. So do those that trust a node which was not heard lately: a whole
-// room may be cut off, with the watchers in it. Groups whose nodes live after all find out, and are quiescent again.
+// Each node has two watchers. It sends them a small frame every other tick, and other nodes one only occasionally, so
+// idle traffic does not grow with the cluster. A watcher that stops receiving frames notifies all members, and the
+// groups that trusted the silent node wake up. So do groups that trust any node not seen recently, because a whole zone
+// may be cut off along with its watchers. Groups whose nodes turn out to be alive become quiescent again.
 //
-// Each frame says when the next one comes. Nodes of older releases say and understand nothing of this: they are sent a frame every other tick.
+// Each frame announces when the next one is due. Older releases do not support this, so they get a frame every other
+// tick.
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { RaftGroup } from './raft-groups.ts'
 
-/** Between two frames to a watcher: four of them fit into the shortest election timeout. */
+/** The interval between frames to a watcher. Four intervals fit into the shortest election timeout. */
 const watcherTicks = 2
-/** To everybody else. With ticks of 100 ms, no connection seems silent. */
+/** The interval for all other nodes. With 100 ms ticks, no connection appears idle. */
 const otherTicks = 16
-/** Where nobody tells that a node is silent, it is noticed after so many of these. */
+/** Without a watcher's report, a node counts as silent after this many missed frames. */
 const missedFramesMax = 3
 const watchersMax = 2
 
-/** What a frame says for its sender, and not for one of its groups. */
+/** The part of a frame that concerns the sending node rather than one of its groups. */
 export interface Greeting {
-  /** The next one comes after so many ticks. 0: as was said before. */
+  /** The number of ticks until the next greeting, or 0 if it is unchanged. */
   readonly nextTicks: number
-  /** Nodes that the sender watches, and does not hear. */
+  /** The watched nodes from which the sender receives nothing. */
   readonly silent: readonly ReplicaId[]
 }
 
 export interface NodeHeartbeats {
   start(): void
-  /** The group has done something: it may be quiescent now, or not any more. */
+  /** Must be called after a group has worked, because its quiescence may have changed. */
   follow(group: RaftGroup): void
-  /** It is no group of this node any more. */
+  /** Removes a group that this node no longer hosts. */
   forget(group: RaftGroup): void
   heard(id: ReplicaId, greeting: Greeting | undefined): void
-  /** Once per tick, before the groups. */
+  /** Must be called once per tick, before the groups tick. */
   tick(): void
 }
 
-interface Other {
+interface TrustedNode {
   readonly groups: Set<RaftGroup>
-  /** For how long it was not heard. */
+  /** The number of ticks since the node was last seen. */
   silentTicks: number
-  /** A watcher says that it is silent, and nothing was heard since. */
+  /** True if a watcher reported the node as silent and nothing has arrived since. */
   isDoubted: boolean
-  /** When it was told to expect the next frame; 0: it was told nothing yet. */
+  /** The interval last announced to the node, or 0 if none was. */
   toldTicks: number
 }
 
@@ -51,17 +52,17 @@ export function createNodeHeartbeats(init: {
   readonly self: ReplicaId
   readonly mesh: Pick<Mesh, 'onPeerChange'>
   readonly electionTicks: number
-  /** All other members. */
+  /** Returns all other members. */
   readonly members: () => readonly ReplicaId[]
   readonly greet: (id: ReplicaId, greeting: Greeting) => void
-  /** The group has work for the next turn. */
+  /** Schedules the group for the next turn. */
   readonly schedule: (group: RaftGroup) => void
 }): NodeHeartbeats {
   const { self, electionTicks } = init
-  /** Whom quiescent groups here trust. */
-  const others = new Map<ReplicaId, Other>()
+  /** The nodes that this node's quiescent groups trust. */
+  const others = new Map<ReplicaId, TrustedNode>()
   const trustedBy = new Map<RaftGroup, readonly ReplicaId[]>()
-  /** After how many ticks those speak again that understand greetings. */
+  /** The announced interval of each node that supports greetings. */
   const nextTicksOf = new Map<ReplicaId, number>()
   let ticks = 0
 
@@ -88,7 +89,7 @@ export function createNodeHeartbeats(init: {
     }
   }
 
-  /** The groups that trust it go on, as if they had not heard their leader for so long. */
+  /** Wakes the groups that trust the node, as if their leader had been silent for `silentTicks`. */
   function wake(id: ReplicaId, silentTicks: number): void {
     for (const group of [...(others.get(id)?.groups ?? [])]) {
       group.raft.unheard(id, silentTicks)
@@ -99,24 +100,24 @@ export function createNodeHeartbeats(init: {
 
   const isWatchedHere = (id: ReplicaId): boolean => nextTicksOf.get(id) === watcherTicks
 
-  /** The next ones after this node, in a ring of those who understand it. */
+  /** The watchers are this node's successors in the ring of nodes that support greetings. */
   function findWatchers(): readonly ReplicaId[] {
     const ring = [...others.keys()].filter(id => nextTicksOf.has(id)).sort()
     return [...ring.filter(id => id > self), ...ring.filter(id => id < self)].slice(0, watchersMax)
   }
 
-  function tellSilent(id: ReplicaId): void {
+  function reportSilent(id: ReplicaId): void {
     for (const member of init.members()) if (member !== id) init.greet(member, { nextTicks: 0, silent: [id] })
   }
 
-  function isSilent(id: ReplicaId): void {
+  function handleSilent(id: ReplicaId): void {
     wake(id, electionTicks)
     for (const [other, { silentTicks }] of [...others]) if (silentTicks >= electionTicks) wake(other, 0)
   }
 
   return {
     start() {
-      // Whoever comes back may have started anew, and know of no leader; or as another release.
+      // A reconnecting peer may have restarted without knowing a leader, or may run another release.
       init.mesh.onPeerChange(peerId => {
         for (const [id, { silentTicks }] of [...others]) {
           if (peerIdOf(id) !== peerId) continue
@@ -137,10 +138,10 @@ export function createNodeHeartbeats(init: {
       if (greeting === undefined) return
       if (greeting.nextTicks > 0) nextTicksOf.set(id, greeting.nextTicks)
       for (const silent of greeting.silent) {
-        const doubted = isWatchedHere(silent) ? undefined : others.get(silent)
-        if (doubted === undefined) continue
-        doubted.isDoubted = true
-        doubted.silentTicks = electionTicks - 1
+        const suspect = isWatchedHere(silent) ? undefined : others.get(silent)
+        if (suspect === undefined) continue
+        suspect.isDoubted = true
+        suspect.silentTicks = electionTicks - 1
       }
     },
     tick() {
@@ -150,12 +151,12 @@ export function createNodeHeartbeats(init: {
       for (const [id, other] of [...others]) {
         other.silentTicks += 1
         const isWatched = isWatchedHere(id)
-        // A tick before it counts, so that it counts everywhere at the same time.
-        if (isWatched && other.silentTicks === electionTicks - 1) tellSilent(id)
+        // The report is sent one tick early, so that all nodes time out together.
+        if (isWatched && other.silentTicks === electionTicks - 1) reportSilent(id)
         const isExpected = !isWatched && !other.isDoubted
         const silentMax = isExpected ? missedFramesMax * (nextTicksOf.get(id) ?? 0) : 0
         if (other.silentTicks >= Math.max(electionTicks, silentMax)) {
-          isSilent(id)
+          handleSilent(id)
           continue
         }
         if (!isDue) continue

@@ -1,14 +1,15 @@
-// Notices that a data directory is an older copy of what it was: a snapshot of a disk that was put back, or a clone. It has forgotten
-// votes and entries that others count on, so a node that runs on it must neither vote nor acknowledge.
+// Detects a stale data directory, such as a restored disk snapshot or a clone. It lacks votes and entries that others
+// rely on, so a node that runs on it must neither vote nor acknowledge.
 //
-// Members bear witness to each other's disks. A node keeps a number for each member, and writes it down before it tells it. The number
-// rises when the two have connected, and some seconds after something was written. The member remembers the highest that it heard, so
-// whoever comes with a lower one has an older disk. A disk that was refused once says so from then on, to whomever it meets.
+// Members act as witnesses for each other's disks. A node keeps a counter for each member and persists it before
+// sending it. The counter rises when the two connect, and a few seconds after a write. The member remembers the highest
+// value it received, so a lower value reveals a stale disk. A disk that was refused once reports that to every member
+// from then on.
 //
-// A node listens to a member only once that has agreed. Votes and acknowledgements are answers, and so there are none before. What no
-// member that can be reached has heard, nobody can know: docs/operations.md says what that means.
+// A node accepts a member's messages only after that member has agreed. Votes and acknowledgements are responses, so
+// none are sent earlier. Staleness that no reachable member has witnessed cannot be detected; see docs/operations.md.
 //
-// The first release, 0.1.0, does not know the question. It refuses it, which counts as agreement, and passes over the settings.
+// Release 0.1.0 does not know this request. Its refusal counts as agreement, and it ignores the settings.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -20,44 +21,47 @@ import { repeat } from '../time/waiting.ts'
 const method = 'raft.witness'
 const askTimeoutMs = 2000
 
-const toldSetting = (peerId: string): string => `told ${peerId}`
-const heardSetting = (peerId: string): string => `heard ${peerId}`
-/** The number of a disk that was refused is this, for everyone. */
+const sentSetting = (peerId: string): string => `told ${peerId}`
+const receivedSetting = (peerId: string): string => `heard ${peerId}`
+/** Marks a refused disk, which then reports `refusedNumber` to every member. */
 const refusedSetting = 'older copy'
 const refusedNumber = -1
 
 type Settings = Pick<LocalStore, 'settings'>
 
-const heardBy = (store: Settings, peerId: string): number =>
-  Number(store.settings().get(heardSetting(peerId)) ?? 0)
+const receivedCounter = (store: Settings, peerId: string): number =>
+  Number(store.settings().get(receivedSetting(peerId)) ?? 0)
 
-const toldBy = (store: Settings, peerId: string): number =>
+const sentCounter = (store: Settings, peerId: string): number =>
   store.settings().has(refusedSetting)
     ? refusedNumber
-    : Number(store.settings().get(toldSetting(peerId)) ?? 0)
+    : Number(store.settings().get(sentSetting(peerId)) ?? 0)
 
-/** Whether the disk of one member bears witness that the disk of another one is an older copy. */
+/** Whether the witness's disk proves that the other data directory is stale. */
 export const isOlderCopy = (
   copy: { readonly peerId: string; readonly store: Settings },
   witness: { readonly peerId: string; readonly store: Settings },
-): boolean => toldBy(copy.store, witness.peerId) < heardBy(witness.store, copy.peerId)
+): boolean => sentCounter(copy.store, witness.peerId) < receivedCounter(witness.store, copy.peerId)
 
-/** For the disks that a cluster is recovered from: whatever they are copies of, they are what it goes on with. */
+/**
+ * Returns the settings to delete on the disks that a cluster is recovered from. They become authoritative, even if they
+ * are stale.
+ */
 export const nothingHeard = (store: Settings): Readonly<Record<string, null>> =>
   Object.fromEntries(
     [...store.settings().keys()]
-      .filter(name => name === refusedSetting || name.startsWith(heardSetting('')))
+      .filter(name => name === refusedSetting || name.startsWith(receivedSetting('')))
       .map(name => [name, null]),
   )
 
 export interface OlderCopyWatch {
   start(): void
   stop(): void
-  /** Whether this member has agreed, since it is connected, that this disk is up to date. Otherwise it is asked, for the next time. */
+  /** Whether the member has agreed, since it connected, that this disk is current. If not, a request is sent. */
   hasAgreed(peerId: string): boolean
-  /** Something was written that others may count on. */
+  /** Records a write that other members may rely on. */
   wrote(): void
-  /** This disk lacks what a leader knows to have been on it. */
+  /** Refuses this disk, because it lacks entries that a leader knows it had. */
   refuse(reason: string): void
 }
 
@@ -67,17 +71,17 @@ export function createOlderCopyWatch(init: {
   readonly store: LocalStore
   readonly clock: Clock
   readonly log: Log
-  /** How soon after a write the others hear of it. */
+  /** How soon after a write the other members are notified. */
   readonly tellMs: number
   readonly members: () => readonly string[]
   readonly maySpeak: (peerId: string) => boolean
-  /** Whether every partition is led, and not by this member. */
+  /** Whether every partition has a leader other than this member. */
   readonly isLedWithout: (peerId: string) => boolean
-  /** STORE_OUTDATED: this node must end. Anything else: the store failed. */
+  /** STORE_OUTDATED means that this node must exit. Any other error is a store failure. */
   readonly onFailed: (error: unknown) => void
 }): OlderCopyWatch {
   const { mesh, rpc, store, clock, log } = init
-  /** What is durable here and may be told, by member. */
+  /** The durable counters that may be sent, by member. */
   const numbers = new Map<string, number>()
   const agreed = new Set<string>()
   const asking = new Set<string>()
@@ -86,7 +90,7 @@ export function createOlderCopyWatch(init: {
   let isStopped = false
 
   function numberFor(peerId: string): number {
-    const known = numbers.get(peerId) ?? toldBy(store, peerId)
+    const known = numbers.get(peerId) ?? sentCounter(store, peerId)
     numbers.set(peerId, known)
     return known
   }
@@ -116,14 +120,14 @@ export function createOlderCopyWatch(init: {
       await rpc.request(peerId, method, encode(number), { timeoutMs: askTimeoutMs })
     } catch (error) {
       if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
-      if (number === refusedNumber) throw olderCopyError(mesh.peerId, init.isLedWithout(mesh.peerId))
+      if (number === refusedNumber) throw staleDirectoryError(mesh.peerId, init.isLedWithout(mesh.peerId))
     }
   }
 
   function raise(peerIds: readonly string[]): void {
     if (isStopped || peerIds.length === 0) return
     const next = new Map(peerIds.map(peerId => [peerId, numberFor(peerId) + 1]))
-    const rows = [...next].map(([peerId, number]) => [toldSetting(peerId), String(number)])
+    const rows = [...next].map(([peerId, number]) => [sentSetting(peerId), String(number)])
     write(Object.fromEntries(rows), () => {
       for (const [peerId, number] of next) {
         numbers.set(peerId, number)
@@ -148,12 +152,12 @@ export function createOlderCopyWatch(init: {
 
   rpc.serve(method, (from, body) => {
     const number = decode(body)
-    const heard = heardBy(store, from)
+    const heard = receivedCounter(store, from)
     if (number < heard) {
       log.error({ peer: from }, 'raft: a member came back with an older copy of its disk, and is refused')
-      throw olderCopyError(from, init.isLedWithout(from))
+      throw staleDirectoryError(from, init.isLedWithout(from))
     }
-    if (number > heard && init.maySpeak(from)) write({ [heardSetting(from)]: String(number) })
+    if (number > heard && init.maySpeak(from)) write({ [receivedSetting(from)]: String(number) })
     return new Uint8Array()
   })
 
@@ -182,7 +186,7 @@ export function createOlderCopyWatch(init: {
     },
     refuse(reason) {
       log.error({}, `raft: this disk is an older copy: ${reason}`)
-      fail(olderCopyError(mesh.peerId, init.isLedWithout(mesh.peerId)))
+      fail(staleDirectoryError(mesh.peerId, init.isLedWithout(mesh.peerId)))
     },
   }
 }
@@ -190,12 +194,12 @@ export function createOlderCopyWatch(init: {
 const encode = (number: number): Uint8Array => new TextEncoder().encode(String(number))
 const decode = (body: Uint8Array): number => Number(new TextDecoder().decode(body))
 
-/** The node may run elsewhere, and this be a clone of it: nobody can tell from here. */
-const olderCopyError = (peerId: string, isLedWithout: boolean): GlynError => {
-  const joinAnew = 'empty this data directory, and start it with --bootstrap to join as a new node'
+/** This directory may be a clone of a node that runs elsewhere, which cannot be detected from here. */
+const staleDirectoryError = (peerId: string, isLedWithout: boolean): GlynError => {
+  const joinAsNewNode = 'empty this data directory, and start it with --bootstrap to join as a new node'
   const advice = isLedWithout
-    ? `They work without it: ${joinAnew}. Then run glyn-node members remove ${peerId}, unless that node runs elsewhere`
-    : `If that node runs elsewhere, ${joinAnew}. Otherwise they have no majority without it: keep the data directory, and start the members that are missing. If those never come back, see glyn-node recover --help`
+    ? `They work without it: ${joinAsNewNode}. Then run glyn-node members remove ${peerId}, unless that node runs elsewhere`
+    : `If that node runs elsewhere, ${joinAsNewNode}. Otherwise they have no majority without it: keep the data directory, and start the members that are missing. If those never come back, see glyn-node recover --help`
   return new GlynError(
     'STORE_OUTDATED',
     `this is an older copy of the data of node ${peerId}: other members know of later writes. ${advice}`,

@@ -1,7 +1,7 @@
-// The answers to commands, made from what rests in the journal.
+// Builds command outcomes from what the journal stores.
 //
-// The outcome of a command that led to no events may be kept, too: in an entry of its own, beside the aggregate that was asked. It is
-// proposed after everything that the decision was based on, so that it is committed only with all of that.
+// The outcome of a command without events can be stored too, in its own entry beside the aggregate. It is proposed
+// after everything that the decision was based on, so it commits only if all of that does.
 import { createHash } from 'node:crypto'
 import { type AnyAggregate, type Rejection, reject } from '../core/aggregate.ts'
 import { invariant } from '../core/assert.ts'
@@ -31,15 +31,18 @@ import { toEventEnvelope } from '../store/event-envelope.ts'
 import type { Append } from '../store/shared-store.ts'
 import type { KeptRejection } from './sealed-rejections.ts'
 
-/** `rows` are all events of the command, at least one. The data are read from their JSON, and belong to the caller. */
+/**
+ * `rows` are all events of the command, and there is at least one. Their data is parsed afresh and belongs to the
+ * caller.
+ */
 export function acceptedWith(
   rows: readonly StoredEvent[],
-  facts: { readonly replicas: number; readonly isReplayed: boolean },
+  info: { readonly replicas: number; readonly isReplayed: boolean },
 ): Accepted {
   const last = rows.at(-1)
   invariant(last !== undefined, 'an entry of a command holds at least one event')
   const position = { partition: last.partition, index: last.index }
-  // That the books are closed is none of the events that `handle` has yielded.
+  // The removal that precedes a carry event was not produced by `handle`.
   const own = rows.length > 1 && rows[0]?.type === removedEventType ? rows.slice(1) : rows
   return {
     type: 'accepted',
@@ -49,18 +52,18 @@ export function acceptedWith(
     sequence: last.sequence,
     position,
     token: tokenOf(position),
-    replicas: facts.replicas,
-    replayed: facts.isReplayed,
+    replicas: info.replicas,
+    replayed: info.isReplayed,
   }
 }
 
-/** A command that had nothing to say. Nothing is stored, so a retry is decided afresh. */
+/** The outcome of a command that produced no events. Nothing is stored, so a retry is decided again. */
 export function acceptedWithoutEvents(
   command: Pick<CommandEnvelope, 'aggregate' | 'commandId'>,
-  facts: { readonly sequence: number; readonly position: Position; readonly replicas: number },
+  info: { readonly sequence: number; readonly position: Position; readonly replicas: number },
 ): Accepted {
   const { aggregate, commandId } = command
-  const { sequence, position, replicas } = facts
+  const { sequence, position, replicas } = info
   const token = tokenOf(position)
   return {
     type: 'accepted',
@@ -83,8 +86,8 @@ export function rejectedWith({ code, message, details }: Rejection, commandId: s
 export const keptOutcomeType = `${systemPrefix}outcome`
 
 /**
- * Of a command of a process: one for each, with one event, or none yet; its id is the id of the command. Of retries: one beside
- * each aggregate, {@link retriesKey}, with an event for each command.
+ * Stores outcomes. A process manager's command has its own aggregate, named by the command id, with at most one event.
+ * Retries share one aggregate per target ({@link retriesKey}), with one event per command.
  */
 export const keptOutcomeAggregate: AnyAggregate = {
   type: keptOutcomeType,
@@ -98,11 +101,11 @@ export const keptOutcomeKey = (commandId: string): AggregateKey => ({ type: kept
 export const retriesPrefix = 'of:'
 
 /**
- * Where it is kept what became of retries to this aggregate that led to no events. Never the id of a command of a process:
- * those begin with `ownIdPrefix`.
+ * Returns the key under which an aggregate's retries without events are stored. It cannot collide with the id of a
+ * process manager's command, which begins with `ownIdPrefix`.
  */
 export function retriesKey({ type, id }: AggregateKey): AggregateKey {
-  // The length keeps apart what a slash in a name would mix up.
+  // The length prefix disambiguates names that contain a slash.
   const readable = `${retriesPrefix}${type.length}:${type}/${id}`
   const fits =
     readable.length * 3 <= limits.nameBytesMax || Buffer.byteLength(readable) <= limits.nameBytesMax
@@ -112,7 +115,7 @@ export function retriesKey({ type, id }: AggregateKey): AggregateKey {
   }
 }
 
-/** A command that is wrong whatever the state is: for whoever keeps outcomes that is a rejection too. */
+/** Converts the error of a command that is invalid in any state to a rejection, for senders that store outcomes. */
 export const refusalOf = (error: unknown): Rejection | undefined =>
   hasCode(
     error,
@@ -128,8 +131,8 @@ export const refusalOf = (error: unknown): Rejection | undefined =>
 export const conflictCode = 'SEQUENCE_CONFLICT'
 
 /**
- * The decision of a command that expects the aggregate to be at another sequence; undefined where it is as expected. Until it is answered
- * it is a rejection like others: it waits for what it is based on, and that of a retry is kept.
+ * Rejects a command whose expected sequence does not match, or returns undefined. Until the reply it is an ordinary
+ * rejection: it waits for its state to commit, and it is stored for a retry.
  */
 export function refuseOtherSequence(
   sequence: number,
@@ -146,15 +149,15 @@ export const aggregateEnded = ({ type, id }: AggregateKey): GlynError =>
     `${type}/${id} has ended or was deleted, and takes no more commands; allowed: a new id`,
   )
 
-/** What a command has led to is gone: the store gives what is left in its place. */
+/** Whether the command's events were removed, in which case the store returns the removal event instead. */
 export const isRemovedOutcome = (
   [event]: readonly Pick<StoredEvent, 'type' | 'commandId'>[],
   commandId: string,
 ): boolean => event?.type === removedEventType && event.commandId !== commandId
 
 /**
- * To the sender of a command that was accepted once, and whose events are gone. What nodes send by themselves has had its effect: a process
- * that heard of a failure would take back what was done. Throws OUTCOME_REMOVED for all others.
+ * Answers a command that was accepted earlier and whose events were removed. Commands that nodes send automatically
+ * succeed, because a process manager would compensate for a failure. All others throw OUTCOME_REMOVED.
  */
 export function acceptedOnce(
   command: Pick<CommandEnvelope, 'aggregate' | 'commandId'>,
@@ -176,13 +179,13 @@ export function acceptedOnce(
 export const hasCondition = ({ expectedSequence, unless }: CommandEnvelope): boolean =>
   expectedSequence !== undefined || unless !== undefined
 
-/** The outcome as callers get it. Throws SEQUENCE_CONFLICT where the condition of the command did not hold. */
+/** Returns the outcome for the caller, or throws SEQUENCE_CONFLICT if the command's condition failed. */
 export function orConflict(outcome: Outcome, envelope: CommandEnvelope): Outcome {
   if (!hasCondition(envelope) || outcome.type === 'accepted' || outcome.code !== conflictCode) return outcome
   throw new GlynError(conflictCode, outcome.message, { details: outcome.details })
 }
 
-/** What is to be kept of a decision without events. */
+/** Returns the event that records a decision without events. */
 export function toKeep(decided: Decided, sequence: number): Extract<Decided, { type: 'accepted' }> {
   const { type, data } =
     decided.type === 'rejected'
@@ -191,15 +194,15 @@ export function toKeep(decided: Decided, sequence: number): Extract<Decided, { t
   return { type: 'accepted', events: [{ type, version: 1, data: JSON.stringify(data) }], state: null }
 }
 
-/** What is kept of the metadata of a command. */
+/** Returns the part of a command's metadata that is stored with its outcome. */
 export const restoreOf = (metadata: Metadata): Metadata => {
   const restore = metadata[restoreName]
   return restore === undefined ? {} : { [restoreName]: restore }
 }
 
 /**
- * The rejection of a command of a process that was decided behind a restore, and whose id has led to these events already: those of another
- * one, decided in the history that is lost. Undefined for all others.
+ * Rejects a process manager's command that was decided after a restore if its id already has events from the lost
+ * history, where it may have been a different command. Otherwise returns undefined.
  */
 export function refuseLostAnswer(
   [event]: readonly StoredEvent[],
@@ -216,12 +219,12 @@ export function refuseLostAnswer(
   )
 }
 
-/** Characters of the message, and of the details, of a rejection that is kept for ever. */
+/** The maximum characters of a permanently stored rejection's message, and of its details. */
 const keptLengthMax = 16 * 1024
 
 /**
- * What is to be kept of a retry: as {@link toKeep}, but of a rejection only what is small, and may rest in plain text: nobody
- * encrypts it, and nobody forgets it.
+ * Like {@link toKeep}, but for a retry. It keeps only the parts of a rejection that are small and safe as plain text,
+ * because the record is never encrypted or erased.
  */
 export function toKeepOfRetry(
   decided: Decided,
@@ -239,18 +242,19 @@ function isSmallJson(details: unknown): boolean {
   try {
     return (JSON.stringify(details) ?? '').length <= keptLengthMax
   } catch {
-    // The answer cannot carry them either, and says so.
+    // The reply cannot carry these details either, and reports that.
     return false
   }
 }
 
 /**
- * On a shared store two that both believe to lead could keep a rejection and write events for one id. So the events of a
- * command that keeps its outcome are written together with this one: whoever comes second is refused by the store.
+ * On a shared store, two nodes that both believe they lead could store a rejection and events for the same id. So the
+ * events of a command with `keepsOutcome` are written together with this marker, and the store refuses the second
+ * writer.
  */
 export const takenKept = { type: 'Accepted', version: 1, data: '{}' } as const
 
-/** Its place on a shared store, which refuses whoever comes second. */
+/** Returns the append that stores an outcome on a shared store, which refuses a second writer. */
 export const keptAppend = ({
   partition,
   commandId,
@@ -266,7 +270,7 @@ export const keptAppend = ({
   events,
 })
 
-/** The answer that was kept. */
+/** Rebuilds the reply from a stored outcome. */
 export function fromKept(
   kept: Outcome,
   envelope: CommandEnvelope,

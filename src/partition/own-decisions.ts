@@ -1,4 +1,5 @@
-// What is decided without the code of the type: that events are removed, that a subject is forgotten, that an aggregate has ended.
+// Decisions that do not need the type's code: removing events, recording an erasure and refusing commands to an ended
+// aggregate.
 import { reject } from '../core/aggregate.ts'
 import type { CommandEnvelope } from '../core/command.ts'
 import type { Decided } from '../core/decide.ts'
@@ -17,11 +18,14 @@ import { aggregateEnded } from './outcomes.ts'
 /** The data of a command that removes events. */
 export interface RemoveOrder {
   readonly reason?: 'ended'
-  /** It has ended by itself, and somebody deletes it: at once, and from what a restore brings back. */
+  /**
+   * Set when an operator deletes an aggregate that has already ended. The deletion then applies at once, and also to
+   * restored data.
+   */
   readonly isAgain?: boolean
 }
 
-/** All that it has, and nothing twice. */
+/** Removes all of the aggregate's events, unless they are already removed. */
 export const removeEvents = (actor: AggregateActor, { reason, isAgain = false }: RemoveOrder): Decided => {
   const { definition, proposedSequence: through } = actor
   const isOver = through === 0 || (hasEnded(actor) && !isAgain)
@@ -32,7 +36,7 @@ export const removeEvents = (actor: AggregateActor, { reason, isAgain = false }:
   }
 }
 
-/** A process is told as of any refusal. Its own instances pass over what comes after their end, as they did before. */
+/** A process manager gets an ordinary rejection. Its own instances ignore whatever arrives after their end. */
 export const refuseEnded = (
   { key, proposedState: state }: AggregateActor,
   { keepsOutcome }: Pick<CommandEnvelope, 'keepsOutcome'>,
@@ -44,7 +48,7 @@ export const refuseEnded = (
     : { type: 'failed', error }
 }
 
-/** Of an aggregate that has no events there is nothing to tell. */
+/** Records an erasure, unless the aggregate has no events. */
 export const tellForgotten = (actor: AggregateActor, forgotten: Forgotten): Decided => ({
   type: 'accepted',
   events:

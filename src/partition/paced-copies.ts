@@ -1,5 +1,5 @@
-// Replicas that lack much get it in small pieces, with pauses: commands come first. Each node gets one piece at a time, of one partition
-// after the other, so that whoever votes there already waits for no more than that piece.
+// Sends history to lagging replicas in small chunks with pauses, so that commands take priority. Each node gets one
+// chunk at a time, one partition after another, so its voting replicas wait for at most one chunk.
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
@@ -9,33 +9,33 @@ import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { RaftGroup } from './raft-groups.ts'
 import { giveAway } from './raft-ticker.ts'
 
-/** Some milliseconds of work for each of the two nodes, during which their commands wait. */
-const pieceBytes = 128 * 1024
-/** For a replica that falls behind: commands come faster than the pieces. */
-const largePieceBytes = 256 * 1024
-/** After a piece there is a pause, as long as the piece took: so busy nodes and slow disks get fewer pieces. But no longer than this. */
+/** A chunk costs each of the two nodes a few milliseconds, during which their commands wait. */
+const chunkBytes = 128 * 1024
+/** Used when a replica keeps falling behind, because commands arrive faster than chunks. */
+const largeChunkBytes = 256 * 1024
+/** Each chunk is followed by an equally long pause, up to this limit, so busy nodes and slow disks get fewer chunks. */
 const pauseMsMax = 100
-/** Who has not answered by then does not hold up the partitions that others wait for. */
+/** After this long, an unanswered chunk no longer blocks other partitions. */
 const answerMsMax = 2000
 
 export interface PacedCopies {
-  /** To be called after each turn of a group. */
+  /** Must be called after each turn of a group. */
   follow(group: RaftGroup): void
   stop(): void
 }
 
 /** A node that lacks history of at least one partition. */
 interface Receiver {
-  /** Those that copy to it, in the order in which they get their turn. */
+  /** The groups that copy to the node, in the order of their turns. */
   readonly groups: Map<RaftGroup, ReplicaId>
-  /** Whose piece is on its way. */
+  /** The chunk in flight. */
   sent: { readonly group: RaftGroup; readonly at: number; readonly entriesLeft: number } | null
-  /** Entries that were left after the piece before: more than now, unless it falls behind. */
+  /** True if the last chunk did not reduce the number of remaining entries. */
   isFallingBehind: boolean
   cancel: Cancel | undefined
 }
 
-/** Without that log a node cannot even start. */
+/** A node cannot start without the controller's log. */
 const controllerFirst = (
   [a]: readonly [RaftGroup, ReplicaId],
   [b]: readonly [RaftGroup, ReplicaId],
@@ -43,13 +43,13 @@ const controllerFirst = (
 
 export function createPacedCopies(init: {
   readonly clock: Clock
-  /** Runs consensus code. */
+  /** Runs consensus code and handles its errors. */
   readonly guard: (action: () => void) => void
-  /** The group has something to send. */
+  /** Schedules a group that has messages to send. */
   readonly schedule: (group: RaftGroup) => void
 }): PacedCopies {
   const { clock, guard, schedule } = init
-  /** By peer id. */
+  /** Keyed by peer id. */
   const receivers = new Map<string, Receiver>()
 
   function receiverOf(to: ReplicaId): Receiver {
@@ -86,7 +86,7 @@ export function createPacedCopies(init: {
     wait(receiver, receiver.isFallingBehind ? 0 : Math.min(clock.now() - sent.at, pauseMsMax))
   }
 
-  /** Until the next piece, unless it waits already. */
+  /** Schedules the next chunk, unless it is already scheduled. */
   function wait(receiver: Receiver, ms: number): void {
     receiver.cancel ??= clock.after(ms, () => {
       receiver.cancel = undefined
@@ -97,7 +97,7 @@ export function createPacedCopies(init: {
   function send(receiver: Receiver): void {
     const { sent, groups } = receiver
     if (sent !== null) {
-      // Its turn comes again after the others.
+      // The group moves to the back of the queue.
       const to = groups.get(sent.group)
       groups.delete(sent.group)
       if (to !== undefined) groups.set(sent.group, to)
@@ -108,7 +108,7 @@ export function createPacedCopies(init: {
       const copy = group.raft.copies().find(one => one.to === to)
       if (copy === undefined) groups.delete(group)
       if (copy === undefined || copy.isUnderWay) continue
-      if (!hasSent(group, to, receiver.isFallingBehind ? largePieceBytes : pieceBytes)) {
+      if (!trySend(group, to, receiver.isFallingBehind ? largeChunkBytes : chunkBytes)) {
         groups.delete(group)
         groups.set(group, to)
         isRefused = true
@@ -122,13 +122,16 @@ export function createPacedCopies(init: {
     if (isRefused) wait(receiver, answerMsMax)
   }
 
-  /** False: what comes next is damaged here, which the store tells. Another replica has it, and copies it once it leads. */
-  function hasSent(group: RaftGroup, to: ReplicaId, bytesMax: number): boolean {
+  /**
+   * Returns false if the next entries are unavailable. The store reports damage, and another replica copies them once
+   * it leads.
+   */
+  function trySend(group: RaftGroup, to: ReplicaId, bytesMax: number): boolean {
     try {
       group.raft.sendCopy(to, bytesMax)
       return true
     } catch (error) {
-      // It is being fetched.
+      // The entries are being fetched from the archive.
       if (error instanceof HistoryElsewhere) return false
       if (!hasCode(error, 'STORE_CORRUPT')) throw error
       giveAway(group)

@@ -1,5 +1,5 @@
-// What was decided and waits for its commit. A proposal is made on top of all others of its aggregate; when it is committed, the actor's
-// committed state moves on. When it is not, the actor is stale, with all that was decided on what it believed.
+// Tracks decisions that wait for their commit. A proposal builds on all earlier ones of its aggregate. If it commits,
+// the actor's committed state advances. Otherwise the actor is stale, and so is everything decided on it.
 import { invariant } from '../core/assert.ts'
 import type { CommandEnvelope } from '../core/command.ts'
 import type { CommandRecord } from '../core/record.ts'
@@ -17,31 +17,31 @@ import { TryAgain } from './journal.ts'
 import type { Leadership, Leaderships } from './leaderships.ts'
 import { keptOutcomeKey, retriesKey } from './outcomes.ts'
 
-/** What is to be proposed for one aggregate. */
+/** The decision to propose for one aggregate. */
 export type Decision = Pick<CommandRecord, 'commandId' | 'timeMs' | 'metadata' | 'events'> &
   Pick<Proposal, 'title' | 'kind' | 'keepsOutcome'> & {
-    /** Of no matter for what rests beside the aggregate. */
+    /** Ignored for outcomes that are stored beside the aggregate. */
     readonly stateAfter: unknown
   }
 
-/** What the same command yields for another aggregate of its group. */
+/** The events that the same command produces for another member of its group. */
 export interface OtherEvents extends Pick<Decision, 'events' | 'stateAfter'> {
   readonly actor: AggregateActor
 }
 
 export interface Proposals {
   /**
-   * Nothing of it waits: whoever decides next sees it. `others` are committed together with it or not at all. Throws NOT_LEADER,
-   * {@link TryAgain} for what has to wait until the partition is open again, and what {@link PartitionJournal.append} throws: then nothing
-   * is proposed.
+   * Proposes synchronously, so the next decision sees the result. `others` commit atomically with it. Nothing is
+   * proposed if it throws: NOT_LEADER, {@link TryAgain} while the partition is closed, or an error of
+   * {@link PartitionJournal.append}.
    */
   propose(
     leadership: Leadership,
     actor: AggregateActor,
-    given: Decision,
+    decision: Decision,
     others?: readonly OtherEvents[] | undefined,
   ): Proposal
-  /** What is under way for this command already. */
+  /** Returns this command's pending proposal, if any. */
   find(
     leadership: Leadership,
     actor: AggregateActor,
@@ -49,7 +49,7 @@ export interface Proposals {
   ): Proposal | undefined
 }
 
-/** A command id counts per aggregate: people use one for both sides of a transfer. */
+/** Command ids are scoped to an aggregate, because clients use one id for both sides of a transfer. */
 const nameOf = (aggregate: string, commandId: string): string => `${aggregate}\u0000${commandId}`
 
 export function createProposals(init: {
@@ -74,7 +74,7 @@ export function createProposals(init: {
   function begin(leadership: Leadership, actor: AggregateActor, decision: Decision): Proposal {
     const { commandId, timeMs, metadata, events, stateAfter, title, kind, keepsOutcome } = decision
     const { promise, resolve } = Promise.withResolvers<ProposalAnswer>()
-    const { aggregate, firstSequence } = placeOf(actor, kind, commandId)
+    const { aggregate, firstSequence } = targetOf(actor, kind, commandId)
     const name = nameOf(kind === 'events' ? actor.name : actorName(aggregate), commandId)
     const proposal: Proposal = {
       actor,
@@ -87,7 +87,7 @@ export function createProposals(init: {
       index: 0,
       answer: promise,
       settle(answer) {
-        // It was answered when the leadership was lost.
+        // The proposal was already settled when the leadership was lost.
         if (!leadership.underWay.delete(name)) return
         advance(leadership, proposal, answer)
         resolve(answer)
@@ -96,8 +96,8 @@ export function createProposals(init: {
     return proposal
   }
 
-  /** The journal has taken it, and will have it at this index. */
-  function taken({ underWay }: Leadership, proposal: Proposal, index: number): void {
+  /** Records that the journal accepted the proposal at this index. */
+  function markAccepted({ underWay }: Leadership, proposal: Proposal, index: number): void {
     const { actor, kind, record, stateAfter } = proposal
     proposal.index = index
     underWay.set(proposal.name, proposal)
@@ -112,30 +112,31 @@ export function createProposals(init: {
   return {
     propose(leadership, actor, decision, others) {
       const { partition, journal } = leadership
-      // Something may have been waited for longer than the leadership lasted.
+      // The leadership may have ended while the caller was waiting.
       if (!leaderships.isCurrent(leadership)) throw leaderships.notLeader(partition)
       const { closed } = leadership
       if (closed !== undefined && isSentByNodes(decision.commandId))
         throw new TryAgain(`partition ${partition} is closed for a restore point`, () => closed.opened)
       const proposal = begin(leadership, actor, decision)
       if (others === undefined || others.length === 0) {
-        taken(leadership, proposal, journal.append(proposal))
+        markAccepted(leadership, proposal, journal.append(proposal))
         return proposal
       }
       invariant(journal.appendTogether !== undefined, 'the journal takes proposals one by one')
       const before = others.map(({ actor: other, events, stateAfter }) =>
         begin(leadership, other, { ...decision, events, stateAfter }),
       )
-      // The aggregate that was asked comes last: who has read to the place that is answered has read all of it.
+      // The addressed aggregate comes last, so a reader that reaches the returned position has seen all the events.
       const first = journal.appendTogether(before, proposal)
-      for (const [place, one] of [...before, proposal].entries()) taken(leadership, one, first + place)
+      for (const [offset, one] of [...before, proposal].entries())
+        markAccepted(leadership, one, first + offset)
       return proposal
     },
     find({ underWay }, { key, name, keptRetries, lastProposal }, { commandId, keepsOutcome }) {
       const own = lastProposal === undefined ? undefined : underWay.get(nameOf(name, commandId))
       if (own !== undefined) return own
       if (keepsOutcome === true) return underWay.get(nameOf(actorName(keptOutcomeKey(commandId)), commandId))
-      // Most aggregates have none.
+      // Most aggregates have no stored retries.
       return keptRetries?.ids.mayHold(commandId) === true
         ? underWay.get(nameOf(actorName(retriesKey(key)), commandId))
         : undefined
@@ -143,7 +144,7 @@ export function createProposals(init: {
   }
 }
 
-function placeOf(
+function targetOf(
   actor: AggregateActor,
   kind: Proposal['kind'],
   commandId: string,

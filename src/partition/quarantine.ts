@@ -1,5 +1,5 @@
-// Aggregates whose history does not fit the code that is loaded: found out once, remembered, and refused from then on,
-// until the code is another. All other aggregates go on. Aggregates with lost events are reported here, too.
+// Quarantines aggregates whose history the loaded code cannot read. They are refused until the code changes, while all
+// other aggregates keep working. Aggregates with lost events are reported here too.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -10,32 +10,32 @@ import type { Misfit } from '../core/upcast.ts'
 import { type ActorInit, type AggregateActor, actorName } from './aggregate-actor.ts'
 import { placeOfMisfit } from './aggregate-code.ts'
 
-/** One aggregate, and the first event of it that its code cannot read. */
+/** A quarantined aggregate and the first event that its code cannot read. */
 export interface QuarantinedAggregate {
   readonly aggregate: AggregateKey
   readonly partition: number
-  /** Of the event. */
+  /** The sequence of the event. */
   readonly sequence: number
   readonly eventType: string
   readonly version: number
   /** `events-lost`: a restore could not recover all of its events. Otherwise the code does not fit the history. */
   readonly misfit: Misfit | 'events-lost'
-  /** What is wrong with it, in words. */
+  /** A human-readable description of the problem. */
   readonly reason: string
-  /** ISO 8601: when it was found out. */
+  /** When the problem was detected, in ISO 8601. */
   readonly since: string
 }
 
-/** How many aggregates take no commands, and which. */
+/** The aggregates that refuse commands because they are quarantined. */
 export interface QuarantineStatus {
-  /** Aggregates that were met since the node runs. */
+  /** The number of quarantined aggregates found since the node started. */
   readonly count: number
   /** The first few of them. */
   readonly first: readonly QuarantinedAggregate[]
 }
 
 export interface Quarantine {
-  /** Loads nothing a second time whose history did not fit, but throws AGGREGATE_QUARANTINED. */
+  /** Runs the load, or throws AGGREGATE_QUARANTINED without loading if the history is known to be unreadable. */
   load(
     actor: ActorInit,
     load: () => AggregateActor | Promise<AggregateActor | undefined>,
@@ -45,14 +45,14 @@ export interface Quarantine {
   /** This node no longer leads the partition, so it would not notice when a loss is accepted. */
   forgetLosses(partition: number): void
   of(aggregate: AggregateKey): QuarantinedAggregate | undefined
-  /** Its history reads otherwise from now on: it is loaded when it is met. */
+  /** Lifts the quarantine because the history has changed. The next use loads the aggregate again. */
   release(aggregate: AggregateKey): void
   status(): QuarantineStatus
 }
 
-/** More are found out again when they are met again: loading them costs time, remembering them memory. */
+/** This limit bounds memory. Further aggregates are detected again on each load. */
 const rememberedMax = 10_000
-const namedMax = 10
+const listedMax = 10
 
 export function createQuarantine(init: { readonly clock: Clock; readonly log: Log }): Quarantine {
   const { clock, log } = init
@@ -66,14 +66,14 @@ export function createQuarantine(init: { readonly clock: Clock; readonly log: Lo
     known.delete(name)
   }
 
-  /** What else went wrong while it was loaded (the store, a leadership) is no matter of its history. */
+  /** Other load errors, such as a store failure or a lost leadership, do not cause a quarantine. */
   function remember({ key, definitionId, partition }: ActorInit, error: unknown): unknown {
-    const place = placeOfMisfit(error)
-    if (place === undefined) return error
+    const details = placeOfMisfit(error)
+    if (details === undefined) return error
     const found = {
       aggregate: key,
       partition,
-      ...place,
+      ...details,
       reason: (error as Error).message,
       since: new Date(clock.wallTime()).toISOString(),
       definitionId,
@@ -126,7 +126,7 @@ export function createQuarantine(init: { readonly clock: Clock; readonly log: Lo
       return found === undefined ? undefined : plain(found)
     },
     release: aggregate => void known.delete(actorName(aggregate)),
-    status: () => ({ count: known.size, first: [...known.values()].slice(0, namedMax).map(plain) }),
+    status: () => ({ count: known.size, first: [...known.values()].slice(0, listedMax).map(plain) }),
   }
 }
 
@@ -137,7 +137,7 @@ const plain = ({
 
 const restart = 'and start the node again (`glyn-node dev` loads the file when you save it)'
 
-/** What to do about it, for people. */
+/** Returns advice for the operator. */
 export function remedyOf({ misfit, aggregate, eventType }: QuarantinedAggregate): string {
   const { type } = aggregate
   switch (misfit) {

@@ -1,5 +1,5 @@
-// The driver of all Raft groups of one node. It carries out the effects of a turn in their order: persist, send,
-// commit, reply — with one transaction for all groups that have work, and one frame per peer and turn.
+// Drives all Raft groups of one node. It carries out each turn's effects in order: persist, send, commit, reply. A turn
+// uses one transaction for all groups and one frame per peer.
 import { InvariantError } from '../core/assert.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
@@ -35,14 +35,17 @@ export interface RaftTiming {
   readonly heartbeatTicks: number
 }
 
-/** Writes to the partitions of a leader that froze go on after 0.8–1.6 s of silence, a pre-vote and a vote. Of one that died much earlier: {@link Raft.leaderDisconnected}. */
+/**
+ * If a leader freezes, writes resume after 0.8–1.6 s of silence, a pre-vote and a vote. If it dies, they resume much
+ * sooner; see {@link Raft.leaderDisconnected}.
+ */
 export const defaultTiming: RaftTiming = { tickMs: 100, electionTicks: 8, heartbeatTicks: 1 }
 
-/** A burst that is smaller is not worth two writes. */
+/** A smaller burst is not worth two writes. */
 const earlyTouchesMin = 8
-/** With ticks of 100 ms, ten seconds after a write the others know of it. */
-const tellTicks = 100
-/** Per proposal: the peak is half forgotten after some seven hundred. */
+/** With 100 ms ticks, other members learn of a write within ten seconds. */
+const witnessTicks = 100
+/** The decay per proposal. The peak halves after about 700 proposals. */
 const inFlightDecay = 0.999
 
 export interface RaftEngineInit {
@@ -57,25 +60,24 @@ export interface RaftEngineInit {
   /** As in {@link RaftOptions}. */
   readonly caughtUpEntriesMax?: number | undefined
   readonly clusterId: () => string
-  /** Asked before a group is made for a partition that a leader writes to. */
+  /** Checked before a group is created for a partition that a leader writes to. */
   readonly isPartition: (partition: number) => boolean
-  /** Frames of others (removed nodes, strangers) are dropped: they must not raise a term (rule R17). */
+  /** Frames from removed or unknown nodes are dropped, because they must not raise a term (rule R17). */
   readonly maySpeak?: (peerId: string) => boolean
-  /** Peer ids of the others. */
+  /** Returns the peer ids of the other members. */
   readonly members: () => readonly string[]
-  /** The same. */
+  /** Returns the replica ids of the other members. */
   readonly memberReplicas: () => readonly ReplicaId[]
-  /** Whether every partition is led by somebody who can be reached, and not by this peer. */
+  /** Whether every partition has a reachable leader other than this peer. */
   readonly isLedWithout: (peerId: string) => boolean
-  /** A broken invariant: the node must stop and say so. */
+  /** Called when an invariant is violated. The node must stop and report it. */
   readonly onFatal: (error: Error) => void
   /**
-   * The store failed for good, or is an older copy (STORE_OUTDATED). From now on nothing is written, and so nothing
-   * acknowledged and nobody voted for; but the engine still speaks with the other replicas, so that leaderships can be
-   * handed over before the node stops.
+   * Called when the store fails permanently or is stale (STORE_OUTDATED). The engine then writes, acknowledges and
+   * votes no more. It still talks to other replicas, so that leaderships can be transferred before the node stops.
    */
   readonly onStoreFailed: (error: Error) => void
-  /** How the log calls a node. */
+  /** Returns a node's name for log messages. */
   readonly nameOf?: (peerId: string) => string
   /** Called when a group is opened, before it takes its first step. */
   readonly listenerOf: (partition: number) => GroupListener
@@ -93,31 +95,33 @@ export interface RaftEngine {
   /** Undefined when this node has no replica of the partition. */
   group(partition: number): Raft | undefined
   status(partition: number): RaftStatus | undefined
-  /** Cheap: what the last change of role said. Undefined when this node has no replica of the partition. */
+  /**
+   * Cheaply returns the leader as of the last role change, or undefined if this node has no replica of the partition.
+   */
   leaderOf(partition: number): { readonly leader: string | null; readonly term: number } | undefined
-  /** Grows when who leads a partition, or who votes on it or learns it, has changed as far as the replicas here know. */
+  /** Increases whenever a local replica sees a change of leader, voters or learners. */
   revision(): number
-  /** The last changes of role here, with their reasons, oldest first. */
+  /** Returns the recent role changes and their reasons, oldest first. */
   history(partition: number): readonly RoleRecord[]
-  /** How often this node has begun to lead since it runs. */
+  /** Returns how often this node has become a leader since it started. */
   leaderships(): number
-  /** Says that a group was given work from outside (a proposal, a read, a change), so that a turn takes it up. */
+  /** Schedules a group that has received external work: a proposal, a read or a change. */
   touch(partition: number, options?: { readonly inFlight: number }): void
   /**
-   * This node's replica moved away: from now on it does nothing and counts nowhere, until a leader writes to it again.
-   * Silence is always safe; nothing of it is forgotten.
+   * Deactivates a replica that has moved away, until a leader writes to it again. A silent replica is always safe, and
+   * it keeps all its state.
    */
   rest(partition: number): void
   /**
-   * Deletes the log of a replica that rests, some of it at a time: for one whose partition has all of its replicas elsewhere. False
-   * for one that does not rest any more.
+   * Gradually deletes an inactive replica's log, once all replicas of its partition are elsewhere. Returns false if the
+   * replica is no longer inactive.
    */
   giveUp(partition: number): boolean
   writeSnapshot(snapshot: Snapshot): void
   stop(): Promise<void>
 }
 
-/** A group with something in a batch, and what it says once that is durable. */
+/** A group with a write in a batch, and the messages to send once the write is durable. */
 interface Writer {
   readonly group: RaftGroup
   readonly messages: readonly RaftMessage[]
@@ -142,11 +146,11 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   const { peerId, store, mesh, clock, log, timing, clusterId, maySpeak = () => true } = init
   const { storageId } = store
   const id = replicaId({ peerId, storageId })
-  const givenUp = createGivenUpLogs({ store, clock })
+  const droppedLogs = createGivenUpLogs({ store, clock })
   const groups = createRaftGroups({
     id,
     store,
-    givenUp,
+    givenUp: droppedLogs,
     random: init.random,
     log,
     options: raftOptionsOf(init),
@@ -154,12 +158,12 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     listenerOf: init.listenerOf,
   })
   const { awake } = groups
-  /** Groups that may have something for the next turn. */
+  /** The groups that may have work for the next turn. */
   const dirty = new Set<RaftGroup>()
   let snapshots: Snapshot[] = []
-  /** What the next turn has to tell. */
+  /** The notifications that the next turn delivers to listeners. */
   let notices: { readonly group: RaftGroup; readonly ready: Ready }[] = []
-  /** Proposals in this turn, and the most that were under way lately. */
+  /** The number of proposals in this turn, and the recent peak of proposals in flight. */
   let touches = 0
   let inFlightPeak = 0
   let isTurnScheduled = false
@@ -175,7 +179,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     peerId,
     storageId,
     clusterId,
-    maySpeak: from => maySpeak(from) && olderCopy.hasAgreed(from),
+    maySpeak: from => maySpeak(from) && staleDirectory.hasAgreed(from),
     take({ messages, greeting }, from) {
       guard(() => {
         heartbeats.heard(from, greeting)
@@ -183,10 +187,10 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       })
     },
   })
-  const olderCopy = createOlderCopyWatch({
+  const staleDirectory = createOlderCopyWatch({
     ...init,
     maySpeak,
-    tellMs: tellTicks * timing.tickMs,
+    tellMs: witnessTicks * timing.tickMs,
     onFailed: failStore,
   })
   const outbox = createRaftOutbox({ mesh, clock, clusterId, storageId })
@@ -208,7 +212,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     onDurable: writers => guard(() => written(writers)),
     onFailed: failStore,
   })
-  const news = createCommitNews({ clock, outbox, guard, schedule })
+  const commitNotifier = createCommitNews({ clock, outbox, guard, schedule })
   const blocks = createBlockTransfer({
     ...{ peerId, rpc: init.rpc, store, clock, log, maySpeak, guard, schedule },
     nearMax: init.caughtUpEntriesMax ?? caughtUpEntriesMaxDefault,
@@ -235,7 +239,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     init.onFatal(error instanceof Error ? error : new Error(String(error)))
   }
 
-  /** What waits for the disk waits for ever now, which is as if the disk were very slow: consensus is made for that. */
+  /** Pending writes never finish now. Consensus tolerates that as it would a very slow disk. */
   function failStore(error: unknown): void {
     if (error instanceof InvariantError || !(error instanceof Error)) {
       fail(error)
@@ -246,13 +250,13 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     init.onStoreFailed(error)
   }
 
-  /** Runs consensus code: a broken invariant there ends the node, it is never carried on from. */
+  /** Runs consensus code. A violated invariant there is fatal to the node. */
   function guard(action: () => void): void {
     if (isStopped) return
     try {
       action()
     } catch (error) {
-      if (hasCode(error, 'STORE_OUTDATED')) olderCopy.refuse(error.message)
+      if (hasCode(error, 'STORE_OUTDATED')) staleDirectory.refuse(error.message)
       else fail(error)
     }
   }
@@ -272,14 +276,14 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     isTurnScheduled = false
     touches = 0
     gather()
-    const told = notices
+    const due = notices
     notices = []
-    for (const { group, ready } of told) notify(group, ready)
+    for (const { group, ready } of due) notify(group, ready)
   }
 
   /**
-   * Takes what the groups have ready, sends it, and hands the writes over: followers begin to write as early as this node. Tells no
-   * listener yet: it may run inside a caller's call.
+   * Collects the groups' ready work, sends messages and starts the writes, so followers write in parallel with this
+   * node. It notifies no listeners, because it may run inside a caller's call.
    */
   function gather(): void {
     const writes: PartitionWrite[] = []
@@ -292,7 +296,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       if (!group.raft.hasReady()) continue
       const ready = group.raft.ready()
       outbox.post(group.partition, ready.messages)
-      if (ready.hasNewCommitIndex) news.tellSoon(group)
+      if (ready.hasNewCommitIndex) commitNotifier.tellSoon(group)
       copies.follow(group)
       if (ready.persist !== null) {
         const { hardState, truncateFrom, entries, messages } = ready.persist
@@ -302,7 +306,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       if (ready.committed !== null || ready.role !== null || ready.reads.length > 0)
         notices.push({ group, ready })
     }
-    news.tellAlong()
+    commitNotifier.tellAlong()
     outbox.flush()
     if ((writes.length > 0 || snapshots.length > 0) && !isStoreFailed) persist(writes, writers)
   }
@@ -318,24 +322,25 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     const batch = { partitions: writes, snapshots, settings: {} }
     snapshots = []
     disk.write(batch, writers)
-    olderCopy.wrote()
+    staleDirectory.wrote()
   }
 
-  /** What speaks of the write may leave now. */
+  /** Sends the messages that had to wait for the write to be durable. */
   function written(writers: readonly Writer[]): void {
     for (const { group, messages } of writers) {
       group.raft.persisted()
       outbox.post(group.partition, messages)
       dirty.add(group)
     }
-    // A turn that is due takes it along: to a busy node a frame and a write cost more than what is in them (measured: 5 % more commands).
+    // An already scheduled turn takes this work along, because fewer frames and writes help a busy node (measured: 5 %
+    // more commands).
     if (!isTurnScheduled) turn()
   }
 
   /**
-   * While the disk is idle, the first half of a burst of proposals is written without waiting for the rest: from then on
-   * deciding and writing overlap, where callers that wait for each other's batch would take turns. A node with peers
-   * has other work meanwhile, and fewer, fuller frames and writes serve it better (measured: 15 % more commands).
+   * While the disk is idle, writes the first half of a burst without waiting for the rest, so that deciding and writing
+   * overlap instead of alternating. A node with peers has other work meanwhile and does better with fewer, fuller
+   * frames and writes (measured: 15 % more commands).
    */
   function maybeGatherEarly(inFlight: number): void {
     touches += 1
@@ -371,15 +376,15 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   }
 
   function deleteLog(recovered: RecoveredPartition): void {
-    givenUp.giveUp(recovered).catch(failStore)
+    droppedLogs.giveUp(recovered).catch(failStore)
   }
 
   function stop(): Promise<void> {
     isStopped = true
-    givenUp.stop()
+    droppedLogs.stop()
     blocks.stop()
     copies.stop()
-    olderCopy.stop()
+    staleDirectory.stop()
     ticker.stop()
     history.stop()
     return disk.ended()
@@ -389,10 +394,10 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     id,
     start() {
       for (const recovered of store.recover()) {
-        if (givenUp.isUnusable(recovered)) deleteLog(recovered)
+        if (droppedLogs.isUnusable(recovered)) deleteLog(recovered)
         else schedule(groups.open(recovered))
       }
-      olderCopy.start()
+      staleDirectory.start()
       heartbeats.start()
       inbox.start()
       mesh.onPeerChange((peer, isConnected) => {

@@ -1,4 +1,5 @@
-// The wire form of consensus: all messages of one turn for one peer, of all partitions, in one frame (raft.proto).
+// The wire format of Raft messages. One frame holds a turn's messages for one peer, across all partitions (see
+// raft.proto).
 import { type PbfReader, PbfWriter } from 'pbf'
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -14,11 +15,11 @@ export interface PartitionMessage {
 
 export interface RaftFrame {
   readonly clusterId: string
-  /** Storage ids; the peer ids are those of the connection. */
+  /** The storage ids of both ends. The peer ids come from the connection. */
   readonly fromStorage: string
   readonly toStorage: string
   readonly messages: readonly PartitionMessage[]
-  /** What the node says for itself. Older releases never do. */
+  /** The node-level heartbeat. Older releases never send it. */
   readonly greeting?: Greeting | undefined
 }
 
@@ -32,7 +33,10 @@ export function encodeRaftFrame(frame: RaftFrame): Uint8Array {
   return writer.finish()
 }
 
-/** Throws INVALID_ARGUMENT for bytes that are not a frame. `from` and `to` are the two ends of the connection, as replicas. */
+/**
+ * Throws INVALID_ARGUMENT if the bytes are not a frame. The messages' `from` and `to` are the replicas at the two ends
+ * of the connection.
+ */
 export function decodeRaftFrame(
   bytes: Uint8Array,
   ends: { readonly fromPeer: string; readonly toPeer: string },
@@ -80,7 +84,7 @@ function readGreeting(
   else if (tag === 2) greeting.silent.push(reader.readString())
 }
 
-/** Numbers on the wire. Never reused. */
+/** The wire numbers of the message types. A number is never reused. */
 const kinds = {
   'pre-vote': 1,
   'pre-vote-response': 2,
@@ -94,7 +98,7 @@ const kinds = {
   'commit-news': 10,
 } as const satisfies Record<RaftMessage['type'], number>
 
-/** All fields of all messages; each message uses some of them. */
+/** The union of all message fields. Each type uses some of them. */
 interface RawMessage {
   partition: number
   kind: number
@@ -187,7 +191,7 @@ function readMessage(tag: number, raw: RawMessage, reader: PbfReader): void {
   else if (tag === 11) raw.entries.push(readEntry(reader))
 }
 
-/** Undefined for a kind that this version does not know: a newer node may say more. */
+/** Returns undefined for an unknown kind, which a newer node may send. */
 function toMessage(raw: RawMessage, from: ReplicaId, to: ReplicaId): RaftMessage | undefined {
   const { term, index, logTerm, commit, round, flag, hint, hintTerm, entries } = raw
   switch (raw.kind) {

@@ -1,4 +1,5 @@
-// The Raft groups of one node: one for each partition that it holds a replica of. Those of replicas that moved away rest.
+// The Raft groups of one node, one for each partition that it replicates. Groups whose replicas moved away are
+// inactive.
 import { invariant } from '../core/assert.ts'
 import type { Random } from '../core/clock.ts'
 import { HistoryElsewhere } from '../core/history-elsewhere.ts'
@@ -14,7 +15,7 @@ import type { LocalStore, RecoveredPartition } from '../store/store.ts'
 import type { GivenUpLogs } from './given-up-logs.ts'
 
 export interface GroupListener {
-  /** Entries from..to are committed and durable here. */
+  /** Called when entries from..to are committed and durable on this node. */
   committed(range: { readonly from: number; readonly to: number }): void
   roleChanged(change: RoleChange): void
   read(read: ConfirmedRead): void
@@ -24,29 +25,32 @@ export interface RaftGroup {
   readonly partition: number
   readonly raft: Raft
   readonly listener: GroupListener
-  /** As of the last change of role. */
+  /** The leader and term as of the last role change. */
   known: { readonly leader: string | null; readonly term: number }
-  /** As of its last turn. */
+  /** The configuration as of the group's last turn. */
   configuration: Configuration | undefined
 }
 
 export interface RaftGroups {
-  /** By partition; without those that rest. */
+  /** The active groups by partition. */
   readonly awake: ReadonlyMap<number, RaftGroup>
-  /** Its listener hears at once what was committed before. */
+  /** Opens a group and immediately notifies its listener of the entries already committed. */
   open(recovered: RecoveredPartition): RaftGroup
   /**
-   * The group that a message is for. A leader that writes to a partition we do not hold has made us its learner: then it is
-   * opened with an empty log. Undefined for all others.
+   * Returns the group that a message addresses, if any. A leader that writes to a partition this node lacks has added
+   * it as a learner, so the group is opened with an empty log.
    */
   receiverOf(partition: number, message: RaftMessage): RaftGroup | undefined
-  /** Nothing of it is forgotten. Undefined when there is no such group. */
+  /** Deactivates a group and keeps its state. Returns undefined if there is no such group. */
   rest(partition: number): RaftGroup | undefined
-  /** One that rests is a group no more: its log is deleted. False when it does not rest. */
+  /** Removes an inactive group so that its log can be deleted. Returns false if it is not inactive. */
   giveUp(partition: number): boolean
 }
 
-/** Consensus waits for no archive: what it lacks is fetched beside it, and asked for again. Whether that succeeds, the fetcher tells. */
+/**
+ * Consensus never waits for the archive. Missing entries are fetched in the background and requested again later. The
+ * fetcher reports its own failures.
+ */
 function fetchingLog(store: Pick<LocalStore, 'log' | 'fetch'>, partition: number): LogReader {
   const log = store.log(partition)
   return {
@@ -63,7 +67,7 @@ function fetchingLog(store: Pick<LocalStore, 'log' | 'fetch'>, partition: number
       try {
         return log.hash(index)
       } catch (error) {
-        // Only an old append that comes once more is compared there.
+        // Only a redelivered old append is compared with an archived entry.
         if (error instanceof HistoryElsewhere) return undefined
         throw error
       }
@@ -81,9 +85,9 @@ export function createRaftGroups(init: {
   readonly isPartition: (partition: number) => boolean
   readonly listenerOf: (partition: number) => GroupListener
 }): RaftGroups {
-  const { id, store, givenUp, random, log, options } = init
+  const { id, store, givenUp: droppedLogs, random, log, options } = init
   const awake = new Map<number, RaftGroup>()
-  const resting = new Map<number, RaftGroup>()
+  const inactive = new Map<number, RaftGroup>()
 
   function open(recovered: RecoveredPartition): RaftGroup {
     const { partition } = recovered
@@ -94,7 +98,7 @@ export function createRaftGroups(init: {
       lastIndex: recovered.lastIndex,
       configurations: recovered.configurations,
       log: fetchingLog(store, partition),
-      formerEnd: givenUp.formerEndOf(partition),
+      formerEnd: droppedLogs.formerEndOf(partition),
       hashEntry,
       isWithNext: ({ kind, payload }) => kind === 'command' && isWithNext(payload),
       random,
@@ -117,15 +121,15 @@ export function createRaftGroups(init: {
   function invited(partition: number, message: RaftMessage): RaftGroup | undefined {
     const isFromLeader = message.type === 'append' || message.type === 'heartbeat'
     if (!isFromLeader || !init.isPartition(partition)) return undefined
-    const rested = resting.get(partition)
-    if (rested !== undefined) {
-      resting.delete(partition)
-      awake.set(partition, rested)
+    const reactivated = inactive.get(partition)
+    if (reactivated !== undefined) {
+      inactive.delete(partition)
+      awake.set(partition, reactivated)
       log.debug({ partition, from: peerIdOf(message.from) }, 'raft: a replica that moved away is taken back')
-      return rested
+      return reactivated
     }
-    if (givenUp.has(partition)) {
-      const left = givenUp.takeBack(partition)
+    if (droppedLogs.has(partition)) {
+      const left = droppedLogs.takeBack(partition)
       return left === undefined ? undefined : open(left)
     }
     return open({
@@ -144,9 +148,9 @@ export function createRaftGroups(init: {
       const group = awake.get(partition)
       if (group === undefined) return undefined
       awake.delete(partition)
-      resting.set(partition, group)
+      inactive.set(partition, group)
       return group
     },
-    giveUp: partition => resting.delete(partition),
+    giveUp: partition => inactive.delete(partition),
   }
 }

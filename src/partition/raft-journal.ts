@@ -1,5 +1,5 @@
-// The journal on the logs that this node replicates. Raft orders what is proposed, so nothing is ever refused because of what others
-// wrote: a leader that is none any more loses all that it proposed together, and nobody is told what became of it.
+// The journal on this node's Raft logs. Raft orders all proposals, so there are no conflicts with other writers. A
+// deposed leader loses all pending proposals at once, and their outcome is unknown.
 
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
@@ -21,22 +21,22 @@ import { createRecentEntries, type RecentEntries } from './recent-entries.ts'
 
 interface Pending {
   readonly proposal: Proposal
-  /** Ids of those that the data of its events are encrypted with in the log; none without a subject. */
+  /** The ids of the events' encryption keys. It is empty if the aggregate has no subject. */
   readonly keys: readonly (string | undefined)[]
-  /** Of its entry. */
+  /** The size of the entry. */
   readonly bytes: number
 }
 
-/** What all partitions have in common. */
+/** The state that all partitions share. */
 interface Shared {
   readonly engine: RaftEngine
   readonly clock: Clock
   readonly cipher: SubjectCipher
   readonly history: LocalHistory
-  /** Of all partitions. */
+  /** The pending proposals of all partitions. */
   readonly waiting: { count: number; bytes: number }
   readonly led: Map<number, RaftPartitionJournal>
-  /** Names the next round of heartbeats. */
+  /** Returns the id of the next heartbeat round. */
   readonly nextRound: () => number
 }
 
@@ -44,7 +44,7 @@ export function createRaftJournal(init: {
   readonly engine: RaftEngine
   readonly store: LocalStore
   readonly clock: Clock
-  /** For aggregates with a `subject`. */
+  /** Encrypts the events of aggregates with a `subject`. */
   readonly cipher?: SubjectCipher
 }): Journal {
   const { engine, store, clock, cipher = noCipher } = init
@@ -52,7 +52,7 @@ export function createRaftJournal(init: {
   const waiting = { count: 0, bytes: 0 }
   const led = new Map<number, RaftPartitionJournal>()
   let rounds = 0
-  /** What is committed and durable here, of every partition that this node holds. */
+  /** The locally durable commit index of each partition that this node holds. */
   const commitIndexes = new Map<number, number>()
   const nextRound = (): number => {
     rounds += 1
@@ -96,12 +96,15 @@ function leadPartition(
 ): RaftPartitionJournal {
   const { partition, term } = init
   let isLeading = true
-  /** Committed and durable here. */
+  /** Entries up to this index are committed and durable on this node. */
   let { commitIndex } = init
-  /** Serves once this index is committed and durable here: the state is complete then. Undefined: not known yet. */
+  /**
+   * The leader serves once this index is committed and locally durable, because its state is then complete. It is
+   * undefined until known.
+   */
   let serveFrom: number | undefined
   let isServing = false
-  /** By index of the entry. */
+  /** Keyed by log index. */
   const pending = new Map<number, Pending>()
   const recent = createRecentEntries(partition)
   const barrier = createReadBarrier({ engine, clock, partition, commitIndex, nextRound })
@@ -112,7 +115,7 @@ function leadPartition(
     history.leads()
   }
 
-  /** An aggregate without a `subject` pays nothing for those that have one. */
+  /** Encrypts the record. Aggregates without a `subject` skip this work. */
   function seal({ actor, record, kind }: Proposal): SealedRecord {
     const { definition, key } = actor
     if (definition.subject === undefined || kind !== 'events') return { record, keys: [] }
@@ -125,7 +128,7 @@ function leadPartition(
     )
   }
 
-  /** Returns the index of the last. */
+  /** Returns the index of the last entry. */
   function propose(payload: Uint8Array, before?: readonly Uint8Array[]): number {
     const raft = engine.group(partition)
     const result = raft?.propose(payload, before) ?? { type: 'refused', reason: 'not-leader' as const }
@@ -168,7 +171,7 @@ function leadPartition(
     },
     appendTogether(others, last) {
       let total = 0
-      // All are encoded before any is proposed: after that, nothing may fail.
+      // All entries are encoded first, because nothing may fail after they are proposed.
       const entries = [...others, last].map(proposal => {
         const { record, keys } = seal(proposal)
         const payload = encodeRecord(record, { isWithNext: proposal !== last })
@@ -179,19 +182,19 @@ function leadPartition(
       const payloads = entries.map(({ payload }) => payload)
       const index = propose(payloads[others.length] ?? noBytes, payloads.slice(0, others.length))
       const first = index - others.length
-      for (const [place, { proposal, keys, payload }] of entries.entries())
-        proposed(first + place, { proposal, keys, bytes: payload.length })
+      for (const [offset, { proposal, keys, payload }] of entries.entries())
+        proposed(first + offset, { proposal, keys, bytes: payload.length })
       engine.touch(partition, { inFlight: waiting.count })
       return first
     },
     async judge(actor) {
-      // This speaks of a state, too: it must be the state of a leader, and a committed one.
+      // A conflict also depends on a state, which must be committed and confirmed as the leader's.
       const sequence = actor.proposedSequence
       await barrier.pass(underWay(actor))
       return { type: 'conflict', sequence }
     },
     look(afterIndex, aggregateTypes) {
-      const through = Math.max(afterIndex, Math.min(commitIndex, afterIndex + entriesPerLook))
+      const through = Math.max(afterIndex, Math.min(commitIndex, afterIndex + entriesPerScan))
       const range = { throughIndex: through, limit: Number.MAX_SAFE_INTEGER, filter: { aggregateTypes } }
       const { events, throughIndex } =
         through > afterIndex
@@ -209,7 +212,7 @@ function leadPartition(
     keptOf({ key, keptRetries }, { commandId, keepsOutcome }) {
       const command = { partition, commandId, throughIndex: commitIndex }
       if (keepsOutcome === true) return history.readCommand(keptOutcomeKey(commandId), command)
-      // Most aggregates have none.
+      // Most aggregates have no stored retries.
       return keptRetries?.ids.mayHold(commandId) === true ? history.readCommand(retriesKey(key), command) : []
     },
     async confirm(actor) {
@@ -263,7 +266,7 @@ function leadPartition(
             continue
           }
           pending.delete(index)
-          // What rests encrypted may be forgotten at any time.
+          // Encrypted events are not cached, because they may be erased at any time.
           if (found.keys.length > 0) recent.forget()
           else recent.committed({ index, record: found.proposal.record, bytes: found.bytes })
           waiting.count -= 1
@@ -279,8 +282,8 @@ function leadPartition(
 }
 
 const noBytes = new Uint8Array(0)
-/** Reads are synchronous. */
-const entriesPerLook = 500
+/** A scan is synchronous, so it must be short. */
+const entriesPerScan = 500
 
 function refusal(
   partition: number,

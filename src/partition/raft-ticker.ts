@@ -1,10 +1,10 @@
-// Time moves on for all Raft groups of a node. Where it stood still, for this process or for its disk, others may lead better.
+// Ticks all Raft groups of a node. If the process or its disk stalls, other nodes get the chance to lead.
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { NodeHeartbeats } from './node-heartbeats.ts'
 import type { RaftGroup } from './raft-groups.ts'
 
-/** A write that takes longer than this stands still: leaderships go to nodes whose disks work. */
+/** A write that takes longer counts as stalled, and leaderships move to nodes with working disks. */
 const writeMsMax = 2000
 
 export interface RaftTicker {
@@ -18,12 +18,12 @@ export function createRaftTicker(init: {
   readonly timing: { readonly tickMs: number; readonly electionTicks: number }
   readonly peerId: string
   readonly groups: ReadonlyMap<number, RaftGroup>
-  /** How long the oldest write under way has taken at `now`. */
+  /** Returns the age of the oldest pending write at `now`. */
   readonly writeMsAt: (now: number) => number
   readonly heartbeats: Pick<NodeHeartbeats, 'tick'>
-  /** Runs consensus code. */
+  /** Runs consensus code and handles its errors. */
   readonly guard: (action: () => void) => void
-  /** The group has work for the next turn. */
+  /** Schedules the group for the next turn. */
   readonly schedule: (group: RaftGroup) => void
 }): RaftTicker {
   const { clock, log, timing, groups, guard, schedule } = init
@@ -34,7 +34,7 @@ export function createRaftTicker(init: {
 
   function scheduleTick(): void {
     cancelTick = clock.after(timing.tickMs, () => {
-      // Inbound messages that are waiting are taken in before time moves on (rule R14).
+      // Queued inbound messages are processed before time advances (rule R14).
       clock.soon(() => guard(tick))
       if (!isStopped) scheduleTick()
     })
@@ -60,7 +60,7 @@ export function createRaftTicker(init: {
     }
   }
 
-  /** A leader whose disk stands still can commit, but not answer: others lead better until it moves again. */
+  /** A leader with a stalled disk can commit but not reply, so other nodes should lead until it recovers. */
   function watchDisk(now: number): void {
     const waitedMs = init.writeMsAt(now)
     if (waitedMs < writeMsMax) {
@@ -90,11 +90,11 @@ export function createRaftTicker(init: {
   }
 }
 
-/** To the replica that has most, if one can lead. */
+/** Transfers the leadership to the most up-to-date eligible voter, if there is one. */
 export function giveAway({ raft }: RaftGroup): void {
   const { transferTarget, progress } = raft.status()
   if (transferTarget !== null) return
-  const heirs = progress.filter(({ voter, active, caughtUp }) => voter && active && caughtUp)
-  const [transferee] = heirs.sort((a, b) => b.match - a.match)
+  const candidates = progress.filter(({ voter, active, caughtUp }) => voter && active && caughtUp)
+  const [transferee] = candidates.sort((a, b) => b.match - a.match)
   if (transferee !== undefined) raft.transferLeadership(transferee.id)
 }

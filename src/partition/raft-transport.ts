@@ -1,5 +1,5 @@
-// What the Raft groups of this node say to those of others, and hear from them. Frames of strangers, and for another cluster or database,
-// are dropped. What one turn sends travels in one frame per peer, on the channel that fits its size.
+// Sends and receives Raft messages. Frames from non-members, or for another cluster or database, are dropped. A turn's
+// messages travel in one frame per peer, on the channel that suits their size.
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf, type ReplicaId, replicaId, storageIdOf } from '../core/replica-id.ts'
@@ -9,13 +9,15 @@ import { seldom } from '../time/seldom.ts'
 import type { Greeting } from './node-heartbeats.ts'
 import { decodeRaftFrame, encodeRaftFrame, type PartitionMessage, type RaftFrame } from './raft-frame.ts'
 
-/** Strangers that the log names: each once. */
-const strangersNamedMax = 1000
+/** The maximum number of unknown peers to log. Each is logged once. */
+const loggedPeersMax = 1000
 /** Past this size the appends of a turn travel on the bulk channel, so that heartbeats do not queue behind them. */
 const bulkBytesMin = 32 * 1024
-/** How long after a large append. */
+/** How long a group's appends stay on the bulk channel after a large one. */
 const bulkMs = 1000
-/** Bound of one frame: a follower's in-flight bytes bound what there can be, this cuts it into pieces. */
+/**
+ * The maximum size of a frame. A follower's in-flight limit bounds the total, which is split into frames of this size.
+ */
 const frameBytesMax = 256 * 1024
 
 export interface RaftInbox {
@@ -33,7 +35,7 @@ export function createRaftInbox(init: {
   readonly take: (frame: RaftFrame, from: ReplicaId) => void
 }): RaftInbox {
   const { mesh, clock, log, peerId, storageId, clusterId } = init
-  const strangersNamed = new Set<string>()
+  const loggedPeers = new Set<string>()
 
   function receive(fromPeer: string, bytes: Uint8Array): void {
     if (init.maySpeak?.(fromPeer) === false) return
@@ -46,19 +48,19 @@ export function createRaftInbox(init: {
       return
     }
     if (frame.clusterId !== clusterId() || frame.toStorage !== storageId) {
-      // While we are joining, the leader may write to us before its answer has told us which cluster it is.
-      if (clusterId() !== '') nameStranger(fromPeer, frame)
+      // While this node joins, the leader may write to it before the join response has delivered the cluster id.
+      if (clusterId() !== '') logUnknownPeer(fromPeer, frame)
       return
     }
     init.take(frame, replicaId({ peerId: fromPeer, storageId: frame.fromStorage }))
   }
 
-  function nameStranger(
+  function logUnknownPeer(
     peer: string,
     frame: { readonly clusterId: string; readonly toStorage: string },
   ): void {
-    if (strangersNamed.size > strangersNamedMax || strangersNamed.has(peer)) return
-    strangersNamed.add(peer)
+    if (loggedPeers.size > loggedPeersMax || loggedPeers.has(peer)) return
+    loggedPeers.add(peer)
     log.warn(
       { peer, theirs: frame.clusterId, ours: clusterId(), for: frame.toStorage },
       'raft: frames of a stranger are dropped',
@@ -75,11 +77,11 @@ export function createRaftInbox(init: {
 
 export interface RaftOutbox {
   post(partition: number, messages: readonly RaftMessage[]): void
-  /** Sends it with the next {@link flush}. */
+  /** Queues a greeting for the next {@link flush}. */
   greet(to: ReplicaId, greeting: Greeting): void
-  /** To whom something was posted. */
+  /** Returns the replicas that have queued messages. */
   receivers(): readonly ReplicaId[]
-  /** Sends what was posted, to those who are connected. */
+  /** Sends the queued messages to the connected peers. */
   flush(): void
 }
 
@@ -90,10 +92,10 @@ export function createRaftOutbox(init: {
   readonly storageId: string
 }): RaftOutbox {
   const { mesh, clock, clusterId, storageId } = init
-  /** Messages of this turn by receiver. */
+  /** This turn's messages by receiver. */
   let queues = new Map<ReplicaId, PartitionMessage[]>()
   let greetings: { readonly to: ReplicaId; readonly greeting: Greeting }[] = []
-  /** Groups and receivers whose appends travel on the bulk channel, and how long. */
+  /** Until when appends use the bulk channel, by group and receiver. */
   const bulkUntil = new Map<string, number>()
 
   function post(partition: number, messages: readonly RaftMessage[]): void {
@@ -126,19 +128,19 @@ export function createRaftOutbox(init: {
   }
 
   /**
-   * Appends of one group stay on one channel: a small one that overtook a large one would be refused, and all of the
-   * window be sent again.
+   * A group's appends stay on one channel. A small append that overtook a large one would be refused, and the whole
+   * window would be resent.
    */
   function isBulk(to: ReplicaId, message: PartitionMessage): boolean {
     if (message.message.type !== 'append') return false
-    const way = `${message.partition} ${to}`
+    const route = `${message.partition} ${to}`
     const isHeavy = entryBytes(message) > bulkBytesMin
-    if (isHeavy) bulkUntil.set(way, clock.now() + bulkMs)
+    if (isHeavy) bulkUntil.set(route, clock.now() + bulkMs)
     else if (bulkUntil.size === 0) return false
-    const until = bulkUntil.get(way)
+    const until = bulkUntil.get(route)
     if (until === undefined) return false
     if (until >= clock.now()) return true
-    bulkUntil.delete(way)
+    bulkUntil.delete(route)
     return false
   }
 
@@ -155,7 +157,7 @@ export function createRaftOutbox(init: {
       messages,
       greeting,
     })
-    // A frame that is dropped is a lost message, and consensus is made for those.
+    // Raft tolerates lost messages, so a dropped frame needs no handling.
     mesh.send(peerIdOf(to), channel, frame)
   }
 

@@ -1,4 +1,4 @@
-// The writes of all Raft groups that are on their way to the disk: whose they are, and how long they take.
+// Tracks the pending disk writes of all Raft groups: who owns them and how long they take.
 import type { Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -6,17 +6,17 @@ import type { LocalStore, StoreBatch } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 
 const stopMsMax = 10_000
-/** A store that refuses a batch because too much waits for its disk has not failed: it is offered the same again. */
-const offerAgainMs = 20
+/** An overloaded store has not failed, so the batch is retried after this delay. */
+const retryDelayMs = 20
 
-/** `Writer`: whose a batch is. */
+/** `Writer` identifies an owner of a batch. */
 export interface RaftWrites<Writer> {
   write(batch: StoreBatch, writers: readonly Writer[]): void
-  /** How many are under way. */
+  /** Returns the number of pending writes. */
   count(): number
-  /** How long the oldest of them has been under way at `now`; 0 for none. */
+  /** Returns the age of the oldest pending write at `now`, or 0 if there is none. */
   waitedMs(now: number): number
-  /** Resolves when none is under way; a disk that hangs is not waited for longer than `stopMsMax`. */
+  /** Resolves when no write is pending, or after `stopMsMax` if the disk hangs. */
   ended(): Promise<void>
 }
 
@@ -28,7 +28,7 @@ export function createRaftWrites<Writer>(init: {
   readonly onFailed: (error: unknown) => void
 }): RaftWrites<Writer> {
   const { store, clock, log, onDurable, onFailed } = init
-  /** When each write under way was handed over, oldest first: they end in their order. */
+  /** The start times of pending writes, oldest first. Writes finish in order. */
   const starts: number[] = []
   let whenEnded: (() => void) | undefined
 
@@ -71,8 +71,8 @@ export function createRaftWrites<Writer>(init: {
 }
 
 /**
- * As `LocalStore.write`, but never OVERLOADED. Later batches may overtake this one meanwhile, so none of them may be about
- * its partitions.
+ * Like `LocalStore.write`, but retries on OVERLOADED. Later batches may overtake this one, so they must not touch its
+ * partitions.
  */
 export async function retryWhenOverloaded(
   { store, clock }: { readonly store: Pick<LocalStore, 'write'>; readonly clock: Clock },
@@ -85,6 +85,6 @@ export async function retryWhenOverloaded(
     } catch (error) {
       if (!hasCode(error, 'OVERLOADED')) throw error
     }
-    await pause(clock, offerAgainMs)
+    await pause(clock, retryDelayMs)
   }
 }

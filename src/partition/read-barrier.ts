@@ -7,17 +7,17 @@ import type { RaftEngine } from './raft-engine.ts'
 
 export interface ReadBarrier {
   /**
-   * Resolves once a majority has confirmed that this node led after the call, and the state includes all before it and
-   * the entry at `proposedIndex`.
+   * Resolves once a quorum has confirmed that this node led after the call, and the state includes all earlier entries
+   * and the one at `proposedIndex`.
    */
   pass(proposedIndex?: number): Promise<void>
-  /** Resolves once this leader has committed the entry. Asks nobody. */
+  /** Resolves once this leader has committed the entry. It contacts no other node. */
   reached(index: number): Promise<void> | undefined
-  /** A round of heartbeats ended. */
+  /** Called when a heartbeat round has finished. */
   confirmed(read: ConfirmedRead): void
   /** Entries up to this index are committed. */
   committed(commitIndex: number): void
-  /** The leadership is lost: whoever waits is told this. */
+  /** Called when the leadership is lost. Waiting reads fail with this error. */
   end(error: GlynError): void
 }
 
@@ -31,15 +31,15 @@ export function createReadBarrier(init: {
   readonly clock: Clock
   readonly partition: number
   readonly commitIndex: number
-  /** Names a round as none before: one of an earlier leadership is never taken for one of this. */
+  /** Returns a unique round id, so that a round of an earlier leadership is never mistaken for a current one. */
   readonly nextRound: () => number
 }): ReadBarrier {
   const { engine, clock, partition } = init
   let { commitIndex } = init
   let isLeading = true
-  /** Joined by every read of this turn. */
+  /** The round that all reads of this turn join. */
   let next: Promise<number> | undefined
-  /** Rounds of heartbeats under way. */
+  /** The heartbeat rounds in flight. */
   const rounds = new Map<number, Waiting<number>>()
   /** Confirmed reads that wait for their index. */
   let behind: (Waiting<void> & { readonly index: number })[] = []

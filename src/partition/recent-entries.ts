@@ -1,25 +1,25 @@
-// The last commands that were committed on the leader of a partition. Whoever reacts to events reads them a moment later: to have the store
-// look for them takes longer than most reactions. While nobody reads them, none are kept: the garbage collector
-// has more work with what lives that long than with what is gone at once.
+// Caches the last commands committed on a partition's leader. Reactions read them a moment later, and a store lookup
+// takes longer than most reactions. Nothing is cached while there are no readers, because longer-lived objects cost
+// more to collect.
 import { type CommandRecord, type StoredEvent, toStoredEvents } from '../core/record.ts'
 
-/** Of one partition. */
+/** The limits apply per partition. */
 const entriesMax = 64
 const bytesMax = 64 * 1024
-/** So many commands after somebody has read them, nobody does any more. */
+/** Caching stops after this many commands without a read. */
 const unreadMax = 1000
 
 interface Recent {
-  /** Without a gap. */
+  /** The indexes are consecutive. */
   readonly entries: { readonly index: number; readonly record: CommandRecord; readonly bytes: number }[]
   bytes: number
 }
 
 export interface RecentEntries {
   committed(entry: Recent['entries'][number]): void
-  /** Something else was committed, or nothing more will be. */
+  /** Clears the cache, because an uncached entry was committed or the leadership ended. */
   forget(): void
-  /** Undefined: not all of them are known here, or there are more. */
+  /** Returns undefined if part of the range is not cached, or if it has more than `limit` events. */
   between(range: {
     readonly afterIndex: number
     readonly throughIndex: number
@@ -42,10 +42,10 @@ export function createRecentEntries(partition: number): RecentEntries {
       recent.entries.push(entry)
       recent.bytes += entry.bytes
       if (recent.entries.length <= entriesMax && recent.bytes <= bytesMax) return
-      // Half of them at once: to take them out one by one would cost each command something.
+      // Evicting half at once is cheaper than evicting one entry per command.
       let left = recent.bytes
-      const keptFrom = recent.entries.findIndex(({ bytes }, place) => {
-        const isKept = left <= bytesMax / 2 && recent.entries.length - place <= entriesMax / 2
+      const keptFrom = recent.entries.findIndex(({ bytes }, at) => {
+        const isKept = left <= bytesMax / 2 && recent.entries.length - at <= entriesMax / 2
         left -= bytes
         return isKept
       })

@@ -1,5 +1,5 @@
-// Why commands were refused, for people who ask later: the last few of each aggregate, in the memory of the node that decided them. The newest
-// ones outlive a restart: whoever assembles the node writes them down now and then.
+// Remembers why each aggregate's last few commands were refused, in the memory of the deciding node, for diagnostics.
+// The node periodically persists the newest refusals so that they survive a restart.
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
@@ -9,43 +9,49 @@ import { isSystemType } from '../core/system-types.ts'
 import { actorName } from './aggregate-actor.ts'
 import type { AggregateBindings } from './aggregate-code.ts'
 
-/** A command that its aggregate, or its schema, said no to. */
+/** A command that its aggregate or its schema refused. */
 export interface Refusal {
-  /** ISO 8601. */
+  /** When the command was refused, in ISO 8601. */
   readonly time: string
   readonly commandId: string
-  /** Its type. */
+  /** The command's type. */
   readonly command: string
-  /** Of the domain, or of docs/errors.md. */
+  /** A domain rejection code, or an error code from docs/errors.md. */
   readonly code: string
-  /** Of an aggregate with a `subject` only that it is not kept: nobody could forget it with the person. */
+  /**
+   * The reason. For an aggregate with a `subject` it is a placeholder, because the text could not be erased with the
+   * person's data.
+   */
   readonly message: string
 }
 
 export interface Refusals {
-  /** Keeps why, if the command was refused. What another attempt may cure is no refusal. */
+  /** Records the reason if the command was refused. Retryable errors are not refusals. */
   note(envelope: CommandEnvelope, result: Outcome | { readonly error: unknown }): void
-  /** Newest first. */
+  /** Returns the aggregate's refusals, newest first. */
   of(aggregate: AggregateKey): readonly Refusal[]
-  /** Ids of commands, too, may tell what was forgotten since. */
+  /** Drops the refusals after an erasure, because even command ids may reveal personal data. */
   forget(aggregates: readonly AggregateKey[]): void
-  /** The newest ones as text, without those of aggregates with a `subject`; null while it is the same as at the last call. */
+  /**
+   * Serialises the newest refusals, except those of aggregates with a `subject`. Returns null if nothing changed since
+   * the last call.
+   */
   toKeep(): string | null
-  /** What `toKeep` said before a restart. */
+  /** Restores what `serialize` returned before a restart. */
   recall(text: string): void
 }
 
-/** By name of the actor; `isPersonal`: never written down. */
+/** The refusals of one aggregate. They are never persisted if `isPersonal` is set. */
 interface Remembered {
   readonly refusals: readonly Refusal[]
   readonly isPersonal: boolean
 }
 
 const aggregatesMax = 1000
-/** Of one aggregate. */
+/** The limit per aggregate. */
 const keptMax = 5
 const messageCharactersMax = 1000
-/** What is written down is short: it is written again whenever it has changed. */
+/** The persisted form is kept small, because every change rewrites it. */
 const writtenAggregatesMax = 200
 const writtenCharactersMax = 300
 
@@ -72,7 +78,7 @@ export function createRefusals(init: {
     },
     of: aggregate => known.get(actorName(aggregate))?.refusals ?? [],
     forget(aggregates) {
-      // What was written down before the type had a `subject`, too.
+      // This also removes refusals that were persisted before the type had a `subject`.
       for (const aggregate of aggregates) hasChanged = known.delete(actorName(aggregate)) || hasChanged
     },
     toKeep() {

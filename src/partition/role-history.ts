@@ -1,85 +1,85 @@
-// What became of the leaderships of this node's replicas, and why: kept for whoever asks, and told in the log.
-// Elections come in crowds (a node that dies led many partitions), so that what happens together is told in one line.
+// Records and logs the role changes of this node's replicas, with their reasons. Elections come in bursts, because a
+// failed node led many partitions, so simultaneous changes share one log line.
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Role, RoleChange } from '../raft/raft.ts'
 
-/** Changes that are kept of each partition: more than an election takes, enough for a bad night. */
+/** The number of changes kept per partition, which covers several elections. */
 const recordsMax = 24
-/** What happens within this time is told together. */
+/** Changes within this time are logged together. */
 const gatherMs = 250
-/** Partitions that a line names one by one. */
-const namedMax = 12
+/** The maximum number of partitions listed in one line. */
+const listedMax = 12
 
 export interface RoleRecord {
-  /** Wall time of this node. */
+  /** The wall-clock time on this node. */
   readonly timeMs: number
   readonly role: Role
   readonly term: number
-  /** Peer id. */
+  /** The leader's peer id. */
   readonly leader: string | null
   readonly reason: string
 }
 
 export interface RoleHistory {
   changed(partition: number, change: RoleChange): void
-  /** How often a replica of this node has become a leader. */
+  /** Returns how often a replica on this node has become a leader. */
   leaderships(): number
-  /** Oldest first. */
+  /** Returns the partition's role changes, oldest first. */
   of(partition: number): readonly RoleRecord[]
-  /** Tells what was gathered. */
+  /** Logs the buffered changes. */
   stop(): void
 }
 
 export function createRoleHistory(init: {
   readonly clock: Clock
   readonly log: Log
-  /** For people; the records keep the peer ids. */
+  /** Returns a node's name for log messages. The records keep the peer ids. */
   readonly nameOf: (peerId: string) => string
 }): RoleHistory {
   const { clock, log, nameOf } = init
   const records = new Map<number, RoleRecord[]>()
   let leaderships = 0
-  /** By what is told: the partitions it is told of. */
-  let gathered = new Map<string, { readonly tell: Telling; readonly partitions: number[] }>()
+  /** The buffered log entries by message, each with its partitions. */
+  let gathered = new Map<string, { readonly tell: LogEntry; readonly partitions: number[] }>()
   let cancel: Cancel | undefined
 
   function flush(): void {
     cancel?.()
     cancel = undefined
-    const told = gathered
+    const batch = gathered
     gathered = new Map()
-    for (const { tell, partitions: unsorted } of told.values()) {
+    for (const { tell: entry, partitions: unsorted } of batch.values()) {
       const partitions = unsorted.toSorted((a, b) => a - b)
-      const fields = { partitions, reason: tell.reason }
-      log[tell.level](fields, `raft: ${tell.what} partition ${inShort(partitions)}: ${tell.reason}`)
+      const fields = { partitions, reason: entry.reason }
+      log[entry.level](fields, `raft: ${entry.what} partition ${abbreviate(partitions)}: ${entry.reason}`)
     }
   }
 
-  function gather(partition: number, tell: Telling): void {
-    const key = `${tell.what}\n${tell.reason}`
+  function gather(partition: number, entry: LogEntry): void {
+    const key = `${entry.what}\n${entry.reason}`
     const before = gathered.get(key)
-    if (before === undefined) gathered.set(key, { tell, partitions: [partition] })
+    if (before === undefined) gathered.set(key, { tell: entry, partitions: [partition] })
     else before.partitions.push(partition)
     cancel ??= clock.after(gatherMs, flush)
   }
 
   return {
-    changed(partition, { role, term, leader: leaderId, reason: given }) {
+    changed(partition, { role, term, leader: leaderId, reason: rawReason }) {
       const leader = leaderId === null ? null : peerIdOf(leaderId)
-      const reason = inReplicas(given, peerId => peerId)
+      const reason = replaceReplicaIds(rawReason, peerId => peerId)
       const before = records.get(partition) ?? []
       const last = before.at(-1)
-      // That a leader serves now is no change of leadership.
+      // A leader that begins to serve has not changed its role.
       if (last !== undefined && last.role === role && last.term === term && last.leader === leader) return
       records.set(partition, [
         ...before.slice(1 - recordsMax),
         { timeMs: clock.wallTime(), role, term, leader, reason },
       ])
       if (role === 'leader') leaderships += 1
-      const tell = tellingOf(last?.role, { role, reason: inReplicas(given, nameOf) })
-      if (tell !== undefined) gather(partition, tell)
+      const entry = logEntryOf(last?.role, { role, reason: replaceReplicaIds(rawReason, nameOf) })
+      if (entry !== undefined) gather(partition, entry)
     },
     leaderships: () => leaderships,
     of: partition => records.get(partition) ?? [],
@@ -87,16 +87,16 @@ export function createRoleHistory(init: {
   }
 }
 
-interface Telling {
+interface LogEntry {
   readonly level: 'info' | 'warn'
   readonly what: string
   readonly reason: string
 }
 
-function tellingOf(
+function logEntryOf(
   before: Role | undefined,
   now: { readonly role: Role; readonly reason: string },
-): Telling | undefined {
+): LogEntry | undefined {
   if (now.role === 'leader') {
     const reason = now.reason.replace(/^elected in term \d+: /, '')
     return { level: 'info', what: 'this node leads', reason }
@@ -116,11 +116,11 @@ function tellingOf(
   return undefined
 }
 
-/** `peer/storage` is for machines. */
-const inReplicas = (reason: string, say: (peerId: string) => string): string =>
-  reason.replaceAll(/([^\s/]+)\/[0-9a-f-]{36}\b/g, (_, peerId: string) => say(peerId))
+/** Replaces each `peer/storage` id in the reason with a readable name. */
+const replaceReplicaIds = (reason: string, format: (peerId: string) => string): string =>
+  reason.replaceAll(/([^\s/]+)\/[0-9a-f-]{36}\b/g, (_, peerId: string) => format(peerId))
 
-const inShort = (partitions: readonly number[]): string =>
-  partitions.length <= namedMax
+const abbreviate = (partitions: readonly number[]): string =>
+  partitions.length <= listedMax
     ? partitions.join(', ')
-    : `${partitions.slice(0, namedMax).join(', ')} and ${partitions.length - namedMax} more`
+    : `${partitions.slice(0, listedMax).join(', ')} and ${partitions.length - listedMax} more`

@@ -1,42 +1,42 @@
-// Appends of all partitions on their way to a shared store: one call takes what waits, with few calls under way. An append
-// never overtakes another of its aggregate, and one that was decided on top of another is written only after that other.
+// Batches the appends of all partitions into a few concurrent calls to a shared store. An append never overtakes
+// another of its aggregate, and it is written only after the append that it builds on.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
 import type { Append, AppendResult, SharedStore } from '../store/shared-store.ts'
 import { oncePerTurn } from '../time/waiting.ts'
 
-/** `failed`: it may have been written or not; its command id finds out. */
+/** `failed` means that the outcome is unknown. A retry with the same command id finds out. */
 export type UnitAnswer =
   | AppendResult
   | { readonly type: 'failed'; readonly error: GlynError }
   /**
-   * Nothing of it is written: it was decided on what is not so, or of a pair one is a conflict or a duplicate.
+   * Nothing was written, because the decision used stale state or one append of a pair was a conflict or a duplicate.
    */
   | { readonly type: 'refused' }
 
-/** What is written together or not at all: an append, or two that belong together. */
+/** One append, or a pair that is written atomically. */
 export interface AppendUnit {
   /** Units of one lane keep their order, and build on each other. */
   readonly lane: string
-  /** Who decided it: what is decided on something that is not so is not sent any more. */
+  /** The actor that decided it. Units of a stale actor are no longer sent. */
   readonly owner: { readonly isStale: boolean }
   readonly appends: readonly [Append] | readonly [Append, Append]
-  /** Rough. */
+  /** The approximate size. */
   readonly bytes: number
-  /** Called once, in the order of the lane. Of a pair, `appended` has the index of the first. */
+  /** Called once, in lane order. For a pair, `appended` has the index of the first append. */
   readonly settle: (answer: UnitAnswer) => void
 }
 
 export interface SharedAppends {
   add(unit: AppendUnit): void
-  /** Of all units that are not settled. */
+  /** Returns the size of all unsettled units. */
   bytes(): number
-  /** Nothing is sent any more: what waits fails, and what is on its way is not waited for. */
+  /** Stops sending. Queued units fail, and calls in flight are not awaited. */
   stop(): void
 }
 
-/** Two: while the database makes one batch durable, the next one is on its way. */
+/** While the database makes one batch durable, the next is already in flight. */
 const callsMax = 2
 const appendsPerCallMax = 1000
 const bytesPerCallMax = 1024 * 1024
@@ -53,7 +53,7 @@ export function createSharedAppends(init: {
 }): SharedAppends {
   const { store, clock } = init
   const lanes = new Map<string, Lane>()
-  /** Lanes with something to send and nothing on its way, in the order of their arrival. */
+  /** The lanes with queued units and none in flight, in order of arrival. */
   const ready = new Set<Lane>()
   let calls = 0
   let bytesTotal = 0
@@ -63,7 +63,7 @@ export function createSharedAppends(init: {
     if (!isStopped && calls < callsMax && ready.size > 0) sendSoon()
   }
 
-  /** In the next turn, so that what is decided in this one travels together. */
+  /** Sending in the next turn batches all decisions of this turn. */
   const sendSoon = oncePerTurn(clock, () => {
     if (isStopped || calls >= callsMax) return
     const batch = nextBatch()
@@ -107,7 +107,7 @@ export function createSharedAppends(init: {
       const units = batch.flat()
       const isChained = units.length > batch.length || units.some(({ appends }) => appends.length > 1)
       if (!isChained) await write(units)
-      else if ((await writeTogether(units)) === 'refused') await sendCarefully(batch)
+      else if ((await writeTogether(units)) === 'refused') await sendLaneHeads(batch)
     } finally {
       calls -= 1
       for (const [first] of batch) if (first !== undefined) release(first.lane)
@@ -116,10 +116,10 @@ export function createSharedAppends(init: {
   }
 
   /**
-   * One of them is refused, and which of the others builds on it the store does not know. So the first of each lane goes
-   * alone, and what is behind it waits for its answer: then it is dropped, or sent with the next call.
+   * Recovers from a refused batch. The store does not know which units build on the refused one, so the first of each
+   * lane is sent alone. The rest wait for its result, and are then dropped or sent with the next call.
    */
-  async function sendCarefully(batch: readonly (readonly AppendUnit[])[]): Promise<void> {
+  async function sendLaneHeads(batch: readonly (readonly AppendUnit[])[]): Promise<void> {
     if (isStopped) {
       fail(batch.flat(), stopped())
       return
@@ -135,12 +135,12 @@ export function createSharedAppends(init: {
     }
   }
 
-  /** Each by itself: there is one of each lane. */
+  /** Writes the units independently. There is at most one per lane. */
   async function write(units: readonly AppendUnit[]): Promise<void> {
     if (units.length === 0) return
     try {
       const results = await store.append(units.flatMap(({ appends }) => appends))
-      for (const [place, unit] of units.entries()) unit.settle(results[place] ?? noAnswer)
+      for (const [at, unit] of units.entries()) unit.settle(results[at] ?? noAnswer)
     } catch (error) {
       fail(units, error)
     }
@@ -158,10 +158,10 @@ export function createSharedAppends(init: {
       fail(units, error)
       return 'settled'
     }
-    let place = 0
+    let at = 0
     for (const unit of units) {
-      unit.settle(results[place] ?? noAnswer)
-      place += unit.appends.length
+      unit.settle(results[at] ?? noAnswer)
+      at += unit.appends.length
     }
     return 'settled'
   }
@@ -188,13 +188,13 @@ export function createSharedAppends(init: {
   }
 
   return {
-    add(given) {
-      bytesTotal += given.bytes
+    add(input) {
+      bytesTotal += input.bytes
       const unit: AppendUnit = {
-        ...given,
+        ...input,
         settle(answer) {
-          bytesTotal -= given.bytes
-          given.settle(answer)
+          bytesTotal -= input.bytes
+          input.settle(answer)
         },
       }
       if (isStopped) {
@@ -215,7 +215,7 @@ export function createSharedAppends(init: {
   }
 }
 
-/** Of UTF-8, for what is large; small ones are not worth counting. */
+/** Estimates the size. UTF-8 bytes are counted only for appends that could exceed the limit. */
 export function bytesOf({ metadata, events }: Pick<Append, 'metadata' | 'events'>): number {
   let characters = metadata.length + 200
   for (const { type, data } of events) characters += type.length + data.length + 40
@@ -235,7 +235,7 @@ export const storeFailure = (error: unknown): GlynError =>
 
 const stopped = (): GlynError => new GlynError('SHUTTING_DOWN', 'this node is stopping')
 
-/** A store that answers with less than it was asked is broken; whether it wrote, nobody knows. */
+/** A store that returns too few results is broken, and the outcome is unknown. */
 const noAnswer: UnitAnswer = {
   type: 'failed',
   error: new GlynError('EVENT_STORE_ERROR', 'the store gave fewer answers than it was given appends'),

@@ -1,5 +1,5 @@
-// The journal on a store that all nodes share. Raft says who leads, and the store decides: every append carries the sequence that it was
-// decided on, so a leader that is none any more writes nothing.
+// The journal on a store that all nodes share. Raft elects the leader, but the store has the final say: every append
+// carries its expected sequence, so a deposed leader cannot write on stale state.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -20,13 +20,13 @@ import { Conflict, checkEntrySize, type Journal, type PartitionJournal } from '.
 import { keptAppend, takenKept } from './outcomes.ts'
 import { bytesOf, createSharedAppends, storeFailure, type UnitAnswer } from './shared-appends.ts'
 
-/** The store finds the outcome of a command that comes again; of the last ones that is known before anything is decided. */
+/** The store detects repeated commands. This many recent ones are recognised before they are decided. */
 const recentIdsMax = 128
-/** Histories that are read at the same time; others wait. */
+/** The limit on concurrent history loads. Further loads wait. */
 const loadsMax = 64
-/** Aggregates in one question for their sequences. */
-const questionMax = 1000
-/** Snapshots that wait; beyond, the oldest go. */
+/** The maximum number of aggregates in one request for sequences. */
+const sequencesPerRequestMax = 1000
+/** The limit on queued snapshots. Beyond it, the oldest are dropped. */
 const snapshotsMax = 1000
 const snapshotsGatherMs = 100
 const snapshotsBytesMax = 4 * 1024 * 1024
@@ -35,9 +35,9 @@ export function createSharedJournal(init: {
   readonly store: SharedStore
   readonly clock: Clock
   readonly log: Log
-  /** How far a partition is, as far as this node knows. */
+  /** Returns the partition's last index known to this node. */
   readonly headOf: (partition: number) => number
-  /** Something was appended at this index of the partition, and can be read. */
+  /** Called when an append at this index has become readable. */
   readonly onAppended: (partition: number, index: number) => void
 }): Journal {
   const { store, clock, log, headOf, onAppended } = init
@@ -46,8 +46,8 @@ export function createSharedJournal(init: {
   const load = createLoader(store)
 
   /**
-   * Resolves when the aggregate was at the proposed sequence at some moment after the call: the store says so, or an append of ours that
-   * was made on top of it since has succeeded.
+   * Resolves once the aggregate is known to have been at the proposed sequence after the call. Either the store
+   * confirms it, or a later append that builds on it succeeds.
    */
   async function confirmProposed(actor: AggregateActor): Promise<void> {
     const sequence = actor.proposedSequence
@@ -64,7 +64,7 @@ export function createSharedJournal(init: {
   function lead(partition: number): PartitionJournal {
     let isServing = false
 
-    /** On a store that others write to: also what is kept of the command comes after what it was decided on. */
+    /** With other writers, an outcome may be stored only after the state that it was decided on is confirmed. */
     async function appendWhenConfirmed(proposal: Proposal, add: () => void): Promise<void> {
       try {
         const { events } = await confirm(proposal.actor, proposal.record.commandId)
@@ -77,7 +77,7 @@ export function createSharedJournal(init: {
     }
 
     const confirm: PartitionJournal['confirm'] = async (actor, commandId) => {
-      // Before anything else is waited for: ids that come later are no matter.
+      // This is checked before any wait, because ids that arrive later are irrelevant.
       const isIdUnknown = !actor.commandIds.mayHold(commandId)
       await confirmProposed(actor)
       const events = isIdUnknown ? [] : await store.readCommand(actor.key, commandId)
@@ -88,7 +88,7 @@ export function createSharedJournal(init: {
       serve() {
         isServing = true
       },
-      // A deposed leader does not know it yet; then the expected sequence keeps it from doing harm.
+      // A deposed leader may still serve, but the expected sequence makes that harmless.
       canServe: () => isServing,
       load,
       append(proposal) {
@@ -110,7 +110,7 @@ export function createSharedJournal(init: {
               : ([append] as const),
           bytes,
           settle(answer: UnitAnswer) {
-            // Another outcome is kept: which, is found out where the outcome of a command is looked for.
+            // Another outcome is already stored. The conflict makes the caller look it up.
             const isKept = kind !== 'events' && answer.type === 'duplicate'
             proposal.settle(isKept ? { type: 'conflict' } : toProposalAnswer(answer))
             if (answer.type === 'appended') onAppended(partition, answer.index)
@@ -132,7 +132,7 @@ export function createSharedJournal(init: {
               else if (answer.type === 'refused') reject(new Conflict(actor))
               else {
                 if (answer.type === 'appended') {
-                  // The store holds now what this actor does not.
+                  // The store now holds events that this actor lacks.
                   actor.isStale = true
                   onAppended(partition, answer.index)
                 }
@@ -148,12 +148,12 @@ export function createSharedJournal(init: {
           return events
         })
       },
-      // The store refuses to keep a second outcome.
+      // No lookup is needed, because the store refuses a second outcome.
       keptOf: () => [],
       confirm,
       async read(actor) {
         const before = actor.committedSequence
-        // Of now: what others write while the answer is on its way may be known here, and is not in this state.
+        // The head is read first, because it could later include other writers' events that this state lacks.
         const head = headOf(partition)
         const found = await sequenceOf(actor.key)
         if (found > actor.committedSequence) await actor.lastProposal?.answer
@@ -165,7 +165,7 @@ export function createSharedJournal(init: {
       readStream: (aggregate, range) => store.readStream(aggregate, range),
       readCommand: (aggregate, commandId) => store.readCommand(aggregate, commandId),
       head: async () => (await store.heads()).get(partition) ?? 0,
-      // The store replicates; how often, it does not say. What is counted is the one copy that was confirmed.
+      // The store does not report its replica count, so only the confirmed copy counts.
       replicasAt: () => 1,
       end() {},
     }
@@ -196,7 +196,7 @@ function toProposalAnswer(answer: UnitAnswer): ProposalAnswer {
   }
 }
 
-/** From a snapshot of this code, if there is one, and the events after it: page by page. */
+/** Loads actors from a usable snapshot, if any, and the later events, page by page. */
 function createLoader(
   store: Pick<SharedStore, 'readStream' | 'latestSnapshot'>,
 ): (actor: ActorInit) => Promise<AggregateActor> {
@@ -237,8 +237,8 @@ function createLoader(
 }
 
 /**
- * The last event that it holds says where it rests. Without that event, or with one that is younger than the snapshot, it is of a
- * history that the store has lost.
+ * The snapshot's last event provides its index. If that event is missing or newer than the snapshot, the snapshot
+ * belongs to a history that the store has lost.
  */
 async function usableSnapshot(
   store: Pick<SharedStore, 'readStream' | 'latestSnapshot'>,
@@ -252,10 +252,7 @@ async function usableSnapshot(
   return { state: found.state, sequence: found.sequence, index: last.index }
 }
 
-/**
- * Where an aggregate is in the store, at some moment after the call. Asked for many at once: one question a turn confirms every read of
- * that turn.
- */
+/** Reads an aggregate's sequence at some moment after the call. One request per turn serves all reads of that turn. */
 function createSequenceCheck(
   store: Pick<SharedStore, 'sequences'>,
   clock: Clock,
@@ -267,14 +264,14 @@ function createSequenceCheck(
   }[] = []
   let isScheduled = false
 
-  /** What comes later is not answered by a question that is under way: it would speak of a time before. */
+  /** A later read never joins a request in flight, whose result could predate the read. */
   function ask(): void {
-    const now = asked.splice(0, questionMax)
+    const now = asked.splice(0, sequencesPerRequestMax)
     if (asked.length > 0) clock.soon(ask)
     else isScheduled = false
     store.sequences(now.map(({ aggregate }) => aggregate)).then(
       sequences => {
-        for (const [place, one] of now.entries()) one.resolve(sequences[place] ?? 0)
+        for (const [at, one] of now.entries()) one.resolve(sequences[at] ?? 0)
       },
       (error: unknown) => {
         for (const one of now) one.reject(error)
@@ -291,14 +288,14 @@ function createSequenceCheck(
     })
 }
 
-/** Snapshots are a cache: written when there is time, and lost when there is none. */
+/** Snapshots are a cache, so they are written in the background and dropped under load. */
 function createSnapshotWriter(init: {
   readonly store: Pick<SharedStore, 'writeSnapshots'>
   readonly clock: Clock
   readonly log: Log
 }): (snapshot: SharedSnapshot) => void {
   const { store, clock, log } = init
-  /** By aggregate: a newer one takes the place of the one before. */
+  /** The queued snapshots by aggregate. A newer one replaces an older one. */
   const waiting = new Map<string, SharedSnapshot>()
   let isWriting = false
 
