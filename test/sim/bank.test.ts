@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import t from 'tap'
 import { installPluginResolution } from '../../src/plugin/resolve-hook.ts'
+import { seedsToRun } from './test-seeds.ts'
 
 installPluginResolution()
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -19,6 +20,7 @@ function lay(folder: string, changes: { readonly find: string; readonly replace:
     example
       .replaceAll('../../config/', './config/')
       .replace("'glyn-node/testing'", `'${testing}'`)
+      .replace('seed <= 5', `seed <= ${seedsToRun([1, 2, 3, 4, 5]).length}`)
       .replace(changes.find, changes.replace),
   )
   return pathToFileURL(path).href

@@ -1,11 +1,12 @@
 // What only one aggregate may have, in clusters that break: never two holders, and nobody is refused without a reason.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { seedsToRun } from './test-seeds.ts'
 
 t.test('names have one holder, while members take them from each other', async t => {
   let taken = 0
   let refused = 0
-  for (let seed = 1; seed <= 4; seed += 1) {
+  for (const seed of seedsToRun([4, 1, 2, 3])) {
     const onLine = (line: string): void => {
       if (/Name of member.* accepted as/.test(line)) taken += 1
       if (/Name of member.* rejected: claimed/.test(line)) refused += 1

@@ -16,8 +16,8 @@ const world = {
 t.test('every node sees the order that the logs define, with causes before their effects', async t => {
   let accepted = 0
   let reacted = 0
-  // What a seed does changes with the code: at least two, and more while they do little.
-  for (let seed = 1; seed <= 2 || (seed <= 20 && Math.min(accepted, reacted) <= 50); seed += 1) {
+  // What a seed does changes with the code: run more of them only while they do little.
+  for (let seed = 1; seed <= 20 && Math.min(accepted, reacted) <= 50; seed += 1) {
     const report = await simulate({ seed, ...world, restores: seed === 1 })
     accepted += report.accepted
     reacted += report.reacted

@@ -5,8 +5,9 @@ import { defineQuery } from '../../src/query/define-query.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
 import { simulate } from '../../src/testing/simulate.ts'
 import type { SimulatedClient } from '../../src/testing/simulator/client.ts'
+import { seedsToRun } from './test-seeds.ts'
 
-const seeds = [1, 2, 3, 4, 5, 6]
+const seeds = seedsToRun([2, 1, 3, 4, 5, 6])
 t.setTimeout(300_000)
 
 /** Answers are not asked for: what is parked is missing in them. */
@@ -40,7 +41,8 @@ for (const afterParked of ['hold', 'handle'] as const) {
         queries: [parking],
         workload: add,
         seconds: 4,
-        faults: ['plugin', 'crash', 'power-failure', 'restart'],
+        // Parking needs code that throws, so that fault is drawn more often.
+        faults: ['plugin', 'plugin', 'plugin', 'crash', 'power-failure', 'restart'],
         onLine: line => void lines.push(line),
       })
       for (const line of lines) parked += Number(/handles (\d+) parked entries/.exec(line)?.[1] ?? 0)

@@ -4,6 +4,7 @@ import type { Command } from '../../src/core/command.ts'
 import type { DomainEvent } from '../../src/core/event.ts'
 import { defineAggregate, defineHandler, defineProcess, defineQuery, send } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
+import { seedsToRun } from './test-seeds.ts'
 
 const shop = defineAggregate({
   type: 'shop',
@@ -31,11 +32,11 @@ const post = defineAggregate({
 const filter = { aggregateTypes: ['shop'], eventTypes: ['Paid', 'Shipped'] }
 
 t.test('a part is neither lost nor handled twice, whatever crashes', { timeout: 300_000 }, async t => {
-  for (const [seed, onError] of [
+  for (const [seed, onError] of seedsToRun([
     [1, 'park'],
     [2, 'retry'],
     [3, 'park'],
-  ] as const) {
+  ] as const)) {
     let sold = 0
     const report = await simulate({
       ...{ seed, aggregates: [shop, post], seconds: 5 },

@@ -2,21 +2,22 @@
 // seeds.long.ts.
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
+import { seedsToRun } from './test-seeds.ts'
 
-const fixed = [1, 2, 3, 4]
+/** Seed 2 is short, so it is the one that is replayed. */
+const fixed = [2, ...seedsToRun([4, 1, 3])]
 
 interface Run {
   readonly lines: readonly string[]
   readonly traceHash: string
 }
-/** Of the first seeds. */
 const runs = new Map<number, Run>()
 
 t.test('every seed passes', async t => {
   let accepted = 0
   for (const seed of fixed) {
     const lines: string[] = []
-    const report = await simulate({ seed, ...(seed > 2 ? {} : { onLine: line => lines.push(line) }) })
+    const report = await simulate({ seed, onLine: line => lines.push(line) })
     runs.set(seed, { lines, traceHash: report.traceHash })
     accepted += report.accepted
     if (!report.ok) t.fail(`seed ${seed}: ${report.violation}`, { story: report.story })
@@ -26,8 +27,8 @@ t.test('every seed passes', async t => {
 
 t.test('one seed is one run, line by line', async t => {
   const lines: string[] = []
-  const { traceHash } = await simulate({ seed: 1, onLine: line => lines.push(line) })
-  t.same({ lines, traceHash }, runs.get(1))
+  const { traceHash } = await simulate({ seed: 2, onLine: line => lines.push(line) })
+  t.same({ lines, traceHash }, runs.get(2))
   t.ok(lines.length > 50)
-  t.not(runs.get(2)?.traceHash, traceHash, 'another seed is another run')
+  t.not(runs.get(4)?.traceHash, traceHash, 'another seed is another run')
 })

@@ -10,6 +10,7 @@ import { createDice } from '../../src/testing/simulator/seeded-random.ts'
 import { createSimulatedDisk, healthyDisk } from '../../src/testing/simulator/simulated-disk.ts'
 import { createSimulatedProcess } from '../../src/testing/simulator/simulated-process.ts'
 import { createVirtualTime } from '../../src/testing/simulator/virtual-time.ts'
+import { seedsToRun } from './test-seeds.ts'
 
 const unexpected = (error: unknown): void => {
   throw error
@@ -156,7 +157,7 @@ t.test('whoever writes only where he has read loses no update, whatever fails', 
   })
   let conflicts = 0
   let accepted = 0
-  for (let seed = 1; seed <= 4; seed += 1) {
+  for (const seed of seedsToRun([4, 1, 2, 3])) {
     const report = await simulate({
       seed,
       seconds: 3,

@@ -1,9 +1,10 @@
 // A disk that dies takes seconds for a commit: others lead instead of its node, and it gets nothing back before its disk is good.
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
+import { seedsToRun } from './test-seeds.ts'
 
 t.test('leaderships leave a node whose disk is slow, stay away, and come back', async t => {
-  for (let seed = 3; seed <= 5; seed += 1) {
+  for (const seed of seedsToRun([3, 4, 5])) {
     const report = await simulate({
       ...{ seed, nodes: 3, replicas: 3, expect: null, partitions: 4, clients: 1, slowDisk: true },
       ...{ faults: [], seconds: 0, reacts: false, claims: false, growth: [] },

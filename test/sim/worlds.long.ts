@@ -1,6 +1,7 @@
 // More seeds of the worlds of which `npm test` runs only one.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { useAllSeeds } from './test-seeds.ts'
 import { worlds } from './worlds.ts'
 
 const seeds = 20
@@ -20,3 +21,7 @@ for (const [world, count] of [
     t.ok(total > seeds, `${count}: ${total}`)
   })
 }
+
+useAllSeeds()
+for (const name of ['bank', 'claims', 'groups', 'parked', 'parts', 'seeds', 'simulate', 'slow-disk'])
+  await import(`./${name}.test.ts`)
