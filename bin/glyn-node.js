@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The executable: looks at the Node that runs it, in a syntax that old ones parse, and hands over to src/cli or dist/cli.
+// The executable checks the Node version, in syntax that old versions can parse, and then runs src/cli or dist/cli.
 // biome-ignore-all lint/style/useNodejsImportProtocol: Node before 14.18 does not know `node:`.
 // biome-ignore-all lint/complexity/useArrowFunction: one syntax for all of the file, an old one.
 // biome-ignore-all lint/complexity/useOptionalChain: one syntax for all of the file, an old one.
@@ -27,7 +27,7 @@ function isNewEnough(version) {
 function run() {
   keepCompiledCode()
   var source = path.join(root, 'src', 'cli', 'main.ts')
-  // Node strips types from our source in a checkout, and refuses to below node_modules.
+  // Node strips types from the source in a checkout, but refuses to do so under node_modules.
   var isCheckout = root.split(path.sep).indexOf('node_modules') === -1 && fs.existsSync(source)
   var main = isCheckout ? source : path.join(root, 'dist', 'cli', 'main.js')
   import(url.pathToFileURL(main).href)
@@ -39,27 +39,27 @@ function run() {
 }
 
 /**
- * What was compiled is kept in the cache folder of the user, and the next start takes half the time. Where there is none, or it
- * cannot be written, all is compiled each time. NODE_COMPILE_CACHE names another folder, NODE_DISABLE_COMPILE_CACHE=1 ends it.
+ * Caches compiled code in the cache folder of the user, which halves the next start time. Without a writable folder,
+ * nothing is cached. NODE_COMPILE_CACHE selects another folder, and NODE_DISABLE_COMPILE_CACHE=1 disables the cache.
  */
 function keepCompiledCode() {
   var cache, folder
   try {
     cache = process.env.XDG_CACHE_HOME || path.join(os.homedir(), '.cache')
     folder = path.join(cache, 'glyn-node')
-    // Step by step: what Node itself would do here does not end where a folder can never be made, as under /proc.
-    ;[cache, folder].forEach(place => {
-      if (!fs.existsSync(place)) fs.mkdirSync(place)
+    // Create one level at a time: a recursive mkdir never returns if the folder cannot be created, as under /proc.
+    ;[cache, folder].forEach(directory => {
+      if (!fs.existsSync(directory)) fs.mkdirSync(directory)
     })
     nodeModule.enableCompileCache(folder)
-    // For threads: each is a Node that looks here, and not at what was enabled for this one.
+    // Worker threads read this variable and do not inherit the cache that was enabled above.
     if (!process.env.NODE_COMPILE_CACHE) process.env.NODE_COMPILE_CACHE = folder
   } catch (_cannotBeKept) {
-    // No home, a read-only one, or another process was faster: it is compiled as it always was.
+    // The home folder is missing or read-only, or another process created the folder first. Run without a cache.
   }
 }
 
-/** The npm package `node` beside us, if there is one: `npm ci` in a checkout installs it. */
+/** Runs this script with the `node` npm package, if it is installed. In a checkout, `npm ci` installs it. */
 function runWithNewerNode() {
   var newer = process.env.GLYN_NODE_STARTED_AGAIN ? null : findNode()
   if (newer === null) {
@@ -103,9 +103,9 @@ function runWithNewerNode() {
 
 function findNode() {
   var name = process.platform === 'win32' ? 'node.exe' : 'node'
-  var places = [
+  var candidates = [
     path.join(root, 'node_modules', 'node', 'bin', name),
     path.join(root, '..', 'node', 'bin', name),
   ]
-  return places.filter(fs.existsSync)[0] || null
+  return candidates.filter(fs.existsSync)[0] || null
 }

@@ -1,4 +1,4 @@
-// Makes the page of a node: `src/page` in one file that loads nothing else, and that is kept in git, so that a checkout runs without a
+// Bundles `src/page` into one self-contained dashboard file. The file is committed so that a checkout runs without a
 // build. `npm run page` writes it.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { build } from 'esbuild'
 const root = join(import.meta.dirname, '..')
 const target = join(root, 'src/server/dashboard/dashboard.html')
 
-/** The only package that is in the page. */
+/** Preact is the only package that is bundled into the page. */
 const licence = 'node_modules/preact/LICENSE'
 
 export async function buildPage(): Promise<string> {
@@ -17,7 +17,7 @@ export async function buildPage(): Promise<string> {
     outdir: 'page',
     bundle: true,
     minify: true,
-    // A change shows as a few lines.
+    // Short lines keep diffs small.
     lineLimit: 120,
     format: 'esm',
     target: 'es2022',
@@ -29,11 +29,11 @@ export async function buildPage(): Promise<string> {
   const textOf = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? ''
   const parts = {
     '<style></style>': `<style>${textOf('.css')}</style>`,
-    // In a text of the script, it would end it.
+    // An unescaped closing tag inside a string would end the script.
     '<script type="module"></script>': `<script type="module">${textOf('.js').replaceAll('</script', '<\\/script')}</script>`,
   }
   let html = readFileSync(join(root, 'src/page/index.html'), 'utf8')
-  for (const [place, text] of Object.entries(parts)) html = html.replace(place, () => text)
+  for (const [placeholder, text] of Object.entries(parts)) html = html.replace(placeholder, () => text)
   return `${html}<!--\nThis file contains Preact.\n\n${readFileSync(join(root, licence), 'utf8').trim()}\n-->\n`
 }
 

@@ -1,6 +1,6 @@
-// Makes the JavaScript of `dist`; the declarations come from tsc. Node needs longer to find and load a thousand modules than to run
-// them, so ours and those of the packages that we use are bundled: a start takes half the processor time. The folder `dist` is made
-// here, or in the folder that is given.
+// Builds the JavaScript in `dist`; tsc emits the declarations. Node takes longer to resolve and load a thousand modules
+// than to run them, so bundling the source with its dependencies halves the CPU time of a start. `dist` is created in
+// the project's root, or in the folder passed as an argument.
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { build, type Metafile } from 'esbuild'
@@ -17,14 +17,15 @@ const { metafile } = await build({
   outbase: 'src',
   outdir,
   bundle: true,
-  // Each module is in one file, whichever entry point loads it: a plugin that imports `glyn-node` meets the classes of its node.
+  // Splitting puts each module in exactly one file, so a plugin that imports `glyn-node` gets the same classes as its
+  // node.
   splitting: true,
   chunkNames: 'chunks/[name]-[hash]',
   external: notBundled,
   platform: 'node',
   format: 'esm',
   target: 'node22.18',
-  // CommonJS packages call it for the modules of Node.
+  // CommonJS packages need `require` to load Node's built-in modules.
   banner: { js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);" },
   sourcemap: true,
   sourcesContent: false,
@@ -34,7 +35,7 @@ const { metafile } = await build({
 cpSync('src/server/dashboard/dashboard.html', join(outdir, 'server/dashboard/dashboard.html'))
 writeFileSync(join(outdir, 'LICENSES.txt'), licencesOf(metafile))
 
-/** Of all packages in the bundle, each text once. */
+/** Returns the licences of all bundled packages, with each distinct text once. */
 function licencesOf({ inputs }: Metafile): string {
   const folders = new Set(
     Object.keys(inputs).flatMap(path => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []),
@@ -59,7 +60,7 @@ interface Manifest {
 function licenceText(folder: string, { name, license, author }: Manifest): string {
   const files = readdirSync(folder).filter(file => /^(licen[cs]e|notice|copying)/i.test(file))
   if (files.length > 0) return files.map(file => readFileSync(join(folder, file), 'utf8')).join('\n')
-  // Some packages only name theirs.
+  // Some packages name their licence but do not ship its text.
   if (license.includes('Apache-2.0')) return readFileSync('node_modules/@opentelemetry/api/LICENSE', 'utf8')
   if (license !== 'MIT') throw new Error(`${name} has the licence ${license}, and no file with its text`)
   const holder = typeof author === 'object' ? author.name : author

@@ -1,5 +1,5 @@
-// `prepare` builds a checkout, and a package that npm takes from git. In a packed one it has nothing to do, and npm would warn everybody
-// who installs that of a script to look at. So `prepack` gives it a name that npm does not know, and `postpack` gives it back.
+// The `prepare` script builds a checkout or a git dependency. A packed package does not need it, and npm would warn
+// every user about an install script. `prepack` therefore renames the script, and `postpack` restores the name.
 import { readFileSync, writeFileSync } from 'node:fs'
 
 const [shown, hidden] = ['"prepare":', '"//prepare":']

@@ -1,4 +1,5 @@
-// The table of docs/settings.md, from the options of `start` and the schemas of settings. `npm run settings` writes it.
+// Generates the table in docs/settings.md from the options of `start` and the settings schemas. `npm run settings`
+// writes it.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createStartCommand } from '../src/cli/commands/start.ts'
@@ -10,10 +11,10 @@ import { variableOf } from '../src/cli/variables.ts'
 const page = join(import.meta.dirname, '..', 'docs', 'settings.md')
 const table = /(?<=<!-- `npm run settings` writes this table -->\n).*?(?=\n\n|\n$)/s
 
-/** The others allow what their description says, and a node says it for each wrong value. */
+/** Matches settings with a range. For the others, the description and the node's error messages say what is allowed. */
 const limited = /^(?:an? (?:whole |odd )?number from |a time of )/
 
-/** The page as it should be. */
+/** Returns the page with an up-to-date table. */
 export function settingsPage(): string {
   const { options } = createStartCommand({ io: processIo(), setExitCode() {} })
   const rows = nodeSettingNames.map(name => {

@@ -1,4 +1,4 @@
-// An archive in place of a backup, for commands that read one.
+// Lets commands that read a backup read an archive instead.
 import { statSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
@@ -36,27 +36,27 @@ export async function openLocation(location: string, progress: ReadProgress): Pr
   }
 }
 
-/** Returns null if `place` is a file. `path` is its absolute path. Throws INVALID_ARGUMENT. */
+/** Returns null if `location` is a file. `path` is its absolute path. Throws INVALID_ARGUMENT. */
 export async function openArchived(
-  place: string,
+  location: string,
   path: string,
   { at, cluster }: ArchivedFlags,
   progress: ReadProgress,
 ): Promise<OpenPoint | null> {
-  if (!place.includes('://')) {
-    if (place !== '-' && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
+  if (!location.includes('://')) {
+    if (location !== '-' && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${place} is a folder; allowed: a backup, or an archive: ${pathToFileURL(path).href}`,
+        `${location} is a folder; allowed: a backup, or an archive: ${pathToFileURL(path).href}`,
       )
     if (at === undefined && cluster === undefined) return null
     const option = at === undefined ? '--cluster' : '--at'
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `${option} is for archives, and ${place} is a file: a backup has one moment, that when it was begun`,
+      `${option} is for archives, and ${location} is a file: a backup has one moment, that when it was begun`,
     )
   }
-  const store = await openLocation(place, progress)
+  const store = await openLocation(location, progress)
   const atMs =
     at === undefined
       ? null

@@ -1,7 +1,8 @@
-// Command lines in what we print, as they work where the user stands: after a local installation, `glyn-node` alone is not found.
+// Adapts printed command lines to how the CLI was invoked. After a local installation, a bare `glyn-node` is not on the
+// PATH.
 import type { Io } from './io.ts'
 
-/** What follows the name in a sentence. Anything else is a command. */
+/** Words that follow the program's name in a sentence. Any other word is taken for a subcommand. */
 export const prose = [
   'by',
   'can',
@@ -25,6 +26,6 @@ const commandLine = new RegExp(
   'g',
 )
 
-/** npm, pnpm and yarn set the variable for what they run, with the executables of the project in front of the others. */
+/** Adds `npx` under npm, pnpm and yarn, which set `npm_command` and put the project's executables first on the PATH. */
 export const asCalled = ({ env }: Pick<Io, 'env'>, text: string): string =>
   env['npm_command'] === undefined ? text : text.replace(commandLine, 'npx glyn-node ')

@@ -1,4 +1,4 @@
-// Where the commands of a batch go: several nodes, those that do not answer left alone for a while.
+// Spreads the commands of a batch over several nodes, and backs off from unreachable ones.
 import type { BatchRequest } from '../api/command-request.ts'
 import type { BatchConnection } from '../client/batch-connection.ts'
 import type { ControlClient } from '../client/control-client.ts'
@@ -7,12 +7,12 @@ import { callRetrying } from '../client/retrying.ts'
 import { GlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
 
-/** A node is given this long for one attempt before another one is asked; it keeps trying by itself for as long. */
+/** The timeout of one attempt, after which another node is tried. The node retries internally for the same time. */
 const attemptMsMax = 10_000
-/** A node that could not be reached is asked again after this long, doubling from a tenth of it. */
-const restMsMax = 2000
+/** The maximum backoff for an unreachable node. The backoff starts at a tenth of this and doubles. */
+const backoffMsMax = 2000
 
-/** A batch that has never reached any node gives up after this long: the nodes are not there, or wrongly named. */
+/** A batch that has never reached a node gives up after this long, because the nodes are down or misnamed. */
 const firstAnswerMsMax = 10_000
 
 export interface BatchTarget {
@@ -20,7 +20,7 @@ export interface BatchTarget {
   send(request: BatchRequest & { readonly timeoutMs: number }): Promise<Outcome>
   /** See `BatchConnection`. */
   readonly sendInOrder?: BatchConnection['sendInOrder']
-  /** False when the last failure was the connection's. */
+  /** Returns false if the last failure was a connection failure. */
   isReachable(): boolean
   close(): Promise<void>
 }
@@ -30,7 +30,7 @@ export function createControlTarget(client: ControlClient): BatchTarget {
   return {
     name: client.name,
     send(request) {
-      // By itself: an older node refuses the mark of a retry, and with it all lines that follow on the same connection.
+      // Send a retry separately: an older node rejects the retry flag, and then all later lines on the same connection.
       if (request.retry === true) return executeOne(client, request)
       connection ??= client.openBatch()
       return connection.send(request)
@@ -60,36 +60,38 @@ const executeOne = (
 
 interface Health {
   readonly target: BatchTarget
-  restingUntil: number
+  backoffUntil: number
   failures: number
 }
 
 export interface BatchSender {
   send(request: BatchRequest, timeoutMs: number): Promise<Outcome>
-  /** Commands of one aggregate, tried once: see `BatchConnection`. */
+  /** Sends commands of one aggregate, without retries. See `BatchConnection`. */
   sendInOrder(requests: readonly BatchRequest[], timeoutMs: number): readonly Promise<Outcome>[] | undefined
 }
 
 /**
- * Sends a command with its id to one target after the other, until one knows its outcome or `timeoutMs` have passed; then
- * throws the last error. Commands are spread over the targets that answer. The id makes sure that nothing is done twice.
+ * Creates a sender that tries one target after another until one returns the outcome. After `timeoutMs`, it throws the
+ * last error. Commands are spread over the reachable targets. The command id prevents duplicate execution.
  */
 export function createBatchSender(targets: readonly BatchTarget[]): BatchSender {
-  const states: Health[] = targets.map(target => ({ target, restingUntil: 0, failures: 0 }))
+  const states: Health[] = targets.map(target => ({ target, backoffUntil: 0, failures: 0 }))
   const startedAt = performance.now()
   let hasReachedOne = false
   let turn = 0
 
-  /** The next that is not resting; else the one that has rested longest. */
+  /** Picks the next target that is not backing off, or else the one whose backoff ends first. */
   const pick = (avoid: Health | null): Health => {
     turn += 1
     const now = performance.now()
     const order = states
-      .map((_, place) => states[(turn + place) % states.length])
+      .map((_, index) => states[(turn + index) % states.length])
       .filter(state => state !== undefined)
-    const fit = order.filter(state => state.restingUntil <= now)
+    const available = order.filter(state => state.backoffUntil <= now)
     const found =
-      fit.find(state => state !== avoid) ?? fit[0] ?? order.sort((a, b) => a.restingUntil - b.restingUntil)[0]
+      available.find(state => state !== avoid) ??
+      available[0] ??
+      order.sort((a, b) => a.backoffUntil - b.backoffUntil)[0]
     if (found === undefined) throw new GlynError('INVALID_ARGUMENT', 'a batch needs one node at least')
     return found
   }
@@ -97,9 +99,9 @@ export function createBatchSender(targets: readonly BatchTarget[]): BatchSender 
   const noteFailure = (state: Health): void => {
     const now = performance.now()
     // One lost connection fails many commands at once and counts once.
-    if (state.target.isReachable() || state.restingUntil > now) return
+    if (state.target.isReachable() || state.backoffUntil > now) return
     state.failures += 1
-    state.restingUntil = now + Math.min(restMsMax, (restMsMax / 10) * 2 ** (state.failures - 1))
+    state.backoffUntil = now + Math.min(backoffMsMax, (backoffMsMax / 10) * 2 ** (state.failures - 1))
   }
 
   const isHopeless = (): boolean => !hasReachedOne && performance.now() - startedAt > firstAnswerMsMax

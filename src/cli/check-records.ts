@@ -1,4 +1,4 @@
-// Whether the aggregates of the config directory know the records of a file: their types, and what the schemas of their events say.
+// Validates import records against the aggregate types and event schemas of the config directory.
 import { findNearest } from '../api/suggest.ts'
 import type { ImportCommand } from '../backup/import-batch.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
@@ -6,7 +6,10 @@ import { GlynError } from '../core/errors.ts'
 import { eventIssues } from '../core/schema-issues.ts'
 import { misfitInWords, misfitOf } from '../core/upcast.ts'
 
-/** Types that no file defines pass, unless they look like one: a history may be imported before its code. Throws INVALID_ARGUMENT. */
+/**
+ * Throws INVALID_ARGUMENT for an invalid record. An undefined type passes unless it looks like a typo, because a
+ * history may be imported before its code exists.
+ */
 export function checkRecord(
   definitions: ReadonlyMap<string, AnyAggregate>,
   { events, line }: ImportCommand,

@@ -1,4 +1,4 @@
-// The settings as `start` would take them, for a command that reports what is wrong with them and goes on.
+// Loads the settings as `start` would, but reports problems instead of throwing.
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type GlynError, hasCode } from '../core/errors.ts'
@@ -16,7 +16,7 @@ interface Complaint {
   readonly allowed: string
 }
 
-/** What is missing is no mistake here: it may be given on the command line of `start`. */
+/** A missing setting is not an error here, because it may be passed on the command line of `start`. */
 export function checkSettings(
   io: Io,
   flags: { readonly dataDir?: string; readonly config?: string },
@@ -40,7 +40,7 @@ export function checkSettings(
     text.length === 0
       ? ok('settings', 'flags, environment and glyn.yaml hold nothing that is not allowed')
       : notOk('settings', text.join('; '), { remedy: 'correct them; the node does not start like this' })
-  // Found also where something else is wrong: the rest is looked at all the same.
+  // Resolve the paths even if a setting is invalid, so that the other checks can still run.
   const config = resolve(io.cwd, findPath(flags.config ?? (io.env['GLYN_CONFIG'] || './config'), io))
   return {
     check,

@@ -1,31 +1,32 @@
-// Values of settings as people type them and tools hand them on: `docker --env-file` keeps quotes, files of Windows end lines with a carriage
-// return, and only a shell knows what ~ is. A folder of such a name would be a new, empty one, and the history seem lost.
+// Cleans up setting values. `docker --env-file` keeps quotes, Windows files end lines with a carriage return, and only
+// a shell expands ~. A path with such characters would name a new, empty folder, and the history would appear to be
+// lost.
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { resolve } from 'node:path'
 
-const unseen = String.raw`[\s\u200b-\u200f\u2060]+`
-const aroundIt = new RegExp(`^${unseen}|${unseen}$`, 'g')
+const invisible = String.raw`[\s\u200b-\u200f\u2060]+`
+const surroundingSpace = new RegExp(`^${invisible}|${invisible}$`, 'g')
 const quoted = /^(?:"(.*)"|'(.*)'|[“„](.*)[“”]|[‘‚](.*)[‘’])$/su
 const betweenParts = /[\s,;"'“”„‘’]+/u
 
-/** Without what nobody sees and without quotes around it. */
+/** Strips surrounding invisible characters and quotes. */
 export function cleanValue(value: string): string {
-  const text = value.replace(aroundIt, '')
+  const text = value.replace(surroundingSpace, '')
   const inner = quoted
     .exec(text)
     ?.slice(1)
     .find(part => part !== undefined)
-  return inner?.replace(aroundIt, '') ?? text
+  return inner?.replace(surroundingSpace, '') ?? text
 }
 
-/** Addresses have neither blanks nor quotes in them. */
+/** Splits a list of addresses, which contain neither spaces nor quotes. */
 export const cleanParts = (value: string): string[] => value.split(betweenParts).filter(part => part !== '')
 
-/** `$HOME`, `${HOME}`, `$(POD)` and `%HOME%`, which some tools replace and others hand on. */
+/** Matches `$HOME`, `${HOME}`, `$(POD)` and `%HOME%`, which some tools expand and others pass through. */
 const placeholder = /\$\{\w+\}|\$\(\w+\)|%[A-Z_]{3,}%|(?<![^/\\])\$[A-Z_]+(?![^/\\])/
 
-/** What nobody has put a value in the place of; undefined for nothing. */
+/** Returns the first unexpanded placeholder, if any. */
 export const findPlaceholder = (value: string): string | undefined => placeholder.exec(value)?.[0]
 
 export interface PathSources {
@@ -33,17 +34,20 @@ export interface PathSources {
   readonly env: Readonly<Record<string, string | undefined>>
 }
 
-/** Of another system, or an address: here it would be the name of a new folder. */
+/** Returns true for a file URL or another operating system's path, which would become the name of a new folder here. */
 export const isForeignPath = (value: string): boolean =>
   /^file:/i.test(value) || (process.platform !== 'win32' && /^(?:[a-z]:[\\/]|\.{0,2}\\)/i.test(value))
 
-/** Behind a value in a file of variables, `docker --env-file` takes it for a part of that. */
-const remark = /\s+#\s.*$/s
+/** Matches a trailing comment, which `docker --env-file` treats as part of the value. */
+const trailingComment = /\s+#\s.*$/s
 
-/** The path that was meant. */
+/** Returns the intended path, without a comment or quotes and with ~ expanded. */
 export const cleanPath = (value: string, { env }: Pick<PathSources, 'env'>): string =>
-  cleanValue(value.replace(remark, '')).replace(/^~(?=$|[/\\])/, () => env['HOME'] || homedir())
+  cleanValue(value.replace(trailingComment, '')).replace(/^~(?=$|[/\\])/, () => env['HOME'] || homedir())
 
-/** The same, but one that is there is taken by its letters: an earlier release may have made it, and the history be in it. */
+/**
+ * Like `cleanPath`, but takes an existing path literally: an earlier release may have created it and stored the history
+ * there.
+ */
 export const findPath = (value: string, sources: PathSources): string =>
   existsSync(resolve(sources.cwd, value)) ? value : cleanPath(value, sources)

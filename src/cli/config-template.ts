@@ -1,14 +1,14 @@
-// The config folder that comes with the package, the bank of the documentation: `init` and `demo` make copies of it.
+// The example config folder that ships with the package (the bank from the manual). `init` and `demo` copy it.
 import { copyFile, readdir } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ownFileUrl } from '../core/entry-points.ts'
 import { makeDirectory } from '../platform/make-directory.ts'
 
-/** Lies beside bin/ and dist/ in the package, and is what a checkout runs with. */
+/** The folder is next to bin/ and dist/ in the package. A checkout runs with the same folder. */
 const template = fileURLToPath(ownFileUrl('../config'))
 
-/** Relative paths, sorted. */
+/** Returns the sorted relative paths of the template's files. */
 export async function templateFiles(): Promise<string[]> {
   const entries = await readdir(template, { recursive: true, withFileTypes: true })
   return entries
@@ -17,7 +17,7 @@ export async function templateFiles(): Promise<string[]> {
     .sort()
 }
 
-/** Overwrites what lies in the target. */
+/** Copies the files, overwriting any that exist in the target. */
 export async function copyTemplate(target: string, files: readonly string[]): Promise<void> {
   for (const file of files) {
     makeDirectory(dirname(join(target, file)), { what: 'the folder' })

@@ -1,15 +1,15 @@
-// Asks before something that has no way back: a name has to be typed.
+// Confirms an irreversible action by making the user type a name.
 import { createInterface } from 'node:readline/promises'
 import { GlynError } from '../core/errors.ts'
 import { createPaint, type Io, write } from './io.ts'
 
-/** For people: `forgetting`, `forgotten`. */
+/** The action's wording in messages, such as `forgetting` and `forgotten`. */
 export interface Irrevocable {
   readonly what: string
   readonly done: string
 }
 
-/** Throws INVALID_ARGUMENT where there is nobody to ask. */
+/** Throws INVALID_ARGUMENT if there is no terminal to prompt on. */
 export function refuseUnasked({ stdin, stderr }: Io, { what }: Irrevocable): void {
   if (stdin.isTTY === true && stderr.isTTY === true) return
   throw new GlynError(
@@ -18,7 +18,7 @@ export function refuseUnasked({ stdin, stderr }: Io, { what }: Irrevocable): voi
   )
 }
 
-/** Throws INVALID_ARGUMENT where there is nobody to ask, and when the answer is not `word`. */
+/** Throws INVALID_ARGUMENT if there is no terminal, or if the answer is not `word`. */
 export async function confirm(io: Io, word: string, text: string, action: Irrevocable): Promise<void> {
   refuseUnasked(io, action)
   const paint = createPaint(io, io.stderr)

@@ -1,8 +1,8 @@
-// What is said before a member goes: how many copies of each partition are left without it.
+// Warns if removing a member leaves too few replicas of each partition.
 import type { NodeStatus } from '../api/node-api.ts'
 import { oddAtMost } from '../core/placement.ts'
 
-/** Null when there are as many as are wanted, and for one that holds none. */
+/** Returns the warning, or null if enough replicas remain or the member holds none. */
 export function fewerCopies(
   { cluster, members }: Pick<NodeStatus, 'cluster' | 'members'>,
   peerId: string,

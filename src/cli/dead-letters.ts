@@ -1,5 +1,4 @@
-// Dead letters on the command line: the same three commands below `queries`, `consumers` and `processes`. They list what was put aside, have
-// it handled again, and drop it.
+// The list, retry and drop subcommands for dead letters, shared by `queries`, `handlers`, `consumers` and `processes`.
 import { Command } from 'commander'
 import {
   type DeadLetter,
@@ -30,30 +29,30 @@ import { type TargetFlags, withControlClient } from './target.ts'
 
 type List = Awaited<ReturnType<DeadLetters['list']>>
 
-interface CommandWords {
+interface CommandHelp {
   readonly description: string
   readonly examples: string
 }
 
 export interface DeadLetterWords {
   readonly owner: keyof typeof deadLetterOwners
-  /** The name of the command that lists them. */
+  /** The name of the list subcommand. */
   readonly listed: 'parked' | 'refused'
-  readonly list: CommandWords
-  readonly retry: CommandWords
-  readonly drop: CommandWords
-  /** What one can be chosen by: `an entry (3:17) or an aggregate (acc-1)`. */
+  readonly list: CommandHelp
+  readonly retry: CommandHelp
+  readonly drop: CommandHelp
+  /** Describes how to select a dead letter, such as `an entry (3:17) or an aggregate (acc-1)`. */
   readonly chosenBy: string
-  /** What a retry does with them: `handled`. */
+  /** The past participle that reports a successful retry, such as `handled`. */
   readonly retried: string
   readonly timeout: string
-  /** One list for programs, where those of all owners are asked for. */
+  /** Converts one owner's list to an element of the JSON output array. */
   toJson(name: string, list: List): object
-  /** One list for programs, where one owner was named. Left out: the same in an array. */
+  /** Prints the bare list as JSON when one owner is named. If omitted, the output is always an array. */
   readonly isBareJson?: true
-  /** As released: nothing waits for an answer for ever. */
+  /** Drops without requiring a confirmation, so that scripts written for earlier releases never block. */
   readonly dropsUnasked?: true
-  /** The list may be long, and has stacks. */
+  /** Adds `--limit` and `--verbose`, for lists that may be long and have stack traces. */
   readonly hasStacks?: true
 }
 
@@ -72,22 +71,22 @@ interface HandleFlags extends TargetFlags {
 
 const listedMax = 10_000
 
-/** `parent` has `--json`, and says which node it is about. */
+/** Adds the three subcommands. `parent` must define `--json` and the options that select the node. */
 export const addDeadLetterCommands = (
   parent: Command,
   context: CommandContext,
-  words: DeadLetterWords,
+  spec: DeadLetterWords,
 ): Command =>
   parent
-    .addCommand(createListCommand(context, words))
-    .addCommand(createHandleCommand(context, words, 'retry'))
-    .addCommand(createHandleCommand(context, words, 'drop'))
+    .addCommand(createListCommand(context, spec))
+    .addCommand(createHandleCommand(context, spec, 'retry'))
+    .addCommand(createHandleCommand(context, spec, 'drop'))
 
-/** Says which names there are. */
+/** Maps not-found errors to the name that the user typed, so that the message can suggest existing names. */
 const typedName = (name: string) => ({ UNKNOWN_QUERY: name, ENTITY_NOT_FOUND: name })
 
-function createListCommand({ io, setExitCode }: CommandContext, words: DeadLetterWords): Command {
-  const { owner, listed, list, toJson, isBareJson, hasStacks } = words
+function createListCommand({ io, setExitCode }: CommandContext, spec: DeadLetterWords): Command {
+  const { owner, listed, list, toJson, isBareJson, hasStacks } = spec
   const { waiting } = deadLetterOwners[owner]
   const lettersOf = (client: ControlClient): DeadLetters => deadLetterOwners[owner].deadLetters(client)
   const command = new Command(listed)
@@ -113,7 +112,7 @@ function createListCommand({ io, setExitCode }: CommandContext, words: DeadLette
             list: await suggesting(typedName(one), lettersOf(client).list(one, options)),
           })
         } catch (error) {
-          // One that does not load does not hide the others.
+          // An owner that fails to load must not hide the others.
           if (name !== undefined || !isGlynError(error)) throw error
           setExitCode(1)
           await writeLine(io.stderr, error.message)
@@ -159,7 +158,7 @@ async function writeLetters(
   const shown = more > 0 ? `; ${more} more, --limit shows them` : ''
   const states = Object.entries(counts).map(([state, count]) => `${count} ${state}`)
   await writeLine(io.stdout, paint('bold', `${name}: ${states.join(', ')}${shown}`))
-  // One that is alone need not be named.
+  // Show the nodes only if several are involved.
   const isSpread =
     'elsewhere' in list &&
     (list.elsewhere.length > 0 || new Set(letters.flatMap(({ nodes = [] }) => nodes)).size > 1)
@@ -189,17 +188,17 @@ const countBy = <Item>(items: readonly Item[], nameOf: (item: Item) => string): 
 
 function createHandleCommand(
   context: CommandContext,
-  words: DeadLetterWords,
+  spec: DeadLetterWords,
   action: 'retry' | 'drop',
 ): Command {
   const { io } = context
-  const { owner, chosenBy, timeout } = words
-  const { description, examples } = words[action]
+  const { owner, chosenBy, timeout } = spec
+  const { description, examples } = spec[action]
   const command = new Command(action)
     .description(description)
     .argument(`<${owner}>`, `the name of the ${owner}`)
     .argument('[what]', chosenBy)
-    .option('--all', `everything that is ${words.listed}`)
+    .option('--all', `everything that is ${spec.listed}`)
     .option('--timeout <duration>', 'how long to wait', timeout)
     .addHelpText('after', examples)
   if (action === 'drop') command.option('--yes', 'do not ask')
@@ -208,7 +207,7 @@ function createHandleCommand(
     const selection = choose(action, what, { isAll: flags.all === true, chosenBy })
     const timeoutMs = parseDuration('--timeout', flags.timeout)
     if (action === 'drop' && flags.yes !== true)
-      await confirm(io, words, `${what ?? 'all'} of ${owner} ${name}`, flags.json === true)
+      await confirm(io, spec, `${what ?? 'all'} of ${owner} ${name}`, flags.json === true)
     await withControlClient(io, flags, async client => {
       const letters: DeadLetters = deadLetterOwners[owner].deadLetters(client)
       const outcome = await suggesting(typedName(name), letters[action](name, selection, { timeoutMs }))
@@ -218,10 +217,10 @@ function createHandleCommand(
       if (flags.json === true) return await writeJson(io.stdout, outcome)
       const done = [
         ...(dropped > 0 || action === 'drop' ? [`${dropped} dropped`] : []),
-        ...(retried > 0 || action === 'retry' ? [`${retried} ${words.retried}`] : []),
+        ...(retried > 0 || action === 'retry' ? [`${retried} ${spec.retried}`] : []),
         ...(failed.length > 0 ? [`${failed.length} failed again`] : []),
       ]
-      // One that is alone need not be named.
+      // Name the nodes only if there are several.
       const where = nodes.length > 1 ? ` on ${nodes.join(', ')}` : ''
       await writeLine(io.stdout, `${done.join(', ')}${where}${left === null ? '' : `; ${left} left`}`)
       if (silent.length > 0)
@@ -232,7 +231,7 @@ function createHandleCommand(
   })
 }
 
-/** Throws INVALID_ARGUMENT unless exactly one way to choose is taken. */
+/** Throws INVALID_ARGUMENT unless exactly one of a selector and `--all` is passed. */
 function choose(
   action: string,
   what: string | undefined,

@@ -1,4 +1,4 @@
-// How many entries a backup has, as it says itself at its beginning.
+// Computes the number of entries in a backup from its header.
 
 import type { BackupHeader } from '../backup/backup-contents.ts'
 import { parseToken } from '../core/token.ts'

@@ -1,4 +1,4 @@
-// What a command may touch of its process. Tests hand in streams of their own.
+// The parts of the process that a command may use. Tests inject their own streams.
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline/promises'
@@ -12,16 +12,16 @@ export interface Io {
   readonly stderr: OutputStream
   readonly env: Readonly<Record<string, string | undefined>>
   readonly cwd: string
-  /** Runs the listener on SIGINT and SIGTERM, or on the signals given, until the returned function is called. */
+  /** Calls the listener on `signals` (by default SIGINT, SIGTERM and SIGHUP) until the returned function is called. */
   onStopSignal(listener: (signal: NodeJS.Signals) => void, signals?: readonly NodeJS.Signals[]): () => void
 }
 
 export type OutputStream = Writable & { readonly isTTY?: boolean; readonly columns?: number }
 
-/** What every command is given. */
+/** The context that every command receives. */
 export interface CommandContext {
   readonly io: Io
-  /** The exit code of the process when the command ends without an error; 0 when never called. */
+  /** Sets the exit code for a command that finishes without an error. Defaults to 0. */
   setExitCode(code: number): void
 }
 
@@ -41,16 +41,16 @@ export const processIo = (): Io => ({
   },
 })
 
-/** How often a process looks whether its parent is still there. */
+/** How often a process checks that its parent is still alive. */
 const parentCheckMs = 500
 
-/** Holds the pid of the process that started this one, where this one is to end with it, however that ends. */
+/** The variable that holds the parent's pid if this process must stop when the parent exits for any reason. */
 export const parentVariable = 'GLYN_PARENT'
 
 /**
- * A signal to npx ends its shell, and does not reach us (npm passes it to the shell only). A node without its npx would
- * run on unseen and keep its data folder: it stops as if it had got the signal itself. So do the nodes of a `demo` that was
- * killed.
+ * Calls `onGone` when the parent exits. npx forwards a signal only to its shell, so an orphaned node would keep running
+ * unnoticed and hold its data directory. The node therefore stops as if it had received the signal. The same applies to
+ * the nodes of a killed `demo`.
  */
 function watchParent(onGone: () => void): () => void {
   const named = process.env[parentVariable]
@@ -65,26 +65,28 @@ function watchParent(onGone: () => void): () => void {
   return () => clearInterval(timer)
 }
 
-/** Streams whose reader is slow: all who write wait together, because each listener of its own would be one too many. */
+/**
+ * All writers of a slow stream share one promise, because a `drain` listener for each would exceed the listener limit.
+ */
 const drains = new WeakMap<OutputStream, Promise<void>>()
 
-/** What a write fails with when its reader has gone: EPIPE for a pipe, EIO for a terminal that was closed. */
+/** Returns true for the error of a write whose reader is gone: EPIPE for a pipe, EIO for a closed terminal. */
 export const isGone = (error: unknown): boolean =>
   ['EPIPE', 'EIO'].includes((error as NodeJS.ErrnoException | null)?.code ?? '')
 
 /**
- * The beginning of an escape sequence of our own: a colour, a move of the cursor. Whatever else a text has of them came with data of
- * somebody, who could colour, clear or rename the window of an operator; it is shown and not obeyed.
+ * Marks the start of the CLI's own escape sequences, such as colours and cursor movements. Any other escape sequence
+ * comes from user data and could recolour, clear or rename an operator's terminal, so it is printed in escaped form.
  */
 export const ownEscape = `\u001b${randomUUID()}`
 
-/** What {@link write} does to a text, for those who write by themselves. */
+/** Escapes a string as {@link write} does, for callers that write to the stream directly. */
 export const onTerminal = (text: string): string => text.split(ownEscape).map(escapeControls).join('\u001b')
 
-/** Text for people, or lines of JSON. Waits while the reader is slow. One that has gone away is not waited for. */
+/** Writes text or JSON lines. Waits for a slow reader, but not for one that is gone. */
 export const write = (stream: OutputStream, text: string): Promise<void> => writeAll(stream, onTerminal(text))
 
-/** Data as they are, for a file or a program; on a terminal as {@link write}. */
+/** Writes data unchanged to a file or pipe. On a terminal, behaves like {@link write}. */
 export const writeData = (stream: OutputStream, text: string): Promise<void> =>
   writeAll(stream, stream.isTTY === true ? onTerminal(text) : text)
 
@@ -110,7 +112,7 @@ export const writeLine = (stream: OutputStream, text: string): Promise<void> => 
 export const writeJson = (stream: OutputStream, value: unknown): Promise<void> =>
   writeLine(stream, JSON.stringify(value))
 
-/** Asks on a terminal: `This discards 3:17, for ever. Go on? [y/N]`. Elsewhere nobody can answer, and it is wanted. */
+/** Asks a yes/no question that defaults to no. Returns true without asking if stdin is not a terminal. */
 export async function isWanted(io: Io, text: string): Promise<boolean> {
   if (io.stdin.isTTY !== true) return true
   const questions = createInterface({ input: io.stdin, output: io.stderr })
@@ -121,12 +123,12 @@ export async function isWanted(io: Io, text: string): Promise<boolean> {
   }
 }
 
-/** How long `isNotStopped` waits for a no. */
+/** How long `isNotStopped` waits for an answer. */
 const objectionMs = 10_000
 
 /**
- * For what released versions do without a question: scripts that somebody starts on a terminal go on to work, because no answer is a
- * yes after a while. Whoever looks at the terminal can say no, or yes at once. What is piped or read by a program is not held up.
+ * Prompts before an action that earlier releases performed without asking. No answer counts as yes after a timeout, so
+ * scripts that run on a terminal keep working. There is no prompt if a stream is redirected or the output is JSON.
  */
 export async function isNotStopped(
   io: Io,
@@ -136,12 +138,12 @@ export async function isNotStopped(
   if (isJson || [io.stdin, io.stdout, io.stderr].some(({ isTTY }) => isTTY !== true)) return true
   const questions = createInterface({ input: io.stdin, output: io.stderr })
   const left = Promise.withResolvers<string>()
-  // The end of the input, or Ctrl-C.
+  // End of input and Ctrl-C count as no.
   questions.once('close', () => left.resolve('no'))
-  const patience = new AbortController()
-  const timer = setTimeout(() => patience.abort(), waitMs)
+  const timeout = new AbortController()
+  const timer = setTimeout(() => timeout.abort(), waitMs)
   try {
-    const { signal } = patience
+    const { signal } = timeout
     const asked = onTerminal(`${text}. Go on? [y/n, yes after ${waitMs / 1000} s] `)
     const answer = questions.question(asked, { signal }).catch(async error => {
       if (!signal.aborted) throw error
@@ -157,7 +159,7 @@ export async function isNotStopped(
 
 type Style = Parameters<typeof styleText>[0]
 
-/** Colours for one stream: on a terminal only, and never with NO_COLOR. */
+/** Returns a function that colours text, but only if the stream is a terminal and NO_COLOR is not set. */
 export function createPaint(io: Io, stream: OutputStream): (style: Style, text: string) => string {
   const isColoured = stream.isTTY === true && (io.env['NO_COLOR'] ?? '') === '' && io.env['TERM'] !== 'dumb'
   return (style, text) =>

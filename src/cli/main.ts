@@ -1,4 +1,4 @@
-// The command line: finds the command, loads its file alone, runs it, and turns its end into an exit code.
+// The CLI's entry point finds the command, loads only that command's module, runs it and returns an exit code.
 import type { Worker } from 'node:worker_threads'
 import { Command, Help } from 'commander'
 import { GlynError } from '../core/errors.ts'
@@ -13,7 +13,7 @@ import { reportFailure } from './report-failure.ts'
 
 type Load = (context: CommandContext) => Promise<Command>
 
-/** In the order of `--help`. */
+/** The commands, in the order in which `--help` lists them. */
 const commands: readonly { readonly name: string; readonly summary: string; readonly load: Load }[] = [
   {
     name: 'demo',
@@ -248,9 +248,9 @@ Exit codes: 0 done, 1 unexpected, 2 usage, 3 rejected by the domain, 4 unavailab
 5 not found, 6 the store failed; and of start, when a restart does not help: 7 removed from the cluster, 8 the data directory does not fit.`
 
 /** Runs one command line (without the executable's own name). Never throws; returns the exit code. */
-export async function run(given: readonly string[], io: Io): Promise<number> {
-  // A shell knows ~ at the beginning of a word only.
-  const argv = given.map(word => word.replace(/(?<=^--[a-z-]+=)~(?:[/\\].*)?$/s, path => findPath(path, io)))
+export async function run(args: readonly string[], io: Io): Promise<number> {
+  // A shell expands ~ only at the start of a word.
+  const argv = args.map(word => word.replace(/(?<=^--[a-z-]+=)~(?:[/\\].*)?$/s, path => findPath(path, io)))
   let exitCode = 0
   const context: CommandContext = {
     io,
@@ -271,7 +271,10 @@ export async function run(given: readonly string[], io: Io): Promise<number> {
   }
 }
 
-/** Word processors make one long dash of two short ones, and the option would be taken for a name: throws INVALID_ARGUMENT. */
+/**
+ * Throws INVALID_ARGUMENT for an option whose `--` a word processor has turned into a long dash. It would otherwise be
+ * parsed as a name.
+ */
 function refuseLongDashes(argv: readonly string[], program: Command): void {
   const optionsOf = ({ options, commands }: Command): readonly string[] => [
     ...options.flatMap(({ long }) => long ?? []),
@@ -286,7 +289,7 @@ function refuseLongDashes(argv: readonly string[], program: Command): void {
   }
 }
 
-/** They are not over when nobody reads what they say: the work goes on, and the exit code tells how it ended. */
+/** These commands continue when their stdout is closed, and report the result through the exit code. */
 const actingCommands = [
   'start',
   'dev',
@@ -299,26 +302,27 @@ const actingCommands = [
   'recover',
 ]
 
-/** The executable. */
+/** Runs the CLI and exits the process. */
 export async function main(): Promise<void> {
   const io = processIo()
   const end = watchThreads()
   const argv = process.argv.slice(2)
   const isActing = actingCommands.includes(argv[0] ?? '')
   if (argv[0] === 'start' || argv[0] === 'dev') boundStop(io)
-  // A reader that goes away, as in `events | head`, ends a command that only shows something without a complaint.
+  // A read-only command exits silently when its reader is gone, as in `events | head`.
   process.stdout.on('error', error => {
     if (!isGone(error)) throw error
     if (!isActing) process.exit(0)
   })
-  // A log that nobody reads any more, or whose disk is full, ends no node. There is nowhere to say so; the next line is tried.
+  // A closed log or a full log disk must not stop a node. The error cannot be reported, and the next line is still
+  // attempted.
   process.stderr.on('error', () => {})
   const code = await run(argv, io)
   await Promise.all([io.stdout, io.stderr].map(stream => new Promise(done => stream.write('', done))))
   await end(code, text => new Promise(done => io.stderr.write(text, done)))
 }
 
-/** Of the commands that are not wanted only the names are there. */
+/** Loads only the wanted commands. The others are placeholders with a name and a summary. */
 async function createProgram(context: CommandContext, isWanted: (name: string) => boolean): Promise<Command> {
   const program = new Command('glyn-node')
     .description('Event-sourced aggregates on several machines, without a broker or a database to operate.')
@@ -329,12 +333,12 @@ async function createProgram(context: CommandContext, isWanted: (name: string) =
     const command = isWanted(name) ? await load(context) : new Command(name)
     program.addCommand(command.summary(summary))
   }
-  applyHabits(program, context.io)
+  configureCommand(program, context.io)
   return program
 }
 
-/** Commander neither exits nor writes to the process by itself. */
-function applyHabits(command: Command, io: Io): void {
+/** Configures Commander so that it neither exits nor writes to the process's streams directly. */
+function configureCommand(command: Command, io: Io): void {
   command
     .exitOverride()
     .showSuggestionAfterError()
@@ -355,7 +359,7 @@ function applyHabits(command: Command, io: Io): void {
       getOutHelpWidth: () => io.stdout.columns ?? 100,
       getOutHasColors: () => io.stdout.isTTY === true && (io.env['NO_COLOR'] ?? '') === '',
     })
-  for (const child of command.commands) applyHabits(child, io)
+  for (const child of command.commands) configureCommand(child, io)
 }
 
 function wantsJson(argv: readonly string[]): boolean {
@@ -363,13 +367,15 @@ function wantsJson(argv: readonly string[]): boolean {
   return (end === -1 ? argv : argv.slice(0, end)).includes('--json')
 }
 
-/** Docker kills a process ten seconds after it asked it to stop, and does not say what held it up. */
+/**
+ * Docker kills a process ten seconds after SIGTERM without explaining what blocked it, so the node gives up earlier.
+ */
 const stopMsMax = 9000
 
-/** A node that was told to stop ends, whatever its disk or its plugins do. */
+/** Ensures that a node exits after a stop signal, even if its disk or a plugin hangs. */
 function boundStop(io: Io): void {
-  const forget = io.onStopSignal(signal => {
-    forget()
+  const unsubscribe = io.onStopSignal(signal => {
+    unsubscribe()
     const kill = (): void => {
       const text = `the node did not end within ${stopMsMax / 1000} s after ${signal}, and is killed; what was acknowledged is on disk\n`
       io.stderr.write(text, () => process.kill(process.pid, 'SIGKILL'))
@@ -378,14 +384,15 @@ function boundStop(io: Io): void {
   })
 }
 
-// The end of the executable: with its exit code, or killed when a thread would hold it for ever.
+// The process exits with its exit code, or is killed if a thread would block the exit indefinitely.
 
-/** A thread that runs JavaScript ends at once. */
+/** The time to wait for threads. A thread that is running JavaScript terminates immediately. */
 const endMsMax = 3000
 
 /**
- * From now on the threads of this process are known. The result ends the process. `process.exit` waits for every thread,
- * and one inside of a statement of SQLite cannot be ended: then the process is killed, which loses nothing by then.
+ * Starts tracking worker threads and returns a function that exits the process. `process.exit` waits for every thread,
+ * and a thread inside an SQLite statement cannot be terminated. In that case the process is killed, which loses no data
+ * at that point.
  */
 function watchThreads(): (code: number, complain: (text: string) => Promise<unknown>) => Promise<never> {
   const threads = new Set<Worker>()

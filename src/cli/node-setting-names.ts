@@ -1,4 +1,4 @@
-// The settings that a node is started with: `start` takes them, `doctor` reports what is wrong with them.
+// The settings of a node. `start` accepts them, and `doctor` validates them.
 import type { SettingName } from './settings.ts'
 
 export const nodeSettingNames = [

@@ -1,11 +1,11 @@
-// Options of the API on the command line: each has its flag where it is defined, see `Option` in src/api/operation.ts.
+// Maps API options to CLI flags. Each option declares its own flag; see `Option` in src/api/operation.ts.
 import { type Command, Option as Flag } from 'commander'
 import type { Option } from '../api/operation.ts'
 import { parseJsonArgument } from './parse-arguments.ts'
 
 type Options = Readonly<Record<string, Option>>
 
-/** By the names of the options, without those that have none. */
+/** Returns the options that have a flag, each with its name and flag. */
 export const flagsOf = (
   options: Options,
 ): readonly { readonly name: string; readonly option: Option; readonly flag: Flag }[] =>
@@ -21,20 +21,20 @@ export function addFlags(command: Command, options: Options): void {
   for (const { flag } of flagsOf(options)) command.addOption(flag)
 }
 
-/** The options that are given. Throws INVALID_ARGUMENT that names the flag. */
+/** Returns the options that were passed. Throws INVALID_ARGUMENT naming the flag. */
 export function readFlags(options: Options, flags: object): Readonly<Record<string, unknown>> {
   const found: Record<string, unknown> = {}
   for (const { name, option, flag } of flagsOf(options)) {
-    const given = (flags as Readonly<Record<string, unknown>>)[flag.attributeName()]
-    if (given === undefined) continue
+    const input = (flags as Readonly<Record<string, unknown>>)[flag.attributeName()]
+    if (input === undefined) continue
     const long = flag.long ?? name
-    found[name] = typeof given === 'string' ? toValue(option, given, long) : given
+    found[name] = typeof input === 'string' ? toValue(option, input, long) : input
     option.check?.(found[name], long)
   }
   return found
 }
 
-/** What is no number where one is wanted stays a text: the check of the option says what is allowed. */
+/** An invalid number stays a string, so that the option's own check reports what is allowed. */
 function toValue({ schema, fromText }: Option, text: string, flag: string): unknown {
   if (schema['type'] === 'integer') return /^\d{1,15}$/.test(text) ? Number(text) : text
   if (schema['type'] !== 'object') return text

@@ -1,4 +1,4 @@
-// Arguments of commands: key=value pairs, JSON from three places, durations.
+// Parses command arguments: key=value pairs, durations, and JSON from the command line, a file or stdin.
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { buffer as readAll } from 'node:stream/consumers'
@@ -11,7 +11,10 @@ import { isOwnMetadata, systemPrefix } from '../core/system-types.ts'
 import { findPath } from './clean-value.ts'
 import type { Io } from './io.ts'
 
-/** `key=text` and `key:=json`, HTTPie's convention. Throws INVALID_ARGUMENT that names the pair, or the key that has two values. */
+/**
+ * Parses `key=text` and `key:=json`, as HTTPie does. Throws INVALID_ARGUMENT naming the invalid pair or the duplicate
+ * key.
+ */
 export function parsePairs(pairs: readonly string[]): Record<string, unknown> {
   return fromPairs(pairs, (pair): [string, unknown] => {
     const match = /^([^=]+?)(:?=)(.*)$/s.exec(pair)
@@ -27,7 +30,7 @@ export function parsePairs(pairs: readonly string[]): Record<string, unknown> {
   })
 }
 
-/** Throws INVALID_ARGUMENT for a key with two values: one would be lost, and nobody told. */
+/** Throws INVALID_ARGUMENT for a key with two values, because one would be lost silently. */
 export function fromPairs<Value>(
   pairs: readonly string[],
   parse: (pair: string) => readonly [string, Value],
@@ -46,32 +49,35 @@ export function fromPairs<Value>(
   return Object.fromEntries([...found].map(([key, { value }]) => [key, value]))
 }
 
-/** The data of a command: `--data` (JSON, `@file` or `-` for stdin), with the pairs on top. `{}` without any. */
+/**
+ * Reads a command's data from `--data` (JSON, `@file`, or `-` for stdin) and merges the pairs over it. Defaults to
+ * `{}`.
+ */
 export async function readData(
   io: Io,
-  given: { readonly data: string | undefined; readonly pairs: readonly string[] },
+  input: { readonly data: string | undefined; readonly pairs: readonly string[] },
 ): Promise<unknown> {
-  const pairs = parsePairs(given.pairs)
-  if (given.data === undefined) return pairs
-  const data = parseJsonArgument(await readDataText(io, given.data), `--data ${given.data}`)
-  if (given.pairs.length === 0) return data
+  const pairs = parsePairs(input.pairs)
+  if (input.data === undefined) return pairs
+  const data = parseJsonArgument(await readDataText(io, input.data), `--data ${input.data}`)
+  if (input.pairs.length === 0) return data
   if (typeof data === 'object' && data !== null && !Array.isArray(data)) return { ...data, ...pairs }
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `--data ${given.data} is not an object, so ${given.pairs.join(' ')} cannot be added to it`,
+    `--data ${input.data} is not an object, so ${input.pairs.join(' ')} cannot be added to it`,
   )
 }
 
-/** `key=text` only. Throws INVALID_ARGUMENT that names the pair. */
+/** Accepts only `key=text`. Throws INVALID_ARGUMENT naming the pair. */
 export function parseMetadata(pairs: readonly string[]): Metadata {
   return fromPairs(pairs, pair => {
-    const place = pair.indexOf('=')
+    const index = pair.indexOf('=')
     if (isOwnMetadata(pair))
       throw new GlynError(
         'INVALID_ARGUMENT',
         `--metadata is ${JSON.stringify(pair)}; allowed: names that do not begin with ${systemPrefix}, which the node sets`,
       )
-    if (place > 0) return [pair.slice(0, place), pair.slice(place + 1)]
+    if (index > 0) return [pair.slice(0, index), pair.slice(index + 1)]
     throw new GlynError('INVALID_ARGUMENT', `--metadata is ${JSON.stringify(pair)}; allowed: key=text`)
   })
 }
@@ -79,7 +85,7 @@ export function parseMetadata(pairs: readonly string[]): Metadata {
 const unitMs = { ms: 1, s: 1000, m: 60_000 } as const
 const durationMsMax = 600_000
 
-/** `10`, `10s`, `500ms`, `2m`: milliseconds. Throws INVALID_ARGUMENT that names the option. */
+/** Converts `10`, `10s`, `500ms` or `2m` to milliseconds. Throws INVALID_ARGUMENT naming the option. */
 export function parseDuration(option: string, text: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m)?$/.exec(text)
   const ms =
@@ -91,7 +97,7 @@ export function parseDuration(option: string, text: string): number {
   )
 }
 
-/** A whole number of 1 or more, up to `max`. Throws INVALID_ARGUMENT that names the option. */
+/** Parses an integer from 1 to `max`. Throws INVALID_ARGUMENT naming the option. */
 export function parseCount(option: string, text: string, max: number): number {
   const count = /^\d{1,15}$/.test(text) ? Number(text) : 0
   if (count >= 1 && count <= max) return count

@@ -1,4 +1,4 @@
-// The progress of long work whose length is known: a bar on a terminal, nothing elsewhere.
+// A progress bar for work of known size. It is shown only on a terminal.
 import { SingleBar } from 'cli-progress'
 import type { Io } from './io.ts'
 
@@ -7,7 +7,7 @@ export interface ProgressBar {
   stop(): void
 }
 
-/** On stderr. */
+/** Creates a bar that draws on stderr. */
 export function createProgressBar(io: Io, what: string): ProgressBar {
   if (io.stderr.isTTY !== true) return { update() {}, stop() {} }
   const bar = new SingleBar({

@@ -1,4 +1,4 @@
-// Queries as people read them: one row for the version that answers, one below it for the version that is built.
+// Formats the table of queries: one row for the serving version, and another for a version that is being built.
 import { basename } from 'node:path'
 import type { QueryStatus } from '../api/queries-api.ts'
 import { createPaint, type Io } from './io.ts'
@@ -6,10 +6,10 @@ import { showText } from './show-value.ts'
 import { formatTable } from './table.ts'
 
 const barWidth = 20
-/** Of an error's text where nothing says how wide the terminal is. */
+/** The maximum length of an error message if the terminal's width is unknown. */
 const errorLengthDefault = 160
 const errorLengthMin = 40
-/** What the other columns take, about. */
+/** The approximate total width of the other columns. */
 const otherColumns = 100
 
 export function formatQueries(io: Io, queries: readonly QueryStatus[]): string {
@@ -19,7 +19,7 @@ export function formatQueries(io: Io, queries: readonly QueryStatus[]): string {
   return formatTable(io, head, rows)
 }
 
-/** `████████░░░░  67%`. */
+/** Formats progress as `████████░░░░  67%`. */
 export function formatProgress({ done, total }: { readonly done: number; readonly total: number }): string {
   const share = total === 0 ? 1 : Math.min(1, done / total)
   const full = Math.floor(share * barWidth)
@@ -71,7 +71,7 @@ function formatError(io: Io, { file }: QueryStatus, error: QueryStatus['lastErro
   if (error === null) return ''
   const { message, time } = error
   const own = (file === null ? message : message.replaceAll(file, basename(file))).replaceAll(/\s+/g, ' ')
-  // It is the plugin's text, and may hold what a terminal would obey.
+  // The message comes from a plugin and may contain terminal escape sequences.
   const text = showText(own)
   const { columns } = io.stdout
   const lengthMax =

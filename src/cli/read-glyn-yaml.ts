@@ -1,11 +1,12 @@
-// The file of settings, in the folder with the aggregates. Each value is a text there, as in a variable: 01 is the name of a zone, and not 1.
+// Reads glyn.yaml from the config directory. Every value is a string, as in an environment variable, so a zone named 01
+// does not become 1.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
 import { decodeFile } from '../api/decode-text.ts'
 import { findNearest } from '../api/suggest.ts'
 
-/** A setting that is wrong. */
+/** An invalid setting. */
 export interface Complaint {
   readonly key: string
   readonly source: string
@@ -13,18 +14,21 @@ export interface Complaint {
   readonly allowed: string
 }
 
-/** Where there is no glyn.yaml, this was meant to be it. */
+/** Matches file names that were probably meant to be glyn.yaml. */
 const otherFileName = /^glyn([-_]node)?\.(ya?ml|json)$/i
-/** A no-break space before a key or a value is none for YAML, and looks like one. */
+/**
+ * Matches the space before a key or value. A no-break space there looks like whitespace, but YAML does not treat it as
+ * such.
+ */
 const besideValues = /^[^\S\n]*(?:-[^\S\n]+)?(?:\w+[^\S\n]*:[^\S\n]*)?/gm
 
-/** By key: texts and lists of them. Adds what is wrong to the complaints. */
+/** Returns strings and string lists by key. Appends any problems to `complaints`. */
 export function readGlynYaml(
   directory: string | null,
-  given: { readonly fileSettings: readonly string[]; readonly complaints: Complaint[] },
+  options: { readonly fileSettings: readonly string[]; readonly complaints: Complaint[] },
 ): Record<string, unknown> {
   if (directory === null) return {}
-  const { fileSettings, complaints } = given
+  const { fileSettings, complaints } = options
   const path = join(directory, 'glyn.yaml')
   const complain = (key: string, value: unknown, allowed: string): void => {
     complaints.push({ key, source: path, value, allowed })

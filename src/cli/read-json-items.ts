@@ -1,26 +1,26 @@
-// JSON objects out of a file as people have it: one on each line, whatever ends the lines, or all of them in one list; in UTF-8, or in UTF-16,
-// as PowerShell and Notepad write it.
+// Reads JSON objects from a file that has one per line (with any line ending) or a single array. The encoding is UTF-8,
+// or UTF-16 as PowerShell and Notepad write it.
 import { parseJson } from '../api/command-request.ts'
 import { decodeText, utf16Of } from '../api/decode-text.ts'
 import { readLineGroups } from '../api/read-lines.ts'
 import { GlynError } from '../core/errors.ts'
 
 export interface JsonItem {
-  /** Of the file, or of the list; from 1. */
+  /** The 1-based line number, or the 1-based index in the array. */
   readonly line: number
-  /** `line 3`, or `item 3`. */
+  /** The location for messages, such as `line 3` or `item 3`. */
   readonly where: string
-  /** Throws INVALID_ARGUMENT for what is no JSON. */
+  /** Throws INVALID_ARGUMENT for invalid JSON. */
   parse(): unknown
 }
 
-/** Lists are read as a whole. */
+/** The size limit of an array, which is read into memory in full. */
 const wholeBytesMax = 256 * 1024 * 1024
 
 const carriageReturn = 0x0d
 const newline = 0x0a
 
-/** Empty lines are left out, and count. Throws INVALID_ARGUMENT and MESSAGE_TOO_LARGE that name the line. */
+/** Skips empty lines, but counts them. Throws INVALID_ARGUMENT or MESSAGE_TOO_LARGE naming the line. */
 export async function* readJsonItems(source: AsyncIterable<Uint8Array | string>): AsyncGenerator<JsonItem> {
   const { first, parts } = await openText(source)
   if (first === '[') yield* readList(parts)
@@ -28,13 +28,13 @@ export async function* readJsonItems(source: AsyncIterable<Uint8Array | string>)
 }
 
 export interface OpenedText {
-  /** The first character that says something; undefined for none. */
+  /** The first non-whitespace character, if any. */
   readonly first: string | undefined
-  /** All of it, in UTF-8, with a newline at the end of each line. */
+  /** The entire input in UTF-8, with line endings normalised to LF. */
   readonly parts: AsyncIterable<Buffer>
 }
 
-/** Looks at the beginning. */
+/** Peeks at the start of the input without consuming it. */
 export async function openText(source: AsyncIterable<Uint8Array | string>): Promise<OpenedText> {
   const parts = withNewlines(inUtf8(source))
   const begun: Buffer[] = []
@@ -82,9 +82,9 @@ function parseLine(text: string, where: string): unknown {
 
 async function* readList(source: AsyncIterable<Buffer>): AsyncGenerator<JsonItem> {
   const list = parseJson(await textOf(source, 'the list'), 'the list')
-  // It begins with a bracket, and is JSON.
-  for (const [place, value] of (list as readonly unknown[]).entries())
-    yield { line: place + 1, where: `item ${place + 1}`, parse: () => value }
+  // Valid JSON that starts with a bracket is an array.
+  for (const [index, value] of (list as readonly unknown[]).entries())
+    yield { line: index + 1, where: `item ${index + 1}`, parse: () => value }
 }
 
 const firstOf = (part: Buffer | undefined): string | undefined =>
@@ -115,13 +115,13 @@ async function* inUtf8(source: AsyncIterable<Uint8Array | string>): AsyncGenerat
   else if (decoder !== null) yield Buffer.from(decoder.decode())
 }
 
-/** A carriage return that stands alone ends a line, too: JSON has none within. */
+/** Normalises line endings. A lone CR also ends a line, because a JSON string cannot contain one. */
 async function* withNewlines(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let isOpen = false
-  for await (const given of source) {
-    // The other half of the one that ended the part before.
-    const chunk = isOpen && given[0] === newline ? given.subarray(1) : given
-    if (given.length > 0) isOpen = given.at(-1) === carriageReturn
+  for await (const input of source) {
+    // Skip the LF of a CRLF that was split between two chunks.
+    const chunk = isOpen && input[0] === newline ? input.subarray(1) : input
+    if (input.length > 0) isOpen = input.at(-1) === carriageReturn
     if (!chunk.includes(carriageReturn)) {
       if (chunk.length > 0) yield chunk
       continue

@@ -1,4 +1,5 @@
-// Records of one's own as events of the past, out of a table (CSV) or JSON: each row is one event of one aggregate, with the date that it has there.
+// Converts external records in CSV or JSON to historical events. Each row is one event of one aggregate and keeps its
+// original time.
 import { pipeline } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { CsvError, parse } from 'csv-parse'
@@ -12,12 +13,15 @@ import { checkEventTime } from '../time/moment.ts'
 import { type JsonItem, openText, readJsonItems } from './read-json-items.ts'
 
 export interface RecordOptions {
-  /** What a file that is all of one kind need not repeat. */
+  /** Defaults for records that omit the aggregate type or the event type. */
   readonly type?: string
   readonly event?: string
-  /** They happened in the order of the file, whatever their times say. */
+  /** Accepts the file's order as the order of events, regardless of their times. */
   readonly asListed?: boolean
-  /** Of each record that is older than the one before it of its aggregate, in a file that does not run backwards. */
+  /**
+   * Called for each record that is older than its aggregate's previous record, in a file that is otherwise oldest
+   * first.
+   */
   readonly onOlder?: (line: number) => void
 }
 
@@ -29,32 +33,35 @@ interface Row {
 
 const ownFields = ['type', 'id', 'event', 'time', 'data', 'version', 'metadata'] as const
 const delimiters = [',', ';', '\t'] as const
-/** Lines above the names of the columns. */
+/** The number of lines that are searched for the header row. */
 const headerLineMax = 20
-/** Of the largest event, as a spreadsheet may write it. A quote that is never closed ends there. */
+/** Fits the largest event as a spreadsheet may write it, and bounds an unclosed quote. */
 const rowCharactersMax = 4 * 1024 * 1024
-/** With a year, a month and a day, in an order that is the same everywhere. */
+/** Matches a date with year, month and day in an unambiguous order. */
 const wholeDate =
   /^(?:\d{4,}[-/.]\d\d?[-/.]\d\d?(?!\d)|(?:[a-z]{3,9},?\s+)?(?:\d\d?[\s-][a-z]{3}|[a-z]{3,9}\s+\d))/i
 const withSlashes = /^(\d{4})[/.](\d\d?)[/.](\d\d?)/
 const heldMax = 1000
-/** What a spreadsheet shows, and saves, in place of a long number or of a formula that has failed. */
+/** Matches what a spreadsheet displays and saves instead of a long number or a failed formula. */
 const lostInSheet = /^(?:\d[.,]\d*E\+\d+|#(?:N\/A|NAME\?|REF!|VALUE!|DIV\/0!|NUM!|NULL!)|#+)$/i
 
 /**
- * One command for each record, numbered within its aggregate from 1: the file has all of its past, in order. Throws INVALID_ARGUMENT that names
- * the line, the field, its value and what is allowed.
+ * Yields one command per record, numbered from 1 within its aggregate. The file must contain each aggregate's whole
+ * history in order. Throws INVALID_ARGUMENT naming the line, the field, its value and what is allowed.
  */
 export async function* readRecords(
   source: AsyncIterable<Uint8Array | string>,
   options: RecordOptions,
 ): AsyncGenerator<ImportCommand> {
   const { asListed = false, onOlder = () => {}, ...defaults } = options
-  const pasts = new Map<string, { readonly sequence: number; readonly timeMs: number }>()
-  /** What comes through a pipe is written as it comes: none of it before two records of one aggregate have shown the order. */
+  const lastRecords = new Map<string, { readonly sequence: number; readonly timeMs: number }>()
+  /**
+   * Piped input is imported as it arrives, so records are buffered until two of one aggregate have revealed the file's
+   * order.
+   */
   const held: ImportCommand[] = []
   let isHolding = true
-  /** What looks the same would be two aggregates. */
+  /** Detects ids that look identical but differ in Unicode normalisation, and would create two aggregates. */
   const spellings = new Map<string, string>()
   let isForward = asListed
   for await (const { line, where, fields } of readRows(source)) {
@@ -76,19 +83,19 @@ export async function* readRecords(
         `${where}: ${field} is ${JSON.stringify(found) ?? 'missing'}; allowed: ${allowed}`,
       )
     }
-    const stranger = Object.keys(fields).find(field => !(ownFields as readonly string[]).includes(field))
-    if (stranger !== undefined)
-      refuse('a field', stranger, `${ownFields.join(', ')}; the fields of the event belong into data`)
+    const unknownField = Object.keys(fields).find(field => !(ownFields as readonly string[]).includes(field))
+    if (unknownField !== undefined)
+      refuse('a field', unknownField, `${ownFields.join(', ')}; the fields of the event belong into data`)
     for (const [field, value] of Object.entries({ type, id, event })) {
       if (typeof value === 'number') refuse(field, value, `a text, as "${value}"`)
       if (typeof value !== 'string' || value === '')
         refuse(field, value, field === 'id' ? 'the id of the aggregate' : `a name, here or with --${field}`)
     }
-    // Neither one nor the other would be right: an earlier import may have kept them.
+    // Neither trimming nor keeping the spaces is safe, because an earlier import may have kept them.
     if (String(id) !== String(id).trim()) refuse('id', id, 'an id without blanks around it')
     if (lostInSheet.test(String(id)))
       refuse('id', id, 'the id itself, so format its column as text in the spreadsheet, and save it again')
-    // 01/02/2024 is another day elsewhere.
+    // A date such as 01/02/2024 is ambiguous between locales.
     const allowedTime = 'when it happened, as 2019-03-01 or 2019-03-01T12:00+01:00 (UTC without an offset)'
     if (typeof time !== 'string' || !wholeDate.test(time)) refuse('time', time, allowedTime)
     const timeMs = checkEventTime(
@@ -112,8 +119,8 @@ export async function* readRecords(
         )
       spellings.set(key.normalize(), key)
     }
-    const before = pasts.get(key) ?? { sequence: 0, timeMs }
-    // The history would have it backwards, for ever.
+    const before = lastRecords.get(key) ?? { sequence: 0, timeMs }
+    // Otherwise the history would be stored in reverse order permanently.
     if (timeMs < before.timeMs && !isForward)
       throw new GlynError(
         'INVALID_ARGUMENT',
@@ -122,7 +129,7 @@ export async function* readRecords(
     if (timeMs < before.timeMs && !asListed) onOlder(line)
     isForward ||= timeMs > before.timeMs
     const sequence = before.sequence + 1
-    pasts.set(key, { sequence, timeMs })
+    lastRecords.set(key, { sequence, timeMs })
     const envelope = {
       ...{ id: `${key}/${sequence}`, aggregate, sequence, position: { partition: 1, index: 1 } },
       ...{ type: String(event), version: Number(version), data, metadata: checkMetadata(metadata, where) },
@@ -153,7 +160,7 @@ function fieldsOf({ where, parse }: JsonItem): Readonly<Record<string, unknown>>
   )
 }
 
-// Tables, as spreadsheets save them: RFC 4180, with whatever delimiter.
+// The rest of this file parses CSV as spreadsheets save it: RFC 4180, with any of several delimiters.
 
 interface Cells {
   readonly line: number
@@ -162,13 +169,16 @@ interface Cells {
 
 interface Column {
   readonly name: string
-  /** It is no data of the event, or all of them. */
+  /** True for a column in `ownFields`, as opposed to a single field of the event's data. */
   readonly isOwn: boolean
-  /** `copies:=` */
+  /** True for a header such as `copies:=`, whose cells are JSON. */
   readonly isJson: boolean
 }
 
-/** Columns that are no field of a record are data of the event: `title` a text, `amount:=` JSON. What is empty is left out. */
+/**
+ * Columns that are not record fields become event data: `title` is a string, and `amount:=` is JSON. Empty cells are
+ * omitted.
+ */
 async function* readTable(parts: AsyncGenerator<string>): AsyncGenerator<Row> {
   const isHeader = (cells: readonly string[]): boolean =>
     ['id', 'time'].every(name => cells.some(cell => columnOf(cell).name === name))
@@ -189,7 +199,7 @@ async function* readTable(parts: AsyncGenerator<string>): AsyncGenerator<Row> {
   let columns: readonly Column[] | undefined
   for await (const { line, cells } of parseTable(text, parts, delimiter)) {
     if (columns !== undefined) yield toRow(line, cells, columns)
-    // A title may stand above it.
+    // A title may precede the header row.
     else if (isHeader(cells)) columns = cells.map(columnOf)
   }
 }
@@ -206,14 +216,14 @@ function toRow(line: number, cells: readonly string[], columns: readonly Column[
       )
     target.set(name, value)
   }
-  for (const [place, found] of cells.entries()) {
-    const { name, isOwn, isJson } = columns[place] ?? columnOf('')
+  for (const [index, found] of cells.entries()) {
+    const { name, isOwn, isJson } = columns[index] ?? columnOf('')
     const cell = (isOwn && name !== 'id') || isJson || name === '' ? found.trim() : found
     if (cell === '') continue
     if (name === '')
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${where}: ${JSON.stringify(cell.slice(0, 80))} stands in column ${place + 1}, which has no name; allowed: ${columns.length} columns, and quotes around text with a delimiter`,
+        `${where}: ${JSON.stringify(cell.slice(0, 80))} stands in column ${index + 1}, which has no name; allowed: ${columns.length} columns, and quotes around text with a delimiter`,
       )
     if (isJson) put(data, name, parseCell(cell, `${where}: ${name}:=`))
     else if (!isOwn) put(data, name, cell)
@@ -230,12 +240,12 @@ function toRow(line: number, cells: readonly string[], columns: readonly Column[
       )
     for (const [name, value] of Object.entries(whole)) put(data, name, value)
   }
-  // Not by assignment: a column may be called __proto__.
+  // Avoid assignment, because a column may be named __proto__.
   if (data.size > 0 || whole === undefined) fields.set('data', Object.fromEntries(data))
   return { line, where, fields: Object.fromEntries(fields) }
 }
 
-/** `ID` and `Time` are ours as well; names of data stay as they are. */
+/** Record fields are case-insensitive (`ID`, `Time`). Data fields keep their case. */
 function columnOf(cell: string): Column {
   const text = cell.trim()
   const json = /^(.*?)\s*:\s*=$/s.exec(text)?.[1]
@@ -245,7 +255,9 @@ function columnOf(cell: string): Column {
   return { name: isOwn ? lower : text, isOwn, isJson: false }
 }
 
-/** JSON, and TRUE as spreadsheets write it. 1,234 is another number elsewhere. */
+/**
+ * Parses JSON, and also TRUE and FALSE as spreadsheets write them. Rejects 1,234, whose value depends on the locale.
+ */
 function parseCell(cell: string, where: string): unknown {
   if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true'
   if (!/^-?[\d.]+,[\d,.]+$/.test(cell)) return parseJson(cell, where)
@@ -253,7 +265,7 @@ function parseCell(cell: string, where: string): unknown {
   throw new GlynError('INVALID_ARGUMENT', text)
 }
 
-/** Empty lines are left out. Throws INVALID_ARGUMENT for a quote that is never closed. */
+/** Skips empty lines. Throws INVALID_ARGUMENT for an unclosed quote. */
 async function* parseTable(
   beginning: string,
   rest: AsyncIterable<string>,
@@ -269,13 +281,13 @@ async function* parseTable(
     yield beginning
     yield* rest
   }, parser)
-  // It fails as the parser does.
+  // The parser's iterator throws the same error.
   fed.catch(() => {})
   try {
     for await (const parsed of parser) {
       const { info, record } = parsed as { info: { lines: number }; record: readonly string[] }
       if (record.every(cell => cell === '')) continue
-      // Where it began: a cell may have several lines.
+      // Report the row's first line, because a cell may span several.
       const breaks = record.reduce((sum, cell) => sum + lineBreaks(cell), 0)
       yield { line: info.lines - breaks, cells: record }
     }
@@ -290,7 +302,7 @@ async function* parseTable(
   }
 }
 
-/** Text that ends with a line, but for the last one. */
+/** Yields chunks that end at a line break, except possibly the last. */
 async function* wholeLines(parts: AsyncIterable<Buffer>): AsyncGenerator<string> {
   let held: Buffer[] = []
   for await (const part of parts) {

@@ -1,4 +1,4 @@
-// How a command that failed says so: what happened, what to do next, and the exit code.
+// Reports a failed command: the error, the next step and the exit code.
 import { CommanderError } from 'commander'
 import { isPermanentFailure } from '../backup/archive/object-store.ts'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
@@ -23,7 +23,7 @@ const nextSteps: Partial<Record<ErrorCode, string>> = {
   INTERNAL: 'this is a mistake in glyn-node; please report it with the text above',
 }
 
-/** The same where no command was sent, so that there is no id to send again. */
+/** The advice for commands other than `send-command`, which have no command id to retry with. */
 const nextStepsOfOthers: Partial<Record<ErrorCode, string>> = {
   ...nextSteps,
   UNAVAILABLE: 'look at `glyn-node status`, and try again',
@@ -35,8 +35,8 @@ const nextStepsOfOthers: Partial<Record<ErrorCode, string>> = {
 }
 
 /**
- * A supervisor starts a node again when it ends. What a restart does not heal ends `start` with a code of its own; other commands end
- * with that of the error table.
+ * A supervisor restarts a node that exits, so `start` has distinct exit codes for errors that a restart cannot fix.
+ * Other commands use the codes of the error table.
  */
 const exitCodesOfStart: Partial<Record<ErrorCode, number>> = {
   MEMBER_REMOVED: 7,
@@ -47,13 +47,13 @@ const exitCodesOfStart: Partial<Record<ErrorCode, number>> = {
 }
 
 export interface FailedCommand {
-  /** The error is written for programs. */
+  /** Writes the error as JSON. */
   readonly isJson: boolean
-  /** `start`, `send-command`, … */
+  /** The command's name, such as `start` or `send-command`. */
   readonly command: string | undefined
 }
 
-/** Writes the error to stderr, as `{"error":{…}}` for programs. Returns the exit code. */
+/** Writes the error to stderr, as `{"error":{…}}` in JSON mode. Returns the exit code. */
 export async function reportFailure(
   io: Io,
   error: unknown,
@@ -68,7 +68,7 @@ export async function reportFailure(
   }
   const next = nextStepOf(known, command)
   if (runsNode(command) && io.stderr.isTTY !== true) {
-    // The last line of the log, and of its form.
+    // This is the log's last line, so it uses the log's format.
     const { createStderrLog } = await import('./stderr-log.ts')
     const fields = isGlynError(known) ? { code: known.code } : { err: known }
     const advice = next === undefined ? '' : `. What to do: ${next}`
@@ -76,7 +76,7 @@ export async function reportFailure(
     return exitCode
   }
   const paint = createPaint(io, io.stderr)
-  // No line of the message looks like one of ours.
+  // Indent continuation lines so that they cannot be mistaken for the CLI's own output.
   await writeLine(
     io.stderr,
     `${paint('red', 'error:')} ${asCalled(io, messageOf(known)).replaceAll('\n', '\n  ')}`,
@@ -99,7 +99,7 @@ function nextStepOf(error: unknown, command: string | undefined): string | undef
   return (command === 'send-command' ? nextSteps : nextStepsOfOthers)[error.code]?.replace('<again>', again)
 }
 
-/** Null for what is no failure: help and version were asked for, or the reader of our output has gone. */
+/** Returns null if there is no failure: the user asked for help or the version, or stdout was closed. */
 function toKnown(error: unknown): unknown {
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return null
@@ -117,7 +117,7 @@ function toKnown(error: unknown): unknown {
   return error
 }
 
-/** As a shell takes it. */
+/** Quotes a string for the shell, if necessary. */
 export const quoted = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 

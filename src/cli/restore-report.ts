@@ -1,4 +1,4 @@
-// What `restore` and `backup verify` tell about the things that a restore does not bring back.
+// Describes, for `restore` and `backup verify`, what a restore does not recover.
 import {
   type BackupHeader,
   type LostRange,

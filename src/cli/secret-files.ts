@@ -1,4 +1,4 @@
-// What is secret comes from files, or from the environment; never from the command line, which others can read.
+// Secrets come from files or the environment, never from the command line, which other users can read.
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { decodeFile } from '../api/decode-text.ts'
@@ -7,16 +7,18 @@ import { GlynError } from '../core/errors.ts'
 import { cleanValue } from './clean-value.ts'
 import type { Io } from './io.ts'
 
-/** GLYN_HTTP_TOKEN, or the first line of the file; undefined without either. */
+/**
+ * Returns the access token from the file or, without a file, from GLYN_HTTP_TOKEN. Returns undefined if neither is set.
+ */
 export async function readToken(io: Io, file: string | undefined): Promise<string | undefined> {
   const source = file === undefined ? 'GLYN_HTTP_TOKEN' : `http-token-file ${file}`
-  // Whatever wrote it may have ended it with a new line.
+  // The value may have a trailing newline.
   const token = (
     file === undefined
       ? (io.env['GLYN_HTTP_TOKEN'] ?? '')
       : await readSettingFile(io, 'http-token-file', file)
   ).trim()
-  // Quotes with nothing in them are no secret either.
+  // A pair of empty quotes also counts as empty.
   const isEmpty = cleanValue(token) === ''
   if (isEmpty && file === undefined) return undefined
   if (!isEmpty && !(file === undefined ? /\p{Cc}/u : /\s/).test(token)) return token
@@ -31,7 +33,10 @@ export async function readSecret(
   return file === undefined ? undefined : Buffer.from(await readSettingFile(io, key, file))
 }
 
-/** What shows who calls, instead of a token. Undefined without either. */
+/**
+ * Reads the client certificate and key, which authenticate instead of an access token. Returns undefined if neither is
+ * set.
+ */
 export async function readClientTls(
   io: Io,
   files: { readonly cert: string | undefined; readonly key: string | undefined },

@@ -1,4 +1,4 @@
-// `send-command --batch`: the file, the nodes, the progress, and what it says in the end.
+// Implements `send-command --batch`: reads the file, sends the commands, and reports progress and a summary.
 import { createReadStream } from 'node:fs'
 import { resolve } from 'node:path'
 import { SingleBar } from 'cli-progress'
@@ -35,7 +35,7 @@ export interface SendFlags extends TargetFlags {
 const defaultConcurrency = 256
 const concurrencyMax = 4096
 const defaultTimeoutMs = 60_000
-/** For people; further failures are in the summary's count, and all of them in --json. */
+/** The number of failures printed as text. The summary counts all of them, and --json lists all of them. */
 const shownFailuresMax = 10
 
 /** Returns the exit code: 0 all accepted, 3 some rejected, 4 some unavailable, 2 a malformed line. */
@@ -83,7 +83,7 @@ async function* readFile(path: string, shown: string): AsyncGenerator<Uint8Array
   }
 }
 
-/** Unavailability weighs most, because it can be mended by sending the file again. */
+/** Unavailability takes precedence, because resending the file can fix it. */
 function exitCodeFor({ summary, failureCodes }: BatchEnd): number {
   const codes = failureCodes.map(error => exitCodeOf(error.code))
   if (codes.includes(4)) return 4
@@ -118,7 +118,7 @@ function createTextReport(io: Io): Report {
   const paint = createPaint(io, io.stderr)
   let done = 0
   let shown = 0
-  // The length of a stream is not known before its end: the bar counts, and shows the pace.
+  // The length of a stream is unknown in advance, so the bar shows only a count and a rate.
   const bar =
     io.stderr.isTTY === true
       ? new SingleBar({
@@ -171,12 +171,13 @@ function createTextReport(io: Io): Report {
   }
 }
 
-// A batch of commands from a stream of lines: in order per aggregate, many aggregates at once, in bounded memory.
+// The rest of this file sends a stream of commands in bounded memory, in order per aggregate and concurrently across
+// aggregates.
 
-/** Lines read ahead, for each command under way: they find work while one aggregate is slow. */
+/** The read-ahead per command in flight. It keeps other aggregates busy while one is slow. */
 const linesHeldPerRunning = 16
 
-/** Commands of one aggregate in one request. */
+/** The maximum number of one aggregate's commands in a request. */
 const togetherMax = 128
 
 interface BatchLine {
@@ -191,7 +192,7 @@ type BatchResult = {
 
 interface BatchSummary {
   readonly accepted: number
-  /** By the domain. */
+  /** The number of commands that the domain rejected. */
   readonly rejected: number
   readonly failed: number
   readonly seconds: number
@@ -199,25 +200,25 @@ interface BatchSummary {
 
 interface BatchEnd {
   readonly summary: BatchSummary
-  /** The codes of failures, in order of first appearance. */
+  /** The first error of each code, in order of appearance. */
   readonly failureCodes: readonly GlynError[]
-  /** The line that could not be read, and ended the batch. */
+  /** The error of the malformed line that stopped the batch. */
   readonly malformed: GlynError | null
 }
 
 /**
- * Sends every line. After a command of an aggregate has failed, what became of it is not known, and the later ones of
- * that aggregate are not sent: they fail with the same code, and the file can be sent again, as a retry, if its lines carry ids.
- * A malformed line ends the reading; what was under way is finished.
+ * Sends every line. After a command fails with an unknown outcome, later commands of that aggregate are not sent and
+ * fail with the same code. The file can then be resent as a retry if its lines have command ids. A malformed line stops
+ * the reading, and commands in flight finish.
  */
 async function runBatch(options: {
   readonly source: AsyncIterable<Uint8Array | string>
   readonly sender: BatchSender
   readonly concurrency: number
   readonly timeoutMs: number
-  /** The lines were sent before: those with an id are retries. */
+  /** True if the lines were sent before and are now retried with their ids. */
   readonly isRetry: boolean
-  /** Of all lines; what one says itself goes before it. */
+  /** Default metadata for all lines. A line's own metadata takes precedence. */
   readonly metadata: Metadata | undefined
   readonly onResult: (result: BatchResult) => Promise<void>
   readonly signal?: AbortSignal
@@ -226,20 +227,20 @@ async function runBatch(options: {
   const startedAt = performance.now()
   const counts = { accepted: 0, rejected: 0, failed: 0 }
   const failures = new Map<string, GlynError>()
-  /** By aggregate: the first line that failed without an answer. */
+  /** Each aggregate's first line that failed with an unknown outcome. */
   const broken = new Map<string, { readonly line: number; readonly error: GlynError }>()
   const scheduler = createKeyedScheduler({
     runningMax: concurrency,
     heldMax: concurrency * linesHeldPerRunning,
   })
 
-  /** By aggregate: what was read and not sent. */
+  /** Each aggregate's lines that are read but not yet sent. */
   const queues = new Map<string, BatchLine[]>()
 
-  /** All that wait for the last answer of an aggregate go together with this one, where the node keeps their order. */
+  /** Sends `first` together with the aggregate's other queued lines, if the node can preserve their order. */
   const settleFrom = async (key: string, first: BatchLine): Promise<void> => {
     const queue = queues.get(key)
-    // It went with one before it.
+    // The line was already sent with an earlier one.
     if (queue?.[0] !== first) return
     const lines = queue.splice(0, togetherMax)
     if (queue.length === 0) queues.delete(key)
@@ -250,12 +251,12 @@ async function runBatch(options: {
           timeoutMs,
         )
       : undefined
-    // Their turn to be looked at comes later.
+    // These promises are awaited later, so prevent unhandled rejections.
     for (const answer of answers ?? []) answer.catch(() => {})
-    for (const [place, line] of lines.entries()) await settle(key, line, answers?.[place])
+    for (const [index, line] of lines.entries()) await settle(key, line, answers?.[index])
   }
 
-  /** What had no outcome together with others is sent once more by itself. */
+  /** Retries a command individually if it got no outcome as part of a group. */
   const outcomeOf = async (
     key: string,
     request: BatchRequest,
@@ -267,7 +268,7 @@ async function runBatch(options: {
       if (!isGlynError(error) || !error.retryable) throw error
     }
     const before = broken.get(key)
-    if (before !== undefined) throw leftBehind(before, { wasSent: answer !== undefined })
+    if (before !== undefined) throw skippedError(before, { wasSent: answer !== undefined })
     const again = answer === undefined ? request : { ...request, retry: true }
     return await sender.send(again, request.timeoutMs ?? timeoutMs)
   }
@@ -324,8 +325,11 @@ function toRequest({ where, parse }: JsonItem, isRetry: boolean): BatchRequest &
   )
 }
 
-/** After a line of the same aggregate that failed, no other is sent. What was sent together with that line may have taken effect. */
-function leftBehind(
+/**
+ * Creates the error for a line that follows a failed line of the same aggregate. If both were sent together, it may
+ * have taken effect.
+ */
+function skippedError(
   { line, error }: { readonly line: number; readonly error: GlynError },
   { wasSent }: { readonly wasSent: boolean },
 ): GlynError {

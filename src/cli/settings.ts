@@ -1,4 +1,5 @@
-// Settings: flags, then GLYN_* in the environment, then glyn.yaml, then defaults. One name everywhere.
+// Loads settings from flags, GLYN_* variables, glyn.yaml and defaults, in that order of precedence. A setting has the
+// same name in every source.
 import { existsSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -13,12 +14,12 @@ import { findStrayVariables, variableOf } from './variables.ts'
 
 interface Setting {
   readonly schema: z.ZodType
-  /** For people, after "allowed: ". */
+  /** The description that follows "allowed: " in messages. */
   readonly allowed: string
   readonly isList?: boolean
-  /** Of a file or folder. */
+  /** True if the value is the path of a file or folder. */
   readonly isPath?: boolean
-  /** It may hold a password: complaints show it without. */
+  /** True if the value may contain a password, which messages must redact. */
   readonly hasSecret?: boolean
 }
 
@@ -32,7 +33,7 @@ const address = (isFine: (names: readonly string[]) => boolean) =>
           .map(({ name }) => name),
       )
     } catch {
-      // Not a multiaddr at all: the complaint says what is allowed.
+      // The value is not a multiaddr. The complaint describes what is allowed.
       return false
     }
   })
@@ -57,17 +58,17 @@ const hostAndPort = z
   .regex(/^(\[[0-9a-fA-F:]+\]|[^\s:/[\]]+):\d{1,5}$/)
   .refine(value => Number(value.slice(value.lastIndexOf(':') + 1)) <= 65_535)
 const nameForm = 'letters, digits, _ . -, at most 128'
-/** As people name a machine. */
+/** Accepts free-form names, such as those of machines. */
 const nameOfNode = z.string().regex(/^(?! )[^\p{Cc}\p{Cs}\uFEFF]{1,128}(?<! )$/u)
 
-/** More nodes than anybody starts at once. */
+/** This is more nodes than a deployment plausibly starts at once. */
 const expectMax = 100
 
 const keepAliveMsMax = 86_400_000
-/** The memory of a thread. */
+/** The memory limit of a thread. */
 const answerMbHighest = 512
 
-/** Milliseconds. 0 alone needs no unit. */
+/** Parses a duration to milliseconds. Only 0 needs no unit. */
 const duration = z.coerce
   .string()
   .regex(/^(0|\d{1,6}[smhd])$/)
@@ -180,7 +181,7 @@ export type Settings<Name extends SettingName = SettingName> = {
   readonly [Key in Name]: z.output<(typeof settings)[Key]['schema']>
 }
 
-/** One value, as `loadSettings` takes it. Throws INVALID_ARGUMENT that names what is allowed. */
+/** Parses one value as `loadSettings` does. Throws INVALID_ARGUMENT naming what is allowed. */
 export function parseSetting<Name extends SettingName>(key: Name, value: string): Settings<Name>[Name] {
   const { schema, allowed }: Setting = settings[key]
   const result = schema.safeParse(value)
@@ -188,7 +189,7 @@ export function parseSetting<Name extends SettingName>(key: Name, value: string)
   throw new GlynError('INVALID_ARGUMENT', `${key} is ${JSON.stringify(value)}; allowed: ${allowed}`)
 }
 
-/** The values that a setting may have, where they are few; null for others, and for what is no setting. */
+/** Returns the values of an enum setting, or null for any other name. */
 export function choicesOf(name: string): readonly string[] | null {
   const setting = Object.entries<Setting>(settings).find(([key]) => key === name)
   const schema = setting?.[1].schema
@@ -196,20 +197,20 @@ export function choicesOf(name: string): readonly string[] | null {
   return inner instanceof z.ZodEnum ? inner.options.map(String) : null
 }
 
-/** For people: what a setting may be. */
+/** Returns the description of a setting's allowed values. */
 export const allowedFor = (name: SettingName): string => settings[name].allowed
 
-/** In glyn.yaml: `dataDir` for `--data-dir`. */
+/** Converts a setting's name to its key in glyn.yaml: `data-dir` becomes `dataDir`. */
 export const toFileKey = (key: string): string =>
   key.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
-/** What a glyn.yaml may hold: the settings of a node. */
+/** The keys that glyn.yaml may contain. Client-only settings are excluded. */
 const fileSettings = Object.keys(settings)
   .filter(key => !['url', 'peer', 'client-cert', 'client-key'].includes(key))
   .map(toFileKey)
 
 export interface Sources {
-  /** Values by long flag name, undefined when not given. A list is an array. */
+  /** Values by long flag name. An absent flag is undefined, and a list is an array. */
   readonly flags: Readonly<Record<string, unknown>>
   readonly env: Readonly<Record<string, string | undefined>>
   readonly cwd: string
@@ -219,17 +220,17 @@ export interface LoadedSettings<Name extends SettingName> {
   readonly settings: Settings<Name>
   /** The folder with glyn.yaml, aggregates/, queries/, handlers/ and processes/; null when there is none and none was named. */
   readonly configDirectory: string | null
-  /** Those that somebody has set: the others are defaults. */
+  /** The settings that were set explicitly. The others have their defaults. */
   readonly given: readonly Name[]
-  /** What may be meant otherwise than it is taken. */
+  /** Warnings about values that may not mean what the user intended. */
   readonly notes: readonly string[]
-  /** Variables named GLYN_… that are no settings. */
+  /** GLYN_* variables that are not settings. */
   readonly unknownVariables: readonly string[]
 }
 
 /**
- * The settings named by `keys`, from all sources. Throws INVALID_CONFIGURATION with every complaint at once, each naming
- * the key, where the value comes from, the value and what is allowed (`details.complaints`).
+ * Loads the settings in `keys` from all sources. Throws one INVALID_CONFIGURATION for all problems. Each item of
+ * `details.complaints` has the key, the source, the value and what is allowed.
  */
 export function loadSettings<const Name extends SettingName>(
   keys: readonly Name[],
@@ -259,7 +260,7 @@ export function loadSettings<const Name extends SettingName>(
     }
   }
   const stray = findStrayVariables(sources.env, { wanted: keys, all: Object.keys(settings) })
-  // Its value may be a secret.
+  // Hide the value, which may be a secret.
   for (const { variable, meant } of stray.misspelt)
     complaints.push({
       ...{ key: variable, source: 'the environment', value: '…' },
@@ -275,7 +276,10 @@ export function loadSettings<const Name extends SettingName>(
   }
 }
 
-/** A value that hardly anybody means. A path that is there has worked so far; one that is not would be made, and be empty. */
+/**
+ * Detects a probably unintended value. An existing path only gets a warning, because it has worked so far. A new path
+ * is rejected, because it would be created empty.
+ */
 function doubtOf(
   { isPath = false, hasSecret = false }: Setting,
   value: string,
@@ -292,7 +296,7 @@ function doubtOf(
   return { text, isRefused: false }
 }
 
-/** What stands between `//` and the last `@`, or in its place, may be a password. */
+/** Redacts URL credentials up to the last `@`, and any `password` parameter. */
 const withoutSecret = (value: unknown): unknown =>
   typeof value === 'string' ? value.replace(/(:\/*).*@/, '$1…@').replace(/(password=)[^&]*/gi, '$1…') : value
 

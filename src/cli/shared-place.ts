@@ -1,4 +1,4 @@
-// `--store postgres://…`: a store that is read or written without a node in front of it.
+// Implements `--store postgres://…`, which reads or writes a shared store directly, without a node.
 import type { Command } from 'commander'
 import type { SharedPlace } from '../backup/shared-store.ts'
 import { GlynError } from '../core/errors.ts'
@@ -17,10 +17,10 @@ export const addStoreOptions = (command: Command): Command =>
     .option('--scope <scope>', 'with --store, when it is new: the scope of the cluster (default: default)')
     .option('--partitions <n>', 'with --store, when it is new: the partitions of the cluster (default: 32)')
 
-/** False when the flags name no store. Throws INVALID_ARGUMENT for a contradiction. */
+/** Returns false if the flags name no store. Throws INVALID_ARGUMENT for conflicting flags. */
 export async function withSharedPlace(
   flags: StoreFlags,
-  call: (place: SharedPlace) => Promise<void>,
+  call: (opened: SharedPlace) => Promise<void>,
 ): Promise<boolean> {
   const { store, scope, partitions } = flags
   if (store === undefined) {

@@ -1,5 +1,5 @@
-// Stack traces of the installed package name its bundled files, and people read its source. The build leaves a source map beside
-// each file; it is read when there is a stack trace to show, and not before.
+// Maps stack traces from the installed package's bundles to source positions. The build puts a source map next to each
+// file, which is read only when a stack trace is shown.
 import { readFileSync } from 'node:fs'
 import { SourceMap, type SourceMapPayload } from 'node:module'
 import { ownFileUrl } from '../core/entry-points.ts'
@@ -8,7 +8,7 @@ import { ownFileUrl } from '../core/entry-points.ts'
 export function withSourcePositions(stack: string): string {
   const maps = new Map<string, SourceMap | null>()
   return stack.replace(/(file:\/\/\S+?\.js):(\d+):(\d+)/g, (position, url: string, line, column) => {
-    // A checkout has no such files.
+    // Only the package's own bundles are mapped. A checkout has none.
     if (!url.startsWith(ownFileUrl('').href)) return position
     if (!maps.has(url)) maps.set(url, readMap(url))
     const map = maps.get(url)
@@ -20,7 +20,7 @@ export function withSourcePositions(stack: string): string {
   })
 }
 
-/** Null where there is none any more: a node may log an error when the next release has been installed over it. */
+/** Returns null if the map is gone, as when the next release has been installed over a running node. */
 function readMap(url: string): SourceMap | null {
   try {
     return new SourceMap(JSON.parse(readFileSync(new URL(`${url}.map`), 'utf8')) as SourceMapPayload)

@@ -1,7 +1,7 @@
 import type { Io } from './io.ts'
 import type { Sources } from './settings.ts'
 
-/** Flags by their long names, as settings want them. */
+/** Builds the sources for `loadSettings`, with the flags keyed by their long names. */
 export function sourcesOf(io: Io, flags: object): Sources {
   const byName = Object.entries(flags).map(([key, value]): [string, unknown] => [
     key.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`),

@@ -1,4 +1,4 @@
-// The log of a process: pino to stderr, lines of JSON for programs, pretty on a terminal.
+// The process's log. Pino writes JSON lines to stderr, or pretty-prints on a terminal.
 import { createRequire } from 'node:module'
 import { type Logger, pino, stdSerializers } from 'pino'
 import { asCalled } from './as-called.ts'
@@ -8,20 +8,20 @@ import { withSourcePositions } from './source-positions.ts'
 
 const require = createRequire(import.meta.url)
 
-/** Of a list, on a terminal. */
+/** The number of a list's items that are shown on a terminal. */
 const shownItemsMax = 3
 
 export function createStderrLog(io: Io, options: { readonly level: string }): Logger {
   const isPretty = io.stderr.isTTY === true
   const colorize = isPretty && (io.env['NO_COLOR'] ?? '') === ''
-  // Synchronous, so that the last words before an exit are not lost.
+  // Log synchronously, so that the last lines before an exit are not lost.
   return pino(
     { level: options.level, base: null, serializers },
     isPretty ? prettyOn(io, colorize) : io.stderr,
   )
 }
 
-/** Of the two fields that may have a stack trace. */
+/** Serializers for the two fields that may contain a stack trace. */
 const serializers = {
   stack: (stack: unknown): unknown => (typeof stack === 'string' ? withSourcePositions(stack) : stack),
   err(error: unknown): unknown {
@@ -31,7 +31,7 @@ const serializers = {
   },
 }
 
-/** Loaded where there is a terminal, and for nobody else. */
+/** Loads pino-pretty lazily, because only a terminal needs it. */
 function prettyOn(io: Io, colorize: boolean): NodeJS.WritableStream {
   const pretty = require('pino-pretty') as typeof import('pino-pretty')
   return pretty({
@@ -50,17 +50,17 @@ function prettyOn(io: Io, colorize: boolean): NodeJS.WritableStream {
   })
 }
 
-/** All in the line of the record, but for stacks; programs get JSON, which has the whole of a long list. */
+/** Formats all fields except stack traces on one line. Long lists are truncated here, but not in the JSON log. */
 function showFields(record: Readonly<Record<string, unknown>>, messageKey: string): string {
   const fields = Object.entries(record).filter(([name]) => ![messageKey, 'level', 'time'].includes(name))
   const stacks = fields.flatMap(([, value]) => stackOf(value) ?? [])
   const others = fields.filter(([, value]) => stackOf(value) === undefined)
-  // The text of an error may have lines that look like records.
+  // Indent the error's lines so that they cannot be mistaken for log records.
   const indented = stacks.map(stack => stack.replace(/\n(?! )/g, '\n    '))
   return [others.map(([name, value]) => `${name}=${showField(value)}`).join(' '), ...indented].join('\n')
 }
 
-/** Of an error as pino writes it. */
+/** Returns the stack trace of an error that pino has serialised. */
 function stackOf(value: unknown): string | undefined {
   if (typeof value !== 'object' || value === null || !('stack' in value)) return undefined
   return String(value.stack)

@@ -1,4 +1,4 @@
-// Work that a signal interrupts, and that says how it goes on.
+// Runs work that a stop signal can interrupt, with advice on how to resume it.
 import { GlynError } from '../core/errors.ts'
 import type { Io } from './io.ts'
 
@@ -9,12 +9,12 @@ export async function untilStopped<Result>(
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const stop = new AbortController()
-  const forget = io.onStopSignal(signal =>
+  const unsubscribe = io.onStopSignal(signal =>
     stop.abort(new GlynError('UNAVAILABLE', `stopped by ${signal}; ${advice}`)),
   )
   try {
     return await work(stop.signal)
   } finally {
-    forget()
+    unsubscribe()
   }
 }

@@ -1,4 +1,4 @@
-// Tables for people: no lines, two spaces between columns.
+// Formats text tables without borders and with two spaces between columns.
 import { stripVTControlCharacters } from 'node:util'
 import stringWidth from 'string-width'
 import { createPaint, type Io, ownEscape } from './io.ts'
@@ -28,11 +28,11 @@ export function formatTable(io: Io, head: readonly string[], rows: readonly (rea
   return `${lines.join('\n')}\n`
 }
 
-/** Columns on a terminal. Most cells are plain, and need no closer look. */
+/** Returns the width in terminal columns, with a fast path for ASCII. */
 const widthOf = (text: string): number =>
   /^[ -~]*$/.test(text)
     ? text.length
     : stringWidth(stripVTControlCharacters(text.replaceAll(ownEscape, '\u001b')))
 
-/** Members that were removed stay in the list for ever, so that none of them comes back. People need not read them each time. */
+/** Summarises removed members in one line. They stay in the member list permanently so that they cannot rejoin. */
 export const formatRemoved = (count: number): string => `${count} removed: glyn-node members --all`

@@ -1,4 +1,4 @@
-// Which node a command talks to: the one of --data-dir through its socket, --url, or --peer.
+// Selects the node that a command talks to: through the socket in --data-dir, by --url, or by --peer.
 import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { controlSocketName } from '../api/control-socket.ts'
@@ -27,7 +27,7 @@ export interface TargetFlags {
 
 const collect = (value: string, before: readonly string[] | undefined): string[] => [...(before ?? []), value]
 
-/** `--data-dir`, `--url` and what belongs to them. */
+/** Adds `--data-dir`, `--url` and their related options. */
 export function addTargetOptions(command: Command): Command {
   return command
     .addOption(
@@ -43,7 +43,7 @@ export function addTargetOptions(command: Command): Command {
     .option('--config <dir>', 'the folder with glyn.yaml (default: ./config)')
 }
 
-/** `--peer`, and what it takes to get into the mesh: for what every member answers. */
+/** Adds `--peer` and the options for joining the mesh, for commands that any member can serve. */
 export function addPeerOptions(command: Command): Command {
   return command
     .option('--peer <address>', 'no local node: find the leader through this member, such as node-1:4001')
@@ -51,7 +51,9 @@ export function addPeerOptions(command: Command): Command {
     .option('--secret-file <file>', 'with --peer: the secret of the mesh')
 }
 
-/** The nodes named by the flags, one at least. Throws INVALID_ARGUMENT for a contradiction. */
+/**
+ * Opens a client for each node that the flags name, and at least one. Throws INVALID_ARGUMENT for conflicting flags.
+ */
 export async function openControlClients(io: Io, flags: TargetFlags): Promise<ControlClient[]> {
   const { urls, dataDirectories, tokenFile, cert, key } = findTargets(io, flags)
   const token = await readToken(io, tokenFile)
@@ -65,7 +67,7 @@ export async function openControlClients(io: Io, flags: TargetFlags): Promise<Co
   ]
 }
 
-/** The one node named by the flags. Throws INVALID_ARGUMENT for more. */
+/** Opens a client for the node that the flags name. Throws INVALID_ARGUMENT if they name several. */
 export async function openControlClient(io: Io, flags: TargetFlags): Promise<ControlClient> {
   const [client, ...more] = await openControlClients(io, flags)
   if (client !== undefined && more.length === 0) return client
@@ -86,7 +88,7 @@ export async function withControlClient(
   }
 }
 
-/** As {@link withControlClient}; `--peer` will do as well. */
+/** Like {@link withControlClient}, but also accepts `--peer`. */
 export async function withMemberClient(
   io: Io,
   flags: TargetFlags,
@@ -100,7 +102,7 @@ export async function withMemberClient(
   }
 }
 
-/** As {@link withMemberClient}. Commands are sent until their outcome is known or their time is up. */
+/** Like {@link withMemberClient}, but retries commands until their outcome is known or they time out. */
 export async function withAggregateClient(
   io: Io,
   flags: TargetFlags,
@@ -120,7 +122,7 @@ const persistent = (client: ControlClient, onRetry: (error: Error) => void): Con
   execute: executeRetrying(client.execute, { onRetry, onSilence: client.onSilence }),
 })
 
-/** Null without `--peer`. */
+/** Returns null if no peer is configured. */
 export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient | null> {
   if (flags.dataDir !== undefined || flags.url !== undefined) {
     if (flags.peer === undefined) return null
@@ -136,17 +138,17 @@ export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient |
 }
 
 function findTargets(io: Io, flags: TargetFlags) {
-  const given = sourcesOf(io, { ...flags, dataDir: undefined, url: undefined })
+  const sources = sourcesOf(io, { ...flags, dataDir: undefined, url: undefined })
   const { settings } = loadSettings(
     ['data-dir', 'url', 'http-token-file', 'client-cert', 'client-key'],
-    given,
+    sources,
   )
   const caller = {
     tokenFile: settings['http-token-file'],
     cert: settings['client-cert'],
     key: settings['client-key'],
   }
-  // What is on the command line wins over both settings; of the settings, url.
+  // Flags override both settings. Between the settings, `url` takes precedence.
   if (flags.dataDir !== undefined || flags.url !== undefined) {
     return { dataDirectories: flags.dataDir ?? [], urls: flags.url ?? [], ...caller }
   }

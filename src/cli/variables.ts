@@ -1,15 +1,18 @@
-// The variables of the environment that are settings, those that were meant to be, and those that are something else.
+// Classifies environment variables as settings, misspelt settings or unrelated variables.
 import { findMisspelt } from '../api/misspelt.ts'
 
 const prefix = 'GLYN_'
 
-/** A secret, and no setting: it stands in no file of settings and on no command line. */
+/** The access token is a secret and not a setting, so it has no flag and no key in glyn.yaml. */
 export const tokenVariable = 'GLYN_HTTP_TOKEN'
 
-/** Read elsewhere, or by our own processes. */
+/** Variables that are read outside the settings, or by the CLI's child processes. */
 const otherVariables = ['GLYN_CONFIG', tokenVariable, 'GLYN_PARENT', 'GLYN_NODE_STARTED_AGAIN']
 
-/** Kubernetes sets these for each service: `GLYN_PORT_4001_TCP_ADDR` where one is called glyn, and `GLYN_PORT`, which is an address. */
+/**
+ * Kubernetes sets these for each service. For a service named glyn, they include `GLYN_PORT_4001_TCP_ADDR` and
+ * `GLYN_PORT`, which holds a URL.
+ */
 const ofKubernetes = /_SERVICE_HOST$|_SERVICE_PORT(_\w+)?$|_PORT_\d+_[A-Z]+(_\w+)?$/
 const isOfKubernetes = (name: string, value: string | undefined): boolean =>
   ofKubernetes.test(name) || (name.endsWith('_PORT') && /^[a-z]+:\/\//.test(value ?? ''))
@@ -18,13 +21,13 @@ export const variableOf = (setting: string): string =>
   `${prefix}${setting.toUpperCase().replaceAll('-', '_')}`
 
 export interface StrayVariables {
-  /** What they were meant to say would be missing in silence. */
+  /** Probable typos, whose values would otherwise be ignored silently. */
   readonly misspelt: readonly { readonly variable: string; readonly meant: string }[]
-  /** Named GLYN_… and nothing of ours: of a plugin, for instance. */
+  /** Other GLYN_* variables, which may belong to a plugin. */
   readonly unknown: readonly string[]
 }
 
-/** `wanted` are the settings that somebody asks for now, `all` those that there are. */
+/** `wanted` lists the settings that the caller is loading, and `all` lists every setting. */
 export function findStrayVariables(
   env: Readonly<Record<string, string | undefined>>,
   { wanted, all }: { readonly wanted: readonly string[]; readonly all: readonly string[] },
@@ -44,7 +47,7 @@ export function findStrayVariables(
   return { misspelt, unknown }
 }
 
-/** Whoever sets one of these wants to be asked for it, and would have an API that is open to every program of the machine. */
+/** A user who sets one of these expects authentication. Ignoring it would leave the API open to every local program. */
 const likeToken = /^((HTTP|API|AUTH|ACCESS|BEARER)_)*(TOKEN|SECRET|PASSWORD)$/
 
 const withoutPrefix = (variable: string): string => variable.slice(prefix.length)
@@ -52,17 +55,20 @@ const withoutPrefix = (variable: string): string => variable.slice(prefix.length
 function findMeant(variable: string, candidates: readonly string[]): string | null {
   const found = withoutPrefix(variable)
   const names = candidates.map(withoutPrefix)
-  // GLYN_CERT; and GLYN_NODE_TOPIC, after the name of the program.
+  // Recognise a missing HTTP_, as in GLYN_CERT, and the program's full name, as in GLYN_NODE_TOPIC.
   const exact = [`HTTP_${found}`, found.replace(/^NODE_/, '')].find(name => names.includes(name))
   const meant = exact ?? findMisspelt(found, names)
   if (meant !== null) return `${prefix}${meant}`
   return likeToken.test(found) ? tokenVariable : null
 }
 
-/** `glyn_topic` and `GYLN_TOPIC`. The environment is full of names of others: the rest has to be right. */
+/**
+ * Detects a mistyped prefix, as in `glyn_topic` or `GYLN_TOPIC`. The rest must match exactly, because most variables
+ * belong to other programs.
+ */
 function withOtherPrefix(variable: string, candidates: readonly string[]): string | null {
-  const place = variable.indexOf('_')
-  const [first, rest] = [variable.slice(0, place).toUpperCase(), variable.slice(place + 1).toUpperCase()]
-  if (place < 0 || findMisspelt(first, ['GLYN']) === null) return null
+  const index = variable.indexOf('_')
+  const [first, rest] = [variable.slice(0, index).toUpperCase(), variable.slice(index + 1).toUpperCase()]
+  if (index < 0 || findMisspelt(first, ['GLYN']) === null) return null
   return candidates.find(name => withoutPrefix(name) === rest) ?? null
 }

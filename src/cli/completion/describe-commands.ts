@@ -1,12 +1,12 @@
-// What a shell has to know to complete a command line, read off the definitions that parse it.
+// Derives the data for shell completion from the command definitions.
 import type { Argument, Command, Option } from 'commander'
 import { choicesOf } from '../settings.ts'
 
-/** What may stand in a place: a file, a folder, one of these words, or anything. */
+/** What an argument or option accepts: a file, a folder, any text, or one of the listed words. */
 export type Place = 'file' | 'folder' | 'text' | readonly string[]
 
 export interface CommandWords {
-  /** The words that lead here, without the name of the program: `['queries', 'pause']`. */
+  /** The subcommand path without the program's name, such as `['queries', 'pause']`. */
   readonly path: readonly string[]
   readonly summary: string
   readonly options: readonly OptionWords[]
@@ -15,7 +15,7 @@ export interface CommandWords {
 }
 
 export interface OptionWords {
-  /** `--help`, and `-h` if there is one. */
+  /** The long name and, if there is one, the short name: `--help`, `-h`. */
   readonly names: readonly string[]
   readonly text: string
   /** Null for an option without a value. */
@@ -26,7 +26,7 @@ export interface OptionWords {
 export interface PlaceWords {
   readonly name: string
   readonly place: Place
-  /** The last one only: it takes all further words. */
+  /** True for a variadic last argument, which takes all remaining words. */
   readonly isRepeatable: boolean
 }
 
@@ -41,34 +41,34 @@ export function describeCommands(command: Command, path: readonly string[] = [])
   }
 }
 
-/** This one and all below it. */
-export const withAllBelow = (words: CommandWords): readonly CommandWords[] => [
-  words,
-  ...words.commands.flatMap(withAllBelow),
+/** Returns the command and all of its descendants. */
+export const withAllBelow = (description: CommandWords): readonly CommandWords[] => [
+  description,
+  ...description.commands.flatMap(withAllBelow),
 ]
 
 function describeOption(option: Option): OptionWords {
   const { long, short, flags, description, argChoices, parseArg } = option
   const takesValue = option.required || option.optional
-  // Settings that come from a file and the environment, too, have their choices there.
+  // Options that are also settings declare their choices in the settings schema.
   const choices = argChoices ?? choicesOf(option.name())
   return {
     names: [long, short].filter(name => typeof name === 'string'),
     text: description,
-    value: takesValue ? (choices ?? placeOf(/[<[](.+?)[\]>]/.exec(flags)?.[1])) : null,
-    // Only lists have a parser of their own.
+    value: takesValue ? (choices ?? valueKindOf(/[<[](.+?)[\]>]/.exec(flags)?.[1])) : null,
+    // Only list options have a custom parser.
     isRepeatable: takesValue && parseArg !== undefined && argChoices === undefined,
   }
 }
 
 const describeArgument = (argument: Argument): PlaceWords => ({
   name: argument.name(),
-  place: argument.argChoices ?? placeOf(argument.name()),
+  place: argument.argChoices ?? valueKindOf(argument.name()),
   isRepeatable: argument.variadic,
 })
 
-/** By the name that `--help` shows: `<file>`, `<dir>`. */
-function placeOf(name: string | undefined): Place {
+/** Infers the kind from the placeholder that `--help` shows: `<file>` or `<dir>`. */
+function valueKindOf(name: string | undefined): Place {
   if (name === 'file') return 'file'
   return name === 'dir' ? 'folder' : 'text'
 }

@@ -1,4 +1,4 @@
-// The end of the demo: what was acknowledged, beside what every node has in its read model and in its history.
+// The demo's last phase compares the acknowledged deposits with each node's read model and history.
 import type { ControlClient } from '../../client/control-client.ts'
 import { formatCount } from '../queries-table.ts'
 import type { Comparison } from './demo-news.ts'
@@ -7,11 +7,11 @@ import { sumOfBalances } from './look.ts'
 import type { Stage } from './stage.ts'
 import { within } from './within.ts'
 
-/** Longer than a deposit is tried. */
+/** This exceeds the time for which a deposit is retried. */
 const answersMsMax = 40_000
 const readMsMax = 60_000
 
-/** Returns whether everything is there, once. */
+/** Returns true if every node has every acknowledged deposit exactly once. */
 export async function closeBooks({ nodes, signal, tell }: Stage, deposits: Deposits): Promise<boolean> {
   await tell({
     event: 'phase',
@@ -44,7 +44,7 @@ export async function closeBooks({ nodes, signal, tell }: Stage, deposits: Depos
   return comparison.ok
 }
 
-/** Of what was deposited, from the first event on. */
+/** Sums all deposits, starting at the first event. */
 async function sumOfHistory(client: ControlClient, until: string, signal: AbortSignal): Promise<number> {
   let sum = 0
   const filter = { aggregateTypes: ['bank_account'] }
@@ -54,19 +54,19 @@ async function sumOfHistory(client: ControlClient, until: string, signal: AbortS
   return sum
 }
 
-/** Deposits of 1 that nobody confirmed may be there, or not. */
+/** Compares the sums. An unacknowledged deposit (always of 1) may or may not be included. */
 export function judge(books: Omit<Comparison, 'ok'>): Comparison & { readonly text: string } {
   const { acknowledged, unanswered, nodes } = books
-  const places = nodes.flatMap(({ name, readModel, history }) => [
+  const totals = nodes.flatMap(({ name, readModel, history }) => [
     { where: `the read model of ${name}`, sum: readModel },
     { where: `the history of ${name}`, sum: history },
   ])
   const most = acknowledged + unanswered
-  const wrong = places.flatMap(({ where, sum }) => {
+  const wrong = totals.flatMap(({ where, sum }) => {
     if (sum < acknowledged) return [`${formatCount(acknowledged - sum)} are missing in ${where}`]
     return sum > most ? [`${formatCount(sum - most)} are too many in ${where}`] : []
   })
-  const sums = new Set(places.map(({ sum }) => sum))
+  const sums = new Set(totals.map(({ sum }) => sum))
   if (wrong.length === 0 && sums.size > 1) wrong.push('the nodes do not agree')
   const said = `${formatCount(acknowledged)} deposits were acknowledged`
   const open =

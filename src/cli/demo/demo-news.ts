@@ -1,4 +1,4 @@
-// What a demo tells, as it happens: lines of JSON for programs; on a terminal and in a file the same, for people.
+// The updates that the demo emits while it runs. They are printed as JSON lines or as text.
 import type { DemoNodeState } from './demo-node.ts'
 
 export type PhaseName = 'start' | 'deposit' | 'kill' | 'restart' | 'compare'
@@ -7,9 +7,9 @@ export type DemoNews =
   | {
       readonly event: 'phase'
       readonly phase: PhaseName
-      /** What there is to see. */
+      /** A description of the phase. */
       readonly text: string
-      /** How to do the same by hand. */
+      /** The commands that do the same manually. */
       readonly commands: readonly string[]
     }
   | ({ readonly event: 'picture' } & Picture)
@@ -17,18 +17,18 @@ export type DemoNews =
       readonly event: 'result'
       readonly phase: PhaseName
       readonly text: string
-      /** The text's figures, for programs. */
+      /** The figures in `text`, in machine-readable form. */
       readonly figures: Readonly<Record<string, number | string>>
     }
   | ({ readonly event: 'end'; readonly text: string } & Comparison)
-  /** With `--keep`, after the last process has ended. */
+  /** Emitted with `--keep`, after the last process has exited. */
   | { readonly event: 'kept'; readonly folder: string }
 
-/** The three nodes at one moment. */
+/** The state of the three nodes at one moment. */
 export interface Picture {
-  /** Since the demo began. */
+  /** The time since the demo started. */
   readonly seconds: number
-  /** Deposits acknowledged, in all and per second since the last picture. */
+  /** The total of acknowledged deposits, and their rate since the previous picture. */
   readonly acknowledged: number
   readonly perSecond: number
   readonly nodes: readonly NodePicture[]
@@ -38,18 +38,18 @@ export interface NodePicture {
   readonly name: string
   readonly state: DemoNodeState
   readonly pid: number | null
-  /** Partitions, as the node that is up for longest knows it. */
+  /** The number of partitions that the node leads, according to the node with the longest uptime. */
   readonly leads: number
-  /** Of all balances, as the node's own query answers. Null when it does not answer. */
+  /** The sum of all balances from the node's own query, or null if the node does not respond. */
   readonly sum: number | null
 }
 
 export interface Comparison {
-  /** Nothing that was acknowledged is missing, and nothing is there twice. */
+  /** True if no acknowledged deposit is missing or duplicated. */
   readonly ok: boolean
   readonly acknowledged: number
-  /** Deposits that nobody confirmed: they may be in the sums. */
+  /** The number of unacknowledged deposits, which may be included in the sums. */
   readonly unanswered: number
-  /** The sum of all balances in the read model, and of all deposits in the history, of each node. */
+  /** For each node, the sum of all balances in its read model and of all deposits in its history. */
   readonly nodes: readonly { readonly name: string; readonly readModel: number; readonly history: number }[]
 }

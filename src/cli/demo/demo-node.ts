@@ -1,4 +1,4 @@
-// One node of the demo: a real process of this executable, which may be killed and started again.
+// A demo node is a child process of this executable that can be killed and restarted.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
@@ -15,34 +15,37 @@ import { within } from './within.ts'
 
 const executable = fileURLToPath(ownFileUrl('../bin/glyn-node.js'))
 const startMsMax = 60_000
-/** Of a log, in the message about a node that did not start. */
+/** The number of log lines in the error about a node that failed to start. */
 const logLinesShown = 3
 
-/** Also when this process ends without a word, as it does when nobody reads its output any more. */
-function endWithUs(child: ChildProcess): void {
+/** Kills the child when this process exits, even abruptly, as it does when its stdout is closed. */
+function killOnExit(child: ChildProcess): void {
   const kill = (): void => void child.kill('SIGKILL')
-  // Before others that clean up what the child still writes to.
+  // Run before other listeners, which delete files that the child still writes to.
   process.prependListener('exit', kill)
   child.once('exit', () => process.off('exit', kill))
 }
 
-/** `ended`: by itself, which it should not. */
+/** `ended` means that the process exited unexpectedly. */
 export type DemoNodeState = 'not started' | 'starting' | 'up' | 'killed' | 'ended'
 
 export interface DemoNode {
-  /** Also of its data directory. */
+  /** The name of the node and of its data directory. */
   readonly name: string
   readonly client: ControlClient
   state(): DemoNodeState
-  /** Null while it does not run. */
+  /** Returns null while the node is not running. */
   pid(): number | null
-  /** Null until it was ready for the first time. */
+  /** Returns null until the node has been ready once. */
   peerId(): string | null
-  /** When it was ready (`performance.now`). */
+  /** Returns the `performance.now()` time at which the node became ready. */
   upSince(): number
-  /** Resolves with its address when it is ready. Throws TIMEOUT, UNAVAILABLE when it ends instead, and the signal's reason. */
+  /**
+   * Resolves with the node's address when it is ready. Throws TIMEOUT, UNAVAILABLE if the process exits, or the
+   * signal's reason.
+   */
   start(more: readonly string[], signal: AbortSignal): Promise<string>
-  /** SIGKILL. Resolves when the process is gone. */
+  /** Sends SIGKILL and resolves when the process has exited. */
   kill(): Promise<void>
 }
 
@@ -78,7 +81,7 @@ export function createDemoNode(io: Io, folder: string, name: string): DemoNode {
     upSince: () => upSince,
     async start(more, signal) {
       const started = launch(more)
-      endWithUs(started)
+      killOnExit(started)
       child = started
       state = 'starting'
       const gone = new Promise<never>((_, reject) => {
@@ -120,7 +123,7 @@ export function createDemoNode(io: Io, folder: string, name: string): DemoNode {
   }
 }
 
-/** The settings of whoever runs the demo are for other nodes. */
+/** Drops the user's GLYN_* variables, which are meant for other nodes. */
 function environmentFor(io: Io): Record<string, string | undefined> {
   const own = Object.entries(io.env).filter(([name]) => !name.startsWith('GLYN_'))
   return { ...Object.fromEntries(own), [parentVariable]: String(process.pid) }

@@ -1,4 +1,4 @@
-// The news of a demo for people: what stays is printed, and below it a terminal shows the nodes as they are.
+// Prints the demo's updates. On a terminal, a live table of the nodes appears below the permanent output.
 import { Help } from 'commander'
 import { asCalled } from '../as-called.ts'
 import { createPaint, type Io, type OutputStream, ownEscape, write, writeJson } from '../io.ts'
@@ -9,18 +9,18 @@ import type { Comparison, DemoNews, NodePicture, PhaseName, Picture } from './de
 /** Wider lines are hard to read. */
 const widthMax = 100
 const widthDefault = 80
-/** A picture may not wrap, or the next one would not cover it. */
+/** The table must not wrap, or the next one would not overwrite it. */
 const pictureWidth = 60
-/** Where pictures stay, one after the other. */
+/** The interval between pictures when they cannot be overwritten. */
 const lastingPictureSeconds = 2
 
 const clearBelow = `${ownEscape}[J`
 const upBy = (lines: number): string => (lines === 0 ? '' : `${ownEscape}[1G${ownEscape}[${lines}A`)
 
-export type Tell = (news: DemoNews) => Promise<void>
+export type Tell = (update: DemoNews) => Promise<void>
 
 export function createDemoReport(io: Io, isJson: boolean): Tell {
-  if (isJson) return news => writeJson(io.stdout, news)
+  if (isJson) return update => writeJson(io.stdout, update)
   return io.stdout.isTTY === true && widthOf(io.stdout) >= pictureWidth ? onTerminal(io) : inLines(io)
 }
 
@@ -31,19 +31,19 @@ function onTerminal(io: Io): Tell {
     shown = picture
     await write(io.stdout, `${back}${clearBelow}${lasting}${picture}`)
   }
-  return news => {
-    if (news.event === 'picture') return replace('', `\n${formatPicture(io, news)}`)
-    return replace(formatLasting(io, news), news.event === 'end' || news.event === 'kept' ? '' : shown)
+  return update => {
+    if (update.event === 'picture') return replace('', `\n${formatPicture(io, update)}`)
+    return replace(formatLasting(io, update), update.event === 'end' || update.event === 'kept' ? '' : shown)
   }
 }
 
 function inLines(io: Io): Tell {
   let next = 0
-  return async news => {
-    if (news.event !== 'picture') return await write(io.stdout, formatLasting(io, news))
-    if (news.seconds < next) return
-    next = news.seconds + lastingPictureSeconds
-    await write(io.stdout, `  ${pictureInOneLine(news)}\n`)
+  return async update => {
+    if (update.event !== 'picture') return await write(io.stdout, formatLasting(io, update))
+    if (update.seconds < next) return
+    next = update.seconds + lastingPictureSeconds
+    await write(io.stdout, `  ${pictureInOneLine(update)}\n`)
   }
 }
 
@@ -58,35 +58,35 @@ const titles: Readonly<Record<PhaseName, string>> = {
 const afterwards =
   'To begin with aggregates of your own: `glyn-node init`, and then `glyn-node start`. `glyn-node --help` lists the rest.'
 
-function formatLasting(io: Io, news: Exclude<DemoNews, { event: 'picture' }>): string {
+function formatLasting(io: Io, update: Exclude<DemoNews, { event: 'picture' }>): string {
   const paint = createPaint(io, io.stdout)
   const width = Math.min(widthOf(io.stdout), widthMax)
   const wrap = (text: string, indent = ''): string =>
     new Help().boxWrap(text, width - indent.length).replaceAll('\n', `\n${indent}`)
-  switch (news.event) {
+  switch (update.event) {
     case 'phase': {
-      const commands = news.commands.map(command =>
+      const commands = update.commands.map(command =>
         paint('cyan', `  $ ${brokenAt(width - 4, asCalled(io, command))}`),
       )
-      return `\n${paint('bold', titles[news.phase])}\n${wrap(news.text)}\n${commands.join('\n')}\n`
+      return `\n${paint('bold', titles[update.phase])}\n${wrap(update.text)}\n${commands.join('\n')}\n`
     }
     case 'result':
-      return `${paint('green', '→')} ${wrap(news.text, '  ')}\n`
+      return `${paint('green', '→')} ${wrap(update.text, '  ')}\n`
     case 'end': {
-      const verdict = `${news.ok ? paint('green', '✓') : paint('red', '✗')} ${wrap(news.text, '  ')}\n`
-      return `\n${formatBooks(io, news)}\n${verdict}${news.ok ? `\n${wrap(asCalled(io, afterwards))}\n` : ''}`
+      const verdict = `${update.ok ? paint('green', '✓') : paint('red', '✗')} ${wrap(update.text, '  ')}\n`
+      return `\n${formatBooks(io, update)}\n${verdict}${update.ok ? `\n${wrap(asCalled(io, afterwards))}\n` : ''}`
     }
     case 'kept':
-      return `\nThe folder of the nodes is kept: ${news.folder}\n`
+      return `\nThe folder of the nodes is kept: ${update.folder}\n`
   }
 }
 
-/** Before an option, as a shell takes it. */
+/** Wraps a long command before its last option, with a shell line continuation. */
 function brokenAt(width: number, command: string): string {
-  const place = command.lastIndexOf(' --')
-  return command.length <= width || place < 0
+  const index = command.lastIndexOf(' --')
+  return command.length <= width || index < 0
     ? command
-    : `${command.slice(0, place)} \\\n     ${command.slice(place)}`
+    : `${command.slice(0, index)} \\\n     ${command.slice(index)}`
 }
 
 function formatBooks(io: Io, { nodes }: Comparison): string {
@@ -110,7 +110,7 @@ function formatPicture(io: Io, { nodes, acknowledged, perSecond, seconds }: Pict
   return `${table}${total}${paint('dim', `  ${seconds.toFixed(0)} s; Ctrl-C ends it`)}\n`
 }
 
-/** Short enough for 80 columns: node by node who leads how much, and what each has. */
+/** Fits in 80 columns, and shows how many partitions each node leads and each node's sum. */
 const pictureInOneLine = ({ nodes, acknowledged, perSecond, seconds }: Picture): string =>
   [
     `${seconds.toFixed(0).padStart(3)} s`,

@@ -1,4 +1,4 @@
-// Steady deposits: accounts that each deposit 1 again and again, with what was acknowledged and how long it took.
+// Generates a steady load of deposits of 1, and records acknowledgements and latencies.
 import { v7 as uuidv7 } from 'uuid'
 import type { BatchRequest } from '../../api/command-request.ts'
 import type { ControlClient } from '../../client/control-client.ts'
@@ -8,30 +8,36 @@ import type { Position } from '../../core/position.ts'
 import { type BatchTarget, createBatchSender, createControlTarget } from '../batch-target.ts'
 import { pause } from './within.ts'
 
-/** Each account deposits this often, so that a partition is never quiet for long; above the limit, more often. */
+/**
+ * Deposits per second and account, so that no partition is idle for long. The rate is higher once `accountsMax` is
+ * reached.
+ */
 const depositsPerAccount = 5
 const accountsMax = 1000
-/** A deposit is tried for as long, on all nodes, before it counts as one without an answer. */
+/** A deposit is retried on all nodes for this long before it counts as unanswered. */
 const depositMsMax = 30_000
 
 export interface Deposits {
-  /** Acknowledged; each is of 1. */
+  /** Returns the number of acknowledged deposits. */
   acknowledged(): number
-  /** Given up without an answer: they may have been made, or not. */
+  /** Returns the number of deposits that were abandoned with an unknown outcome. */
   unanswered(): number
-  /** By partition, since {@link Deposits.measureWaits}: the longest time from a deposit to its acknowledgement. */
+  /** Returns each partition's highest latency since {@link Deposits.measureWaits}. */
   longestWaits(): ReadonlyMap<number, number>
-  /** By partition: when the last deposit was sent that was acknowledged (`performance.now`). */
+  /** Returns, per partition, the `performance.now()` time at which the latest acknowledged deposit was sent. */
   lastSent(): ReadonlyMap<number, number>
   measureWaits(): void
-  /** Sends no more. Resolves when every deposit has its answer, or is given up. */
+  /** Stops sending. Resolves when every deposit is answered or abandoned. */
   finish(): Promise<void>
 }
 
 export const accountsFor = (perSecond: number): number =>
   Math.min(accountsMax, Math.ceil(perSecond / depositsPerAccount))
 
-/** Opens the accounts, then begins. Commands go to all nodes in turn, and to another one when a node does not answer. */
+/**
+ * Opens the accounts and starts depositing. Commands go to the nodes round-robin, and fail over if a node does not
+ * respond.
+ */
 export async function startDeposits(
   clients: readonly ControlClient[],
   options: { readonly perSecond: number; readonly signal: AbortSignal },
@@ -75,7 +81,7 @@ export async function startDeposits(
   const accounts = accountsFor(perSecond)
   const everyMs = (accounts / perSecond) * 1000
   const work = async (account: number): Promise<void> => {
-    // Spread over the interval; what was missed while a partition stood still is not made up for.
+    // Spread the accounts over the interval. Deposits missed while a partition was stalled are skipped.
     let next = performance.now() + (everyMs * account) / accounts
     while (!over.aborted) {
       await pause(Math.max(0, next - performance.now()), over).catch(() => undefined)
@@ -106,7 +112,7 @@ export async function startDeposits(
   }
 }
 
-/** An aborted sender does not try again. */
+/** Wraps a target so that retries stop once the signal is aborted. */
 function untilAborted(target: BatchTarget, signal: AbortSignal): BatchTarget {
   return {
     ...target,

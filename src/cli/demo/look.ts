@@ -1,4 +1,4 @@
-// Looks at the nodes of a demo from outside, by the questions that anybody may ask them.
+// Polls the demo's nodes through their public API.
 
 import type { ControlClient } from '../../client/control-client.ts'
 import { isGlynError } from '../../core/errors.ts'
@@ -9,12 +9,12 @@ const answerMsMax = 1000
 
 export interface Look {
   readonly nodes: Picture['nodes']
-  /** By partition: the peer id of its leader. */
+  /** The peer id of each partition's leader. */
   readonly leaders: ReadonlyMap<number, string>
 }
 
 export async function look(demoNodes: readonly DemoNode[]): Promise<Look> {
-  // One that has just come back may not know yet who leads.
+  // A node that has just restarted may not know the leaders yet.
   const [longest] = demoNodes.filter(node => node.state() === 'up').sort((a, b) => a.upSince() - b.upSince())
   const leaders = longest === undefined ? new Map<number, string>() : await leadersOf(longest.client)
   const nodes = await Promise.all(
@@ -30,7 +30,7 @@ export async function look(demoNodes: readonly DemoNode[]): Promise<Look> {
   return { nodes, leaders }
 }
 
-/** With a token: of a read model that has seen it. */
+/** With `after`, waits until the read model has caught up with that position token. */
 export async function sumOfBalances(
   client: ControlClient,
   options: { readonly timeoutMs: number; readonly after?: string },
@@ -48,7 +48,7 @@ async function leadersOf(client: ControlClient): Promise<Map<number, string>> {
   )
 }
 
-/** A node that does not answer now is nothing to complain about: the picture shows it. */
+/** Returns null if the node does not respond, which is expected and appears in the picture. */
 async function orNull<Result>(answer: Promise<Result>): Promise<Result | null> {
   try {
     return await answer

@@ -1,4 +1,4 @@
-// What happens in a demo up to the closing of the books: each phase says what there is to see, does it, and says what it measured.
+// The demo's phases before the final comparison. Each phase announces itself, runs, and reports its measurements.
 import { join } from 'node:path'
 import { copyTemplate, templateFiles } from '../config-template.ts'
 import { formatCount } from '../queries-table.ts'
@@ -73,11 +73,11 @@ export async function watchDeposits({ result, linger }: Stage, deposits: Deposit
 
 export interface Killed {
   readonly node: DemoNode
-  /** Deposits that had been acknowledged by then. */
+  /** The number of deposits acknowledged before the kill. */
   readonly acknowledged: number
 }
 
-/** The one that leads most. */
+/** Kills the node that leads the most partitions. */
 export async function killLeader(stage: Stage, deposits: Deposits): Promise<Killed> {
   const { nodes, signal, tell, result, linger } = stage
   const { leaders } = await look(nodes)
@@ -93,15 +93,15 @@ export async function killLeader(stage: Stage, deposits: Deposits): Promise<Kill
     commands: [`kill -9 ${node.pid()}`, 'glyn-node status --data-dir <another node>'],
   })
   const acknowledged = deposits.acknowledged()
-  // Where nobody has an account nothing can be seen.
+  // Failover is only observable in partitions that have an account.
   const watched = led.filter(partition => deposits.lastSent().has(partition))
   deposits.measureWaits()
   const killedAt = performance.now()
   await node.kill()
-  const goesOn = (): boolean =>
+  const hasResumed = (): boolean =>
     watched.every(partition => (deposits.lastSent().get(partition) ?? 0) > killedAt)
   const what = `new deposits in each of the ${watched.length} partitions that ${node.name} led`
-  await until(goesOn, { what, ms: failoverMsMax, signal })
+  await until(hasResumed, { what, ms: failoverMsMax, signal })
   const waits = [...deposits.longestWaits()]
   const elsewhere = waits.filter(([partition]) => !led.includes(partition))
   const stoodStillMs = inMilliseconds(longest(waits.filter(([partition]) => led.includes(partition))))

@@ -1,4 +1,4 @@
-// A demo from its first process to its last: the phases in their order, with pictures of the nodes all the while.
+// Runs the demo's phases in order while periodically reporting the state of the nodes.
 import type { Io } from '../io.ts'
 import { closeBooks } from './compare.ts'
 import { createDemoNode } from './demo-node.ts'
@@ -10,7 +10,7 @@ import { pause } from './within.ts'
 
 const pictureMs = 500
 
-/** Returns whether the books are right. No process is left when it settles. */
+/** Returns true if the final sums are correct. All child processes have exited when the promise settles. */
 export async function runDemo(io: Io, options: DemoOptions): Promise<boolean> {
   const nodes = ['node-1', 'node-2', 'node-3'].map(name => createDemoNode(io, options.folder, name))
   const over = new AbortController()
@@ -33,7 +33,7 @@ export async function runDemo(io: Io, options: DemoOptions): Promise<boolean> {
   }
 }
 
-/** Until the signal ends it. */
+/** Runs until the signal is aborted. */
 async function showPictures(
   { nodes, seconds, signal, tell }: Stage,
   acknowledgedNow: () => number,

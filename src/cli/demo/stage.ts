@@ -1,31 +1,31 @@
-// What the phases of a demo work with: the nodes, the clock, and somebody who listens.
+// The context that the demo's phases share: the nodes, the clock and the reporter.
 import type { DemoNews, PhaseName } from './demo-news.ts'
 import type { DemoNode } from './demo-node.ts'
 import { pause } from './within.ts'
 
-/** When a phase ends, as a share of the demo's time, if what it waits for has happened. */
+/** The earliest end of each phase, as a fraction of the demo's duration. */
 const endOf = { deposit: 0.45, kill: 0.65, restart: 0.9 } as const
-/** What is left for each of them where the rest took long. */
+/** The minimum fraction that each phase lingers, even if the demo is running late. */
 const shareMin = 0.1
 
 export interface DemoOptions {
-  /** A folder of its own. */
+  /** A folder that only the demo uses. */
   readonly folder: string
-  /** How long it takes, about: what the nodes need for themselves is not cut short. */
+  /** The approximate duration in seconds. Waiting for the nodes can extend it. */
   readonly length: number
-  /** Deposits. */
+  /** The rate of deposits. */
   readonly perSecond: number
-  /** Ends the demo at once. Its reason is thrown. */
+  /** Aborts the demo immediately. The signal's reason is thrown. */
   readonly signal: AbortSignal
-  readonly tell: (news: DemoNews) => Promise<void>
+  readonly tell: (update: DemoNews) => Promise<void>
 }
 
 export interface Stage extends DemoOptions {
   readonly nodes: readonly DemoNode[]
-  /** Since the demo began. */
+  /** Returns the time since the demo started. */
   seconds(): number
   result(phase: PhaseName, text: string, figures: Readonly<Record<string, number | string>>): Promise<void>
-  /** Goes on as it is until the time of the phase is over. */
+  /** Waits until the phase's time is over. */
   linger(phase: keyof typeof endOf): Promise<void>
 }
 

@@ -1,10 +1,10 @@
-// Waits of the demo: each has a deadline, says what it waited for, and ends with the demo.
+// Wait helpers for the demo. Each has a deadline, names what it waited for, and is aborted with the demo.
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { pause as pauseOn, withHardDeadline } from '../../time/waiting.ts'
 
 export interface Wait {
-  /** After "waited for". */
+  /** Completes the message "waited for ...". */
   readonly what: string
   readonly ms: number
   readonly signal: AbortSignal
@@ -12,35 +12,35 @@ export interface Wait {
 
 const pollMs = 100
 
-/** Throws TIMEOUT, or the reason of the signal. What comes later is not waited for. */
+/** Throws TIMEOUT or the signal's reason, without waiting for the promise to settle. */
 export const within = <Result>(promise: Promise<Result>, { what, ms, signal }: Wait): Promise<Result> =>
   withHardDeadline(systemClock, ms, () => promise, {
     late: () => new GlynError('TIMEOUT', `waited ${ms / 1000} s for ${what}, in vain`),
     outer: signal,
   })
 
-/** Until the claim holds. Where a node cannot answer now, it does not hold yet. */
-export async function until(claim: () => boolean | Promise<boolean>, wait: Wait): Promise<void> {
+/** Polls until the condition holds. A retryable error counts as false. */
+export async function until(condition: () => boolean | Promise<boolean>, wait: Wait): Promise<void> {
   const end = new AbortController()
   const holds = async (): Promise<boolean> => {
     try {
-      return await claim()
+      return await condition()
     } catch (error) {
       if (isGlynError(error) && error.retryable) return false
       throw error
     }
   }
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     while (!end.signal.aborted && !(await holds())) await pauseOn(systemClock, pollMs, end.signal)
   }
   try {
-    await within(look(), wait)
+    await within(poll(), wait)
   } finally {
     end.abort()
   }
 }
 
-/** Throws the reason of the signal when that comes first. */
+/** Throws the signal's reason if the signal is aborted first. */
 export async function pause(ms: number, signal: AbortSignal): Promise<void> {
   await pauseOn(systemClock, ms, signal)
   signal.throwIfAborted()
