@@ -30,16 +30,16 @@ export async function withSharedPlace(
   if (flags.dataDir !== undefined || flags.url !== undefined)
     throw new GlynError('INVALID_ARGUMENT', '--store stands alone: it goes with neither --data-dir nor --url')
   const { openSharedPlace } = await import('../backup/shared-store.ts')
-  const place = await openSharedPlace(store, {
+  const opened = await openSharedPlace(store, {
     ...(scope === undefined ? {} : { scope }),
     ...(partitions === undefined
       ? {}
       : { partitions: parseCount('--partitions', partitions, limits.partitionsMax) }),
   })
   try {
-    await call(place)
+    await call(opened)
     return true
   } finally {
-    await place.store.close()
+    await opened.store.close()
   }
 }

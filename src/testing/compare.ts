@@ -1,10 +1,10 @@
-// How a test says what is not as expected: with the difference, and at the line of the test.
+// Reports a failed expectation with a diff and a stack trace that starts in the test.
 import { AssertionError, deepStrictEqual } from 'node:assert'
 
 // biome-ignore lint/complexity/noBannedTypes: what AssertionError takes.
 export type From = Function
 
-/** Both as JSON. Throws AssertionError with the difference, whose stack begins above `from`. */
+/** Compares the values as JSON. Throws an AssertionError with a diff, whose stack starts at the caller of `from`. */
 export function compare(
   found: unknown,
   expected: unknown,
@@ -16,7 +16,7 @@ export function compare(
     if (!(error instanceof AssertionError)) throw error
     const { actual, expected: wanted } = error
     throw new AssertionError({
-      // Node writes the difference below it.
+      // Node appends the diff to this message.
       message: `${what} is not what was expected:`,
       actual,
       expected: wanted,

@@ -1,5 +1,5 @@
-// What the simulator runs when nobody gives it anything else: counters, a query that adds them up, and clients that add,
-// look and ask; in some seeds also a process that counts what was added, and a handler that sees it.
+// The simulator's default application: counters, a query that sums them, and clients that add, load and query. Some
+// seeds also run a process manager and handlers that react to the additions.
 import { defineAggregate, reject } from '../core/aggregate.ts'
 import type { Command } from '../core/command.ts'
 import type { DomainEvent } from '../core/event.ts'
@@ -22,7 +22,7 @@ export const counter = defineAggregate<CounterState, Command, Added>({
   handle({ total }, command) {
     const { by } = command.data as { readonly by: number }
     if (by === 0) return []
-    // Refused now, accepted a moment later: what comes late is decided differently.
+    // The outcome depends on timing, so a late duplicate would be decided differently.
     if (command.type === 'AddToEven' && total % 2 === 1) return reject('odd', `the total is ${total}`)
     if (total + by < 0) return reject('below_zero', `the total is ${total}, asked to add ${by}`)
     const event = { type: 'Added', data: { by, total: total + by } } as const
@@ -57,7 +57,7 @@ export const totals = defineQuery<Added>({
   },
 })
 
-/** Which counter was changed last: another answer for each order of events. */
+/** Records which counter changed last, so its result depends on the global order of events. */
 export const newest = defineQuery<Added>({
   name: 'newest',
   order: 'cluster',
@@ -70,7 +70,7 @@ interface TallyState {
   readonly count: number
 }
 
-/** It says no, yes, or nothing, and which of them depends on when it is asked. */
+/** Rejects, accepts or ignores a command, depending on when the command arrives. */
 export const tally = defineAggregate<TallyState, Command, DomainEvent<'Counted', { readonly by: number }>>({
   type: 'tally',
   emptyState: { count: 0 },
@@ -87,7 +87,7 @@ export const echo = defineProcess<{ readonly told: number }, Added>({
   name: 'echo',
   filter: { aggregateTypes: ['counter'] },
   startFrom: 'beginning',
-  // A few events for each instance.
+  // Each instance receives a few events.
   correlate: ({ aggregate, sequence, data }) =>
     data.by === 1 ? null : `${aggregate.id}-${Math.floor(sequence / 4)}`,
   emptyState: { told: 0 },
@@ -112,7 +112,7 @@ export const witness = defineHandler<Added>({
   handle() {},
 })
 
-/** What it fails at waits, and the others go on. */
+/** Parks the events that it fails on and continues with other aggregates. */
 export const clerk = defineHandler<Added>({
   ...{ name: 'clerk', filter: witness.filter ?? {}, startFrom: 'beginning', onError: 'park', attempts: 2 },
   handle() {},
@@ -122,7 +122,7 @@ interface MemberState {
   readonly names: readonly string[]
 }
 
-/** It has the names that it was told last, and nobody else has them. */
+/** Holds the names from its latest command as unique values. */
 export const member = defineAggregate<MemberState, Command, DomainEvent<'Named', MemberState>>({
   type: 'member',
   emptyState: { names: [] },
@@ -136,7 +136,7 @@ export const member = defineAggregate<MemberState, Command, DomainEvent<'Named',
 })
 
 const ids = ['a', 'b', 'c', 'd']
-/** In every partition there is one, where there are up to three. */
+/** These ids cover every partition if there are at most three. */
 const spreadIds = ['b', 'g', 'j', 'l']
 const names = ['x', 'y', 'z']
 
@@ -149,11 +149,11 @@ export async function takeNames(client: SimulatedClient): Promise<void> {
 
 export const addLookAndAsk = (client: SimulatedClient): Promise<void> => workWith(ids, client)
 
-/** Some commands are sent after others, and have to come after them in the order of all events. */
+/** Sends some commands with `after`, so that they must follow an earlier command in the global order. */
 export async function addEverywhere(client: SimulatedClient): Promise<void> {
   const { dice } = client
   if (dice.chance(0.7)) return await workWith(spreadIds, client)
-  // Tallies near zero refuse much.
+  // Keep the tallies near zero, where they reject many commands.
   const add = () => ({ type: 'Add', data: { by: dice.pick([-4, -3, -2, 2, 3, 4]) } })
   const first = await client.execute('counter', dice.pick(spreadIds), add())
   if (first.type === 'accepted')

@@ -1,4 +1,5 @@
-// What the simulator brings along in seeds whose history does not stay: tickets that end, books that are closed, and who reads them.
+// The simulator's application for seeds that remove history: tickets that end, books that carry their balance forward,
+// and their readers.
 import { defineAggregate, reject } from '../core/aggregate.ts'
 import type { Command } from '../core/command.ts'
 import type { DomainEvent } from '../core/event.ts'
@@ -9,7 +10,7 @@ import { defineHandler } from '../reaction/define-handler.ts'
 import { defineProcess } from '../reaction/define-process.ts'
 import type { SimulatedClient } from './simulator/client.ts'
 
-/** It is over when it is closed, unless somebody opens it again in time. */
+/** A ticket ends when it is closed, unless it is reopened in time. */
 export const ticket = defineAggregate<
   { readonly isClosed: boolean },
   Command<'Note' | 'Close' | 'Reopen', object>,
@@ -47,12 +48,12 @@ export const book = defineAggregate<{ readonly total: number }, Command<'Book' |
   },
 )
 
-/** The same with snapshots. */
+/** The same as `book`, but with snapshots. */
 export const daybook = { ...book, type: 'daybook', snapshotEvery: 4 }
 
 const filter = { aggregateTypes: [ticket.type, book.type, daybook.type] }
 
-/** The events that still count: the same whenever it is built. */
+/** Tracks the events that have not been removed, so every rebuild gives the same result. */
 export const current = defineQuery({
   ...{ name: 'current', filter, needsEnded: false },
   init: db =>
@@ -73,7 +74,10 @@ export const keeper = defineHandler({
   handle() {},
 })
 
-/** Its commands go to a book, and may come again when that has been closed. Its timer needs the event that set it. */
+/**
+ * Sends commands to a book, which may be redelivered after the book has carried forward. Its timer needs the event that
+ * set it.
+ */
 export const billing = defineProcess<object>({
   ...({ name: 'billing', startFrom: 'beginning', emptyState: {}, keepFor: '1s' } as const),
   filter: { aggregateTypes: [ticket.type], eventTypes: ['Noted', 'Closed'] },
@@ -86,7 +90,7 @@ export const billing = defineProcess<object>({
 })
 
 const tickets = 24
-/** Commands that all clients know by their ids, and send again and again. */
+/** The number of command ids that all clients share and keep retrying. */
 const recurring = 30
 
 function commandOf(number: number): readonly [type: string, id: string, command: string] {

@@ -1,4 +1,4 @@
-// Given events, an answer: a query is tested on a real read model in memory, with the code that a node runs.
+// Tests a query against a real in-memory read model, using the same code as a node.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { EventOf } from '../core/aggregate-types.ts'
 import type { AggregateKey, Metadata } from '../core/command.ts'
@@ -14,42 +14,45 @@ import { entriesOf, groupByAggregate } from '../query/thread/event-groups.ts'
 import { openReadModel, type ReadModel } from '../query/thread/read-model.ts'
 import { compare, throughJson } from './compare.ts'
 
-/** An event as a query meets it; what is left out is filled in. */
+/** An input event for a test. Omitted fields get defaults. */
 export interface QueryEvent {
   readonly aggregate: AggregateKey
   readonly type: string
   readonly data: unknown
-  /** 1 when left out. */
+  /** Defaults to 1. */
   readonly version?: number
   readonly metadata?: Metadata
-  /** ISO 8601. The beginning of 2026, a second later for each event, when left out. */
+  /** An ISO 8601 time. Defaults to the start of 2026, plus one second for each earlier event. */
   readonly time?: string
-  /** Events of one command rest in one entry: neighbours of one aggregate with the same id do. One of its own when left out. */
+  /** Adjacent events of one aggregate with the same command id form one log entry. Defaults to a unique id. */
   readonly commandId?: string
 }
 
-/** A query that has seen events. */
+/** A query that has processed the events. */
 export interface GivenEvents<Definition extends AnyQuery> {
-  /** Asks a question as a node does: parameters checked, nothing written, the answer through JSON. Throws what a node throws. */
+  /**
+   * Asks a question as a node does: it validates the parameters, writes nothing, and passes the answer through JSON.
+   * Throws the same errors as a node.
+   */
   answer<Question extends QuestionOf<Definition>>(
     question: Question,
     parameters: ParametersOf<Definition, Question>,
   ): Promise<AnswerOf<Definition, Question>>
-  /** The answer is this. Rejects with AssertionError that shows the difference. */
+  /** Asserts the answer to a question. Rejects with an AssertionError that shows the difference. */
   thenAnswer<Question extends QuestionOf<Definition>>(
     question: Question,
     parameters: ParametersOf<Definition, Question>,
     expected: AnswerOf<Definition, Question>,
   ): Promise<void>
   /**
-   * The read model comes out the same however the events arrive: all at once, one command at a time, each one again after
-   * it was handled and rolled back (as after a crash), and in a rebuild. What a query keeps outside of its `db` fails here.
-   * Rejects with AssertionError that shows how the tables differ.
+   * Asserts that the read model is the same however the events are delivered: all at once, one command at a time,
+   * redelivered after a rollback (as after a crash), and in a rebuild. A query that keeps state outside its `db` fails
+   * this check. Rejects with an AssertionError that shows how the tables differ.
    */
   thenRedeliveryChangesNothing(): Promise<void>
 }
 
-/** Events of one aggregate, for {@link givenEvents}. */
+/** Creates events of one aggregate for {@link givenEvents}. */
 export function eventsOf<Definition extends AnyAggregate>(
   aggregate: Definition,
   id: string,
@@ -59,8 +62,8 @@ export function eventsOf<Definition extends AnyAggregate>(
 }
 
 /**
- * What readers get when data of this aggregate are forgotten: in place of an event of this type, or once for the aggregate, without a type. A filter
- * needs `glyn.Forgotten` to let it pass.
+ * Creates the event that readers receive after an aggregate's data is erased. With `type`, it replaces an event of that
+ * type; without, it is the single notice for the aggregate. A filter must include `glyn.Forgotten` to receive it.
  */
 export const forgottenOf = <Definition extends AnyAggregate>(
   aggregate: Definition,
@@ -75,8 +78,9 @@ export const forgottenOf = <Definition extends AnyAggregate>(
 ]
 
 /**
- * A query that has seen these events, in a read model in memory. Throws INVALID_ARGUMENT for what is no query of the full
- * form. When `handle` throws, the calls reject with QUERY_FAILED that names the event and has the error as its cause.
+ * Applies the events to a query with an in-memory read model. Throws INVALID_ARGUMENT unless `query` is a full query
+ * definition. If `handle` throws, the returned methods reject with QUERY_FAILED, which names the event and has the
+ * error as its cause.
  */
 export function givenEvents<Definition extends AnyQuery>(
   query: Definition,
@@ -100,9 +104,9 @@ export function givenEvents<Definition extends AnyQuery>(
     }
     return await withModel(normal, async model => {
       await handleAll(normal, model, [envelopes])
-      const given = throughJson(parameters ?? {})
+      const jsonParameters = throughJson(parameters ?? {})
       return JSON.parse(
-        await answerQuestion({ query: normal, model: () => model }, { question, parameters: given }),
+        await answerQuestion({ query: normal, model: () => model }, { question, parameters: jsonParameters }),
       ) as unknown
     })
   }
@@ -138,9 +142,9 @@ export function givenEvents<Definition extends AnyQuery>(
 }
 
 const partition = 1
-/** Nothing stops a batch here but its end. */
+/** The clock never advances, so a batch always runs to its end. */
 const budget = { now: () => 0, batchMs: 1 }
-/** No query parks here: what fails is told. */
+/** Parking is disabled so that every failure is reported. */
 const parkedMax = 0
 
 async function withModel<Result>(
@@ -176,7 +180,7 @@ async function handleAll(
   }
 }
 
-/** As a crash between `handle` and the commit leaves it: what was written is gone, and the events come again. */
+/** Simulates a crash between `handle` and the commit: the writes are lost and the events are redelivered. */
 async function handleTwice(
   query: NormalQuery,
   model: ReadModel,
@@ -184,7 +188,7 @@ async function handleTwice(
 ): Promise<void> {
   for (const events of entries) {
     const positions = new Map(model.positions)
-    // A savepoint around it would be seen by the query; a failing commit is what a crash looks like from inside.
+    // The query could observe a savepoint, whereas a failing commit looks like a crash from the inside.
     const dying: ReadModel = {
       ...model,
       transaction: {
@@ -203,7 +207,7 @@ async function handleTwice(
   }
 }
 
-/** All rows of the query's own tables, in an order of their own. */
+/** Returns the sorted rows of the query's own tables. */
 function tablesAfter(
   query: NormalQuery,
   handle: (model: ReadModel) => Promise<void>,
@@ -233,12 +237,12 @@ function tablesAfter(
   })
 }
 
-/** As readers get them, with what the test has left out. */
+/** Converts test events to the envelopes that readers receive, filling in defaults. */
 export function toEnvelopes(events: readonly QueryEvent[]): readonly EventEnvelope[] {
   const sequences = new Map<string, number>()
   let index = 0
   let before: QueryEvent | undefined
-  return events.map((event, place) => {
+  return events.map((event, eventIndex) => {
     const { aggregate, type, data, version = 1, metadata = {} } = event
     const key = `${aggregate.type}/${aggregate.id}`
     const sequence = (sequences.get(key) ?? 0) + 1
@@ -260,7 +264,7 @@ export function toEnvelopes(events: readonly QueryEvent[]): readonly EventEnvelo
       data: throughJson(data ?? {}),
       metadata,
       commandId: event.commandId ?? `command-${index}`,
-      time: event.time ?? new Date(Date.UTC(2026, 0, 1, 0, 0, place)).toISOString(),
+      time: event.time ?? new Date(Date.UTC(2026, 0, 1, 0, 0, eventIndex)).toISOString(),
     }
   })
 }

@@ -1,4 +1,4 @@
-// Given a handler, when events happen, then its effects: it is called as a node calls it, and once more, as after a crash.
+// Tests an event handler by calling it as a node does, including redelivery after a crash.
 import type { EventEnvelope } from '../core/event.ts'
 import { passesFilter } from '../core/event-filter.ts'
 import { systemClock } from '../platform/system-clock.ts'
@@ -7,23 +7,26 @@ import { runHandler } from '../reaction/run-handler.ts'
 import { compare } from './compare.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
 
-/** A handler under test. What it does outside is for the test to look at. */
+/** A handler under test. The test itself must check the handler's side effects. */
 export interface GivenHandler {
   /**
-   * These events happen, made with `eventsOf`: `handle` is called with each that passes the filter, one after the other. Rejects with what it
-   * throws, and with TIMEOUT, as on a node; events after that one are not handled.
+   * Delivers events made with `eventsOf`, calling `handle` in order for each one that passes the filter. Rejects with
+   * the handler's error or with TIMEOUT, as on a node, and then skips the remaining events.
    */
   when(events: readonly QueryEvent[]): Promise<void>
   /**
-   * All events so far come again, with their idempotency keys, as after a crash just before it was stored that they are done: nothing outside
-   * should happen a second time.
+   * Redelivers all events so far with the same idempotency keys, as after a crash just before the checkpoint was
+   * stored. No side effect should happen twice.
    */
   whenRedelivered(): Promise<void>
-  /** `handle` was called for events of these types with the last `when…`, in this order. Throws AssertionError with the difference. */
+  /**
+   * Asserts that the last `when…` called `handle` with these event types, in this order. Throws an AssertionError with
+   * the difference.
+   */
   thenHandled(eventTypes: readonly string[]): void
 }
 
-/** Throws INVALID_ARGUMENT for what is no handler. */
+/** Starts a test of an event handler. Throws INVALID_ARGUMENT if `handler` is not a handler. */
 export function givenHandler(handler: AnyHandler | AnyHandlerFunction): GivenHandler {
   const normal = normalizeHandler(handler)
   const { signal } = new AbortController()

@@ -1,5 +1,4 @@
-// Given events, when another one comes or time passes, then commands: a process manager is tested without a node, and without waiting for its
-// timers. Its instances are told what a node tells them, by the same code.
+// Tests a process manager without a node and without waiting for its timers. Instances run the same code as on a node.
 import { isDeepStrictEqual } from 'node:util'
 import type { Rejection } from '../core/aggregate.ts'
 import type { Command } from '../core/command.ts'
@@ -19,25 +18,27 @@ import { compare, throughJson } from './compare.ts'
 import { givenTime } from './given.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
 
-/** The state of the instances of a process: `StateOfProcess<typeof reminders>`. */
+/** The state type of a process manager's instances, as in `StateOfProcess<typeof reminders>`. */
 export type StateOfProcess<Process extends AnyProcess> = Process['emptyState']
 
 /**
- * A process that has seen events. Each `when…` and `after` returns it as it is after that, and leaves this one as it was; each `then…` throws
- * AssertionError with the difference.
+ * A process manager under test. Each `when…` and `after` returns a new object and leaves this one unchanged. Each
+ * `then…` throws an AssertionError with the difference.
  */
 export interface GivenProcess<Process extends AnyProcess> {
-  /** These events happen, one after the other, made with `eventsOf`. Those that the process does not want are passed over. */
+  /** Delivers events made with `eventsOf`, in order. Events that the process manager does not select are skipped. */
   when(events: readonly QueryEvent[]): GivenProcess<Process>
-  /** So much time passes, as in `after('28d', …)`: timers that are due by then fire, in their order. */
+  /** Advances the clock by a delay such as `'28d'`, and fires the due timers in order. */
   after(delay: string): GivenProcess<Process>
-  /** The aggregate says no to this command, which the process has sent. */
+  /** Simulates the rejection of a command that the process manager has sent. */
   whenRejected(command: Send, rejection: Rejection): GivenProcess<Process>
-  /** These commands were sent since the last `when…` or `after`, in order: one, or a list (`[]`: none). */
+  /**
+   * Asserts the commands sent by the last `when…` or `after`, in order. Takes one command or a list (`[]` for none).
+   */
   then(expected: Send | readonly Send[]): this
-  /** The state of one instance is this, as JSON. */
+  /** Asserts the state of one instance, compared as JSON. */
   thenState(instance: string, expected: StateOfProcess<Process>): this
-  /** The instance has ended: it is told nothing more, and its timers are gone. */
+  /** Asserts that the instance has ended, so it receives no more events and has no timers. */
   thenEnded(instance: string): this
 }
 
@@ -50,34 +51,35 @@ interface Timer {
 
 interface Sent {
   readonly instance: string
-  /** Sequence of the step that decided it. */
+  /** The sequence of the step that sent the command. */
   readonly step: number
   readonly send: Pick<Send, 'aggregate' | 'command'>
 }
 
-/** After all that has happened. */
-interface Present {
+/** The current state of the test scenario. */
+interface Scenario {
   readonly nowMs: number
   readonly events: readonly EventEnvelope[]
   readonly instances: ReadonlyMap<string, InstanceState>
-  /** In the order in which they were set. */
+  /** The pending timers, in the order in which they were set. */
   readonly timers: readonly Timer[]
   readonly sent: readonly Sent[]
-  /** Of `sent`, those before the last `when…` or `after`. */
+  /** The length of `sent` before the last `when…` or `after`. */
   readonly sentBefore: number
 }
 
 /**
- * A process that has seen these events, and whose commands up to here are done. Its clock begins with 2026 and moves with `after`, and with
- * events that say a later `time`. States and events are frozen, and `react` is called twice: code that changes what it is given, or answers
- * one way and then another, fails here. Throws INVALID_ARGUMENT for what is no process, AGGREGATE_FAILED when its code throws.
+ * Starts a test of a process manager that has handled `events` and completed the resulting commands. The clock starts
+ * at the beginning of 2026, and advances with `after` and with events that have a later `time`. States and events are
+ * frozen and `react` is called twice, so code that mutates its input or is not deterministic fails. Throws
+ * INVALID_ARGUMENT if `process` is not a process manager, and AGGREGATE_FAILED if its code throws.
  */
 export function givenProcess<Process extends AnyProcess>(
   process: Process,
   events: readonly QueryEvent[] = [],
 ): GivenProcess<Process> {
   checkProcess(process)
-  const start: Present = {
+  const start: Scenario = {
     ...{
       nowMs: Date.parse(givenTime),
       events: [],
@@ -87,17 +89,20 @@ export function givenProcess<Process extends AnyProcess>(
       sentBefore: 0,
     },
   }
-  return createGiven(process, happen(process, start, events))
+  return createGiven(process, deliverEvents(process, start, events))
 }
 
-function createGiven<Process extends AnyProcess>(process: Process, present: Present): GivenProcess<Process> {
-  const next = (change: (begun: Present) => Present): GivenProcess<Process> =>
-    createGiven(process, change({ ...present, sentBefore: present.sent.length }))
+function createGiven<Process extends AnyProcess>(
+  process: Process,
+  scenario: Scenario,
+): GivenProcess<Process> {
+  const next = (change: (begun: Scenario) => Scenario): GivenProcess<Process> =>
+    createGiven(process, change({ ...scenario, sentBefore: scenario.sent.length }))
   const stateOf = (instance: string): InstanceState =>
-    present.instances.get(instance) ?? (processAggregate(process).emptyState as InstanceState)
+    scenario.instances.get(instance) ?? (processAggregate(process).emptyState as InstanceState)
   const self: GivenProcess<Process> = {
-    when: events => next(begun => happen(process, begun, events)),
-    after: delay => next(begun => pass(process, begun, begun.nowMs + parseDelay(delay))),
+    when: events => next(begun => deliverEvents(process, begun, events)),
+    after: delay => next(begun => advanceClock(process, begun, begun.nowMs + parseDelay(delay))),
     whenRejected: (command, { code, message, details }) =>
       next(begun => {
         const found = begun.sent.findLast(({ send }) => isDeepStrictEqual(shown(send), shown(command)))
@@ -108,15 +113,15 @@ function createGiven<Process extends AnyProcess>(process: Process, present: Pres
         const { instance, step, send } = found
         const rejection = { ...send, code, message, ...(details === undefined ? {} : { details }) }
         const data = { rejection, commandId: `${instance}/${step}`, step }
-        return tell(process, begun, instance, { type: 'Rejected', data })
+        return runStep(process, begun, instance, { type: 'Rejected', data })
       }),
-    // biome-ignore lint/suspicious/noThenProperty: given, when, then; who awaits it is told that it is no promise.
+    // biome-ignore lint/suspicious/noThenProperty: this is the `then` of given/when/then, and it throws if awaited.
     then(expected) {
       if (typeof expected === 'function')
         throw new TypeError(
           'givenProcess(…) is no promise and is not awaited; say what follows: .then(send(…))',
         )
-      const found = present.sent.slice(present.sentBefore).map(({ send }) => shown(send))
+      const found = scenario.sent.slice(scenario.sentBefore).map(({ send }) => shown(send))
       compare(found, [expected].flat().map(shown), { what: `what ${process.name} sends`, from: self.then })
       return self
     },
@@ -132,49 +137,49 @@ function createGiven<Process extends AnyProcess>(process: Process, present: Pres
   return self
 }
 
-function happen(process: AnyProcess, begun: Present, events: readonly QueryEvent[]): Present {
-  let present = begun
+function deliverEvents(process: AnyProcess, begun: Scenario, events: readonly QueryEvent[]): Scenario {
+  let scenario = begun
   for (const event of events) {
-    const timeMs = event.time === undefined ? present.nowMs : Date.parse(event.time)
-    present = pass(process, present, Math.max(present.nowMs, timeMs))
-    const time = event.time ?? new Date(present.nowMs).toISOString()
-    const known = toEnvelopes([...present.events, { ...event, time }])
-    present = { ...present, events: known }
+    const timeMs = event.time === undefined ? scenario.nowMs : Date.parse(event.time)
+    scenario = advanceClock(process, scenario, Math.max(scenario.nowMs, timeMs))
+    const time = event.time ?? new Date(scenario.nowMs).toISOString()
+    const known = toEnvelopes([...scenario.events, { ...event, time }])
+    scenario = { ...scenario, events: known }
     const envelope = known.at(-1)
     if (envelope === undefined || !passesFilter(process.filter ?? {}, envelope)) continue
     const instance = instanceOf(process, deepFreeze(envelope))
     if (instance !== null)
-      present = tell(process, present, instance, { type: 'React', data: { event: envelope } })
+      scenario = runStep(process, scenario, instance, { type: 'React', data: { event: envelope } })
   }
-  return present
+  return scenario
 }
 
-/** Time goes by until then, and timers fire on the way. */
-function pass(process: AnyProcess, begun: Present, untilMs: number): Present {
-  let present = begun
+/** Advances the clock to `untilMs`, firing timers as they become due. */
+function advanceClock(process: AnyProcess, begun: Scenario, untilMs: number): Scenario {
+  let scenario = begun
   for (;;) {
-    const [first] = present.timers.filter(({ dueMs }) => dueMs <= untilMs).sort((a, b) => a.dueMs - b.dueMs)
-    if (first === undefined) return { ...present, nowMs: untilMs }
+    const [first] = scenario.timers.filter(({ dueMs }) => dueMs <= untilMs).sort((a, b) => a.dueMs - b.dueMs)
+    if (first === undefined) return { ...scenario, nowMs: untilMs }
     const { instance, name, setBy, dueMs } = first
-    const timers = present.timers.filter(timer => timer !== first)
-    const asked = present.instances.get(instance)?.timers[name]?.again
-    const event = present.events.find(
+    const timers = scenario.timers.filter(timer => timer !== first)
+    const asked = scenario.instances.get(instance)?.timers[name]?.again
+    const event = scenario.events.find(
       one =>
         one.sequence === asked?.sequence &&
         one.aggregate.type === asked.aggregate.type &&
         one.aggregate.id === asked.aggregate.id,
     )
     const command = { type: 'Fire', data: { name, setBy, ...(event === undefined ? {} : { event }) } }
-    present = tell(process, { ...present, timers, nowMs: dueMs }, instance, command)
+    scenario = runStep(process, { ...scenario, timers, nowMs: dueMs }, instance, command)
   }
 }
 
-/** One step of an instance, and the timers and commands that it leads to. */
-function tell(process: AnyProcess, present: Present, instance: string, command: Command): Present {
+/** Runs one step of an instance and records the resulting timers and commands. */
+function runStep(process: AnyProcess, scenario: Scenario, instance: string, command: Command): Scenario {
   const aggregate = processAggregate(process)
-  const before = (present.instances.get(instance) ?? aggregate.emptyState) as InstanceState
+  const before = (scenario.instances.get(instance) ?? aggregate.emptyState) as InstanceState
   const context = {
-    ...{ id: instance, sequence: before.sequence, time: new Date(present.nowMs).toISOString() },
+    ...{ id: instance, sequence: before.sequence, time: new Date(scenario.nowMs).toISOString() },
     ...{ commandId: 'given', metadata: {}, group: noGroup },
   }
   const ask = (access: StateAccess): Decided => decide(aggregate, before, command, context, access)
@@ -183,33 +188,38 @@ function tell(process: AnyProcess, present: Present, instance: string, command: 
     decided = ask(accessTo(deepFreeze))
   } catch (cause) {
     const why = cause instanceof Error && cause.cause instanceof Error ? cause.cause.message : String(cause)
-    const text = `process ${process.name}: ${inWords(command)} failed: ${why}`
+    const text = `process ${process.name}: ${describeCommand(command)} failed: ${why}`
     throw new GlynError('AGGREGATE_FAILED', text, { cause })
   }
   compare(eventsIn(ask(onCopies)), eventsIn(decided), {
-    what: `${process.name} is not pure: ${inWords(command)}, asked again,`,
-    from: tell,
+    what: `${process.name} is not pure: ${describeCommand(command)}, asked again,`,
+    from: runStep,
   })
   const [reacted] = eventsIn(decided)
-  if (decided.type !== 'accepted' || reacted === undefined) return present
+  if (decided.type !== 'accepted' || reacted === undefined) return scenario
   const { sends = [], timers = [], cancelled = [] } = reacted
   const step = before.sequence + 1
   const gone = new Set([...cancelled, ...timers.map(({ name }) => name)])
   return {
-    ...present,
-    instances: new Map(present.instances).set(instance, deepFreeze(decided.state) as InstanceState),
+    ...scenario,
+    instances: new Map(scenario.instances).set(instance, deepFreeze(decided.state) as InstanceState),
     timers: [
-      ...present.timers.filter(timer => timer.instance !== instance || !gone.has(timer.name)),
-      ...timers.map(({ name, delayMs }) => ({ instance, name, setBy: step, dueMs: present.nowMs + delayMs })),
+      ...scenario.timers.filter(timer => timer.instance !== instance || !gone.has(timer.name)),
+      ...timers.map(({ name, delayMs }) => ({
+        instance,
+        name,
+        setBy: step,
+        dueMs: scenario.nowMs + delayMs,
+      })),
     ],
-    sent: [...present.sent, ...sends.map(send => ({ instance, step, send }))],
+    sent: [...scenario.sent, ...sends.map(send => ({ instance, step, send }))],
   }
 }
 
 const eventsIn = (decided: Decided): readonly Reacted[] =>
   decided.type === 'accepted' ? decided.events.map(({ data }) => JSON.parse(data) as Reacted) : []
 
-function inWords({ type, data }: Command): string {
+function describeCommand({ type, data }: Command): string {
   if (type === 'React') return `react to ${(data as { readonly event: EventEnvelope }).event.id}`
   return type === 'Fire' ? 'a timer' : 'rejected'
 }

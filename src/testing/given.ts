@@ -1,4 +1,4 @@
-// Given events, when a command, then events or a rejection: an aggregate is tested by what it says, without a node.
+// Given/when/then tests of an aggregate, without a node.
 
 import { AssertionError } from 'node:assert'
 import { type AnyAggregate, checkAggregate, type Rejection } from '../core/aggregate.ts'
@@ -25,69 +25,86 @@ import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
 import { currentVersion } from '../core/upcast.ts'
 import { compare, type From, throughJson } from './compare.ts'
 
-/** An event as a former version of the aggregate wrote it, maybe under a former name; it is upcast before it is applied. */
+/**
+ * An event that an earlier version of the aggregate wrote, possibly under a former name. It is upcast before it is
+ * applied.
+ */
 export interface FormerEvent<Type extends string = string> {
   readonly type: Type
   readonly version: number
   readonly data: unknown
 }
 
-/** What has happened, as it is stored: without `version` it is of the newest one. */
+/** A past event in its stored form. `version` defaults to the current version. */
 export type GivenEvent<Definition extends AnyAggregate> = EventOf<Definition> | FormerEvent
 
-/** What `handle` knows of the command beside its data; what is left out is filled in. */
+/** The command context that `handle` receives. Omitted fields get defaults. */
 export interface GivenContext {
-  /** Of the aggregate: `a` when left out. */
+  /** The aggregate's id. Defaults to `a`. */
   readonly id?: string
-  /** ISO 8601, or a date. The beginning of 2026 when left out. */
+  /** An ISO 8601 string or a date. Defaults to the start of 2026. */
   readonly time?: string | Date
   readonly commandId?: string
   readonly metadata?: Metadata
-  /** What other aggregates hold: a command that would take any of it is rejected with the code `claimed`. Nothing when left out. */
+  /**
+   * Unique values that other aggregates hold. A command that claims one is rejected with the code `claimed`. Defaults
+   * to none.
+   */
   readonly taken?: readonly string[]
 }
 
-/** An aggregate with its past. */
+/** An aggregate under test, with its past events applied. */
 export interface Given<Definition extends AnyAggregate> {
-  /** Decides the command as a node does: its schema first, then `handle`, then `apply` of what it yields. */
+  /**
+   * Runs the command as a node does: validates it against its schema, calls `handle`, and applies the resulting events.
+   */
   when(command: CommandOf<Definition>, context?: GivenContext): When<Definition>
-  /** The state is this, as JSON. Throws AssertionError with the difference. */
+  /** Asserts the state, compared as JSON. Throws an AssertionError with the difference. */
   thenState(expected: StateOf<Definition>): this
   /**
-   * Another aggregate of its group, with its past: `given(course).and(seat, 'course-7/seat-12', […]).when(command, { id: 'course-7' })`. One
-   * that is not given has no events.
+   * Adds another aggregate of the same group with its past events: `given(course).and(seat, 'course-7/seat-12',
+   * […]).when(command, { id: 'course-7' })`. An aggregate that is not added has no events.
    */
   and<Other extends AnyAggregate>(aggregate: Other, id: string, events?: readonly GivenEvent<Other>[]): this
 }
 
-/** What came of a command. Each check throws AssertionError with the difference, and returns the aggregate as it is now. */
+/**
+ * The outcome of a command. Each assertion throws an AssertionError with the difference, or returns the updated
+ * aggregate.
+ */
 export interface When<Definition extends AnyAggregate> {
-  /** These events, one or a list (`[]`: none), in order; or this rejection, made with `reject`. */
+  /** Asserts one event, a list of events in order (`[]` for none), or a rejection made with `reject`. */
   then(expected: Expected<Definition>): Given<Definition>
-  /** The same command led to these events in another aggregate of the group. Returns what came of the command, for the next check. */
+  /**
+   * Asserts the events that the command produced in another aggregate of the group. Returns this outcome for further
+   * assertions.
+   */
   thenIn<Other extends AnyAggregate>(
     aggregate: Other,
     id: string,
     expected: EventOf<Other> | readonly EventOf<Other>[],
   ): this
-  /** A rejection with this code, whatever its message says. */
+  /** Asserts a rejection with this code and any message. */
   thenRejected(code: CodeOf<Definition>): Given<Definition>
-  /** The command failed as a mistake of the caller or of the aggregate's code: `INVALID_COMMAND`, `UNKNOWN_COMMAND`, … */
+  /**
+   * Asserts that the command failed because of an error in the caller or the aggregate, such as `INVALID_COMMAND` or
+   * `UNKNOWN_COMMAND`.
+   */
   thenFails(code: ErrorCode): Given<Definition>
-  /** The state after the command is this, as JSON; after a rejection that is the state before. */
+  /** Asserts the state after the command, compared as JSON. A rejection leaves the state unchanged. */
   thenState(expected: StateOf<Definition>): Given<Definition>
 }
 
-/** What may follow from a command. */
+/** The expected outcome of a command: events or a rejection. */
 export type Expected<Definition extends AnyAggregate> =
   | EventOf<Definition>
   | readonly EventOf<Definition>[]
   | Rejection<CodeOf<Definition>>
 
 /**
- * An aggregate that has seen these events. Data go through JSON, former versions are upcast, and states are frozen, all as
- * in a node: code that changes a state in place, or that decides one way and then another, fails here. Throws
- * INVALID_ARGUMENT for what is no aggregate, AGGREGATE_FAILED when `apply` or an upcast throws.
+ * Starts a test of an aggregate with these past events. As on a node, data passes through JSON, old versions are
+ * upcast, and states are frozen. Code that mutates the state or is not deterministic fails. Throws INVALID_ARGUMENT if
+ * `aggregate` is not an aggregate, and AGGREGATE_FAILED if `apply` or an upcast throws.
  */
 export function given<Definition extends AnyAggregate>(
   aggregate: Definition,
@@ -107,7 +124,7 @@ function memberAfter(definition: AnyAggregate, events: readonly DomainEvent[]): 
   return { definition, state, sequence: events.length }
 }
 
-/** When nobody says it. */
+/** The default time in tests. */
 export const givenTime = '2026-01-01T00:00:00.000Z'
 
 function contextOf(sequence: number, given: GivenContext): Omit<CommandContext, 'group'> {
@@ -118,32 +135,32 @@ function contextOf(sequence: number, given: GivenContext): Omit<CommandContext, 
   return deepFreeze({ id, sequence, time: date.toISOString(), commandId, metadata: { ...metadata } })
 }
 
-type Happened = Decided | { readonly type: 'failed'; readonly error: GlynError }
+type CommandResult = Decided | { readonly type: 'failed'; readonly error: GlynError }
 
-/** After all that has happened. */
-interface Present extends Member {
-  /** Of its group, by type and id. */
+/** The current state of the test scenario. */
+interface Scenario extends Member {
+  /** The other aggregates of the group, by type and id. */
   readonly others: ReadonlyMap<string, Member>
 }
 
 function createGiven<Definition extends AnyAggregate>(
   aggregate: Definition,
-  present: Present,
+  scenario: Scenario,
 ): Given<Definition> {
-  const { state, sequence } = present
+  const { state, sequence } = scenario
   const self: Given<Definition> = {
     and(other, id, events = []) {
       const member = memberAfter(other, events as readonly DomainEvent[])
-      const others = new Map(present.others).set(`${other.type}/${id}`, member)
-      return createGiven(aggregate, { ...present, others }) as typeof self
+      const others = new Map(scenario.others).set(`${other.type}/${id}`, member)
+      return createGiven(aggregate, { ...scenario, others }) as typeof self
     },
     when(command, given = {}) {
-      const happened = happen(present, {
+      const result = runCommand(scenario, {
         command: command as Command,
         context: contextOf(sequence, given),
         taken: given.taken ?? [],
       })
-      return createWhen(aggregate, { before: present, command: command as Command, happened })
+      return createWhen(aggregate, { before: scenario, command: command as Command, happened: result })
     },
     thenState(expected) {
       compare(state, expected, { what: 'the state', from: self.thenState })
@@ -155,11 +172,11 @@ function createGiven<Definition extends AnyAggregate>(
 
 function createWhen<Definition extends AnyAggregate>(
   aggregate: Definition,
-  turn: { readonly before: Present; readonly command: Command; readonly happened: Happened },
+  turn: { readonly before: Scenario; readonly command: Command; readonly happened: CommandResult },
 ): When<Definition> {
-  const { before, command, happened } = turn
-  const after = happened.type === 'accepted' ? deepFreeze(happened.state) : before.state
-  const changes = happened.type === 'accepted' ? (happened.others ?? []) : []
+  const { before, command, happened: result } = turn
+  const after = result.type === 'accepted' ? deepFreeze(result.state) : before.state
+  const changes = result.type === 'accepted' ? (result.others ?? []) : []
   const others = new Map(before.others)
   for (const { aggregate: key, definition, events, state } of changes) {
     const name = `${key.type}/${key.id}`
@@ -169,11 +186,11 @@ function createWhen<Definition extends AnyAggregate>(
   const on = createGiven(aggregate, {
     definition: aggregate,
     state: after,
-    sequence: sequenceAfter(aggregate, before.sequence, happened.type === 'accepted' ? happened.events : []),
+    sequence: sequenceAfter(aggregate, before.sequence, result.type === 'accepted' ? result.events : []),
     others,
   })
   const when: When<Definition> = {
-    // biome-ignore lint/suspicious/noThenProperty: given, when, then; who awaits it is told that it is no promise.
+    // biome-ignore lint/suspicious/noThenProperty: this is the `then` of given/when/then, and it throws if awaited.
     then(expected) {
       if (typeof expected === 'function') {
         throw new TypeError(
@@ -181,10 +198,10 @@ function createWhen<Definition extends AnyAggregate>(
         )
       }
       const options = { what: `what follows from ${command.type}`, from: when.then }
-      if (isRejection(expected)) compare(shown(happened), rejectionOf(expected), options)
+      if (isRejection(expected)) compare(shown(result), rejectionOf(expected), options)
       else
         compare(
-          shown(happened),
+          shown(result),
           [expected].flat().map(event => eventOf(aggregate, event)),
           options,
         )
@@ -192,7 +209,7 @@ function createWhen<Definition extends AnyAggregate>(
     },
     thenIn(other, id, expected) {
       const change = changes.find(({ aggregate: key }) => key.type === other.type && key.id === id)
-      const found = happened.type === 'failed' ? shown(happened) : (change?.events ?? []).map(shownEvent)
+      const found = result.type === 'failed' ? shown(result) : (change?.events ?? []).map(shownEvent)
       compare(
         found,
         [expected].flat().map(event => eventOf(other, event as DomainEvent)),
@@ -201,17 +218,17 @@ function createWhen<Definition extends AnyAggregate>(
       return when
     },
     thenRejected(code) {
-      const found = happened.type === 'rejected' ? happened.rejection.code : shown(happened)
+      const found = result.type === 'rejected' ? result.rejection.code : shown(result)
       compare(found, code, { what: `the rejection of ${command.type}`, from: when.thenRejected })
       return on
     },
     thenFails(code) {
-      const found = happened.type === 'failed' ? happened.error.code : shown(happened)
+      const found = result.type === 'failed' ? result.error.code : shown(result)
       compare(found, code, { what: `the failure of ${command.type}`, from: when.thenFails })
       return on
     },
     thenState(expected) {
-      if (happened.type === 'failed') fail(happened.error, when.thenState)
+      if (result.type === 'failed') fail(result.error, when.thenState)
       compare(after, expected, { what: `the state after ${command.type}`, from: when.thenState })
       return on
     },
@@ -219,12 +236,12 @@ function createWhen<Definition extends AnyAggregate>(
   return when
 }
 
-/** A node says with an event of its own that the books are closed. */
+/** A node appends an extra event of its own when the state is carried forward. */
 const sequenceAfter = (definition: AnyAggregate, before: number, events: readonly RecordedEvent[]): number =>
   before + events.length + (before > 0 && carriedIn(definition, events) !== undefined ? 1 : 0)
 
-function happen(
-  present: Present,
+function runCommand(
+  scenario: Scenario,
   {
     command,
     context,
@@ -234,10 +251,10 @@ function happen(
     readonly context: Omit<CommandContext, 'group'>
     readonly taken: readonly string[]
   },
-): Happened {
-  const { definition, state, sequence } = present
+): CommandResult {
+  const { definition, state, sequence } = scenario
   const { id } = context
-  const once = (access: StateAccess): Happened => {
+  const once = (access: StateAccess): CommandResult => {
     try {
       const json = toJsonCommand(command)
       if (definition.grouped !== true) {
@@ -251,8 +268,8 @@ function happen(
         return rejection === undefined ? decided : { type: 'rejected', rejection }
       }
       const decided = decideInGroup({ definition, state, sequence, id }, json, {
-        find: (key, other) => findOther(present, key, other),
-        contextOf: (place, group) => ({ ...context, ...place, group }),
+        find: (key, other) => findOther(scenario, key, other),
+        contextOf: (position, group) => ({ ...context, ...position, group }),
         access,
       })
       invariant(decided.type !== 'missing', 'all that is not given has no events')
@@ -268,14 +285,14 @@ function happen(
     return { type: 'failed', error: changesState(first.error) }
   compare(shown(second), shown(first), {
     what: `handle is not pure: the same state and the same ${command.type}, asked again,`,
-    from: happen,
+    from: runCommand,
   })
   return first
 }
 
-/** Throws AGGREGATE_FAILED for a type whose definition neither the test nor the code has named. */
+/** Throws AGGREGATE_FAILED if neither the test nor the aggregate's code has supplied the type's definition. */
 function findOther(
-  { others, definition }: Present,
+  { others, definition }: Scenario,
   { type, id }: AggregateKey,
   named?: AnyAggregate,
 ): Member {
@@ -288,7 +305,9 @@ function findOther(
   throw new GlynError('AGGREGATE_FAILED', text)
 }
 
-/** The state after the event. Throws AGGREGATE_FAILED, also for code that only gets on where it may change what it is given. */
+/**
+ * Returns the state after the event. Throws AGGREGATE_FAILED, including for code that works only by mutating the state.
+ */
 function applyGiven(aggregate: AnyAggregate, state: unknown, event: Required<DomainEvent>): unknown {
   try {
     return applyNew(aggregate, deepFreeze(state), event)
@@ -303,7 +322,7 @@ function applyGiven(aggregate: AnyAggregate, state: unknown, event: Required<Dom
   }
 }
 
-/** `error`: from a frozen state, where the same code has no difficulty with one of its own. */
+/** Explains an error that occurred with a frozen state but not with a mutable copy. */
 const changesState = (error: GlynError): GlynError =>
   new GlynError(
     'AGGREGATE_FAILED',
@@ -311,15 +330,15 @@ const changesState = (error: GlynError): GlynError =>
     { cause: error.cause },
   )
 
-/** The parts of what happened that a test is about. */
-function shown(happened: Happened): unknown {
-  switch (happened.type) {
+/** Extracts the parts of an outcome that assertions compare. */
+function shown(result: CommandResult): unknown {
+  switch (result.type) {
     case 'accepted':
-      return happened.events.map(shownEvent)
+      return result.events.map(shownEvent)
     case 'rejected':
-      return rejectionOf(happened.rejection)
+      return rejectionOf(result.rejection)
     case 'failed':
-      return { failed: happened.error.code, message: happened.error.message }
+      return { failed: result.error.code, message: result.error.message }
   }
 }
 
@@ -340,7 +359,7 @@ const eventOf = (
   { type, version = currentVersion(aggregate, type), data }: DomainEvent,
 ): unknown => ({ type, version, data: dataOf({ type, data }) })
 
-/** As they are stored. Throws INVALID_ARGUMENT for what JSON would change. */
+/** Returns the data in its stored form. Throws INVALID_ARGUMENT for values that JSON would alter. */
 function dataOf({ type, data }: DomainEvent): unknown {
   try {
     return toJson(data ?? {}, 'data')

@@ -1,4 +1,4 @@
-// `backup`: the history of the whole cluster in one file, taken while it runs; `backup verify` looks whether a file is whole.
+// `backup` writes the history of a running cluster to one file. `backup verify` checks the integrity of such a file.
 import { resolve } from 'node:path'
 import { Command } from 'commander'
 import type { BackupHeader, BackupSummary } from '../../backup/backup-contents.ts'
@@ -58,7 +58,7 @@ export function createBackupCommand(context: CommandContext): Command {
         await withControlClient(io, flags, async client => {
           const bytes = client.backup({ signal })
           if (name === null) {
-            // Whether it is kept somewhere, nobody here can know.
+            // Do not record this backup in the cluster, because there is no way to know whether stdout is saved.
             summary = await readToEnd(bytes, 'the backup', { onProgress, onBytes: part => put(io, part) })
             return
           }
@@ -84,9 +84,9 @@ export function createBackupCommand(context: CommandContext): Command {
         ? { removed: [], problems: [] }
         : await pruneBackups({ file, pattern }, { keep, newest: summary })
     const { removed } = pruned
-    // As it was given, where it names the file.
+    // Show the path as the user typed it, if it names the file itself.
     const shown = name !== null && resolve(io.cwd, path) === file ? path : file
-    await tell(io, shown, { flags, summary, what: 'saved', removed })
+    await printSummary(io, shown, { flags, summary, what: 'saved', removed })
     if (summary.lostRanges !== undefined) context.setExitCode(1)
     if (summary.lostRanges !== undefined)
       problems.push(
@@ -124,7 +124,7 @@ function createVerifyCommand({ io }: CommandContext): Command {
           [`${file} is intact, but its key copy is not.`, ...faults].join('\n'),
           { details: { keys } },
         )
-      await tell(io, file, { flags, summary, what: 'whole', keys })
+      await printSummary(io, file, { flags, summary, what: 'whole', keys })
     })
 }
 
@@ -196,12 +196,12 @@ function damageError(
   })
 }
 
-/** Null: all stay. Throws INVALID_ARGUMENT. */
-function checkKeep(given: string | undefined, name: BackupName | null): number | null {
-  if (given === undefined) return null
-  const keep = Number(given)
+/** Parses `--keep`. Null means that all backups are kept. Throws INVALID_ARGUMENT. */
+function checkKeep(input: string | undefined, name: BackupName | null): number | null {
+  if (input === undefined) return null
+  const keep = Number(input)
   if (!Number.isSafeInteger(keep) || keep < 1)
-    throw new GlynError('INVALID_ARGUMENT', `--keep is ${given}; allowed: a whole number from 1`)
+    throw new GlynError('INVALID_ARGUMENT', `--keep is ${input}; allowed: a whole number from 1`)
   if (name !== null && name.pattern !== null) return keep
   throw new GlynError(
     'INVALID_ARGUMENT',
@@ -226,7 +226,7 @@ function put(io: Io, bytes: Buffer): Promise<void> {
   return new Promise((done, fail) => io.stdout.write(bytes, error => (error == null ? done() : fail(error))))
 }
 
-async function tell(
+async function printSummary(
   io: Io,
   file: string,
   {

@@ -1,4 +1,5 @@
-// `claims`: a type that had events before its file had `claims`, or that was imported, holds from now on what its aggregates have.
+// `claims` reserves the unique values of aggregates that were imported, or that existed before their type declared
+// `claims`.
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
 import type { ControlClient } from '../../client/control-client.ts'
@@ -17,8 +18,8 @@ Examples:
 
 Run it when all nodes have a file with other \`claims\`, and after an import. It reads the history of the type, and can be repeated. Exits 1 when aggregates have the same, or do not say what they have: change that, and run it again.`
 
-/** Aggregates that are asked at the same time. */
-const atOnce = 32
+/** The number of aggregates that are processed concurrently. */
+const concurrency = 32
 
 interface Conflict {
   readonly claim: string
@@ -34,7 +35,7 @@ export function createClaimsCommand({ io, setExitCode }: CommandContext): Comman
   return addTargetOptions(command).action(
     async (type: string, flags: TargetFlags & { readonly json?: boolean }) => {
       const stop = new AbortController()
-      const forget = io.onStopSignal(signal =>
+      const unsubscribe = io.onStopSignal(signal =>
         stop.abort(new GlynError('UNAVAILABLE', `stopped by ${signal}; what was reserved stays`)),
       )
       try {
@@ -44,11 +45,11 @@ export function createClaimsCommand({ io, setExitCode }: CommandContext): Comman
             claimAll(client, type, stop.signal),
           )
           if (flags.json === true) await writeJson(io.stdout, { type, ...found })
-          else await tell(io, type, found)
+          else await printResult(io, type, found)
           if (found.conflicts.length + found.failed.length > 0) setExitCode(1)
         })
       } finally {
-        forget()
+        unsubscribe()
         // After one command has failed, the others would retry on the closed client until their timeout.
         stop.abort()
       }
@@ -59,7 +60,7 @@ export function createClaimsCommand({ io, setExitCode }: CommandContext): Comman
 interface Found {
   readonly aggregates: number
   readonly conflicts: readonly Conflict[]
-  /** Their history does not fit their code, or it does not say what they hold. */
+  /** Aggregates whose history does not match their code, or whose claims cannot be determined. */
   readonly failed: readonly { readonly aggregate: AggregateKey; readonly message: string }[]
 }
 
@@ -86,20 +87,20 @@ async function claimAll(client: ControlClient, type: string, signal: AbortSignal
     ids = []
   }
   const events = client.subscribe({ from: 'start', until: 'now', filter: { aggregateTypes: [type] }, signal })
-  // Not by their first events: those are gone where the books were closed.
+  // Do not rely on each aggregate's first event, which `carry` may have removed.
   const seen = new Set<string>()
   for await (const { aggregate, type: eventType } of events) {
     if (eventType === removedEventType || seen.has(aggregate.id)) continue
     seen.add(aggregate.id)
     ids.push(aggregate.id)
-    if (ids.length === atOnce) await claimThese()
+    if (ids.length === concurrency) await claimThese()
   }
   await claimThese()
   signal.throwIfAborted()
   return { aggregates, conflicts, failed }
 }
 
-async function tell(io: Io, type: string, { aggregates, conflicts, failed }: Found): Promise<void> {
+async function printResult(io: Io, type: string, { aggregates, conflicts, failed }: Found): Promise<void> {
   const paint = createPaint(io, io.stdout)
   for (const { claim, aggregates: both } of conflicts) {
     const names = both.map(one => `${one.type}/${one.id}`).join(' and ')

@@ -1,4 +1,4 @@
-// `completion`: a script that lets a shell complete command lines, made from the commands as they are defined.
+// `completion` generates a shell completion script from the command definitions.
 import { Argument, Command } from 'commander'
 import {
   type CommandWords,
@@ -24,7 +24,7 @@ const scripts: Readonly<Record<string, (root: CommandWords) => string>> = {
   fish: root => fishScript(root),
 }
 
-/** `loadProgram` gives the whole command line, with every command loaded. */
+/** `loadProgram` returns the whole program with every command loaded. */
 export function createCompletionCommand(
   { io }: CommandContext,
   loadProgram: () => Promise<Command>,
@@ -39,7 +39,7 @@ export function createCompletionCommand(
     })
 }
 
-// Completion for fish: a line per word that may come, with the command that it may come after.
+// The fish script has one line per candidate word, conditional on the preceding command.
 
 function fishScript(root: CommandWords): string {
   const all = withAllBelow(root)
@@ -91,9 +91,9 @@ function placeArguments({ place }: PlaceWords): string[] {
 
 const quote = (text: string): string => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
 
-// Completion for zsh: a function per command, which says to _arguments what may follow.
+// The zsh script has one function per command, which passes the candidates to _arguments.
 
-/** To be sourced after compinit, or to lie in a folder of fpath as `_glyn-node`. */
+/** The script can be sourced after compinit, or saved as `_glyn-node` in a folder on fpath. */
 const zshScript = (root: CommandWords): string => `#compdef glyn-node
 # Completion of glyn-node for zsh.
 
@@ -121,7 +121,7 @@ function functionFor({ path, commands, options, places }: CommandWords): string 
   }
   const list = commands.map(child => `    '${child.path.at(-1)}:${escaped(child.summary)}'`)
   const cases = commands.map(child => `      ${child.path.at(-1)}) ${nameOf(child.path)} ;;`)
-  // Where the word is no command, it is what this one takes itself; options may follow it all the same.
+  // A word that is not a subcommand is this command's own argument. Options may still follow it.
   const [first] = places
   const other = first === undefined || first.place === 'text' ? '' : `; ${actionOf(first.place)}`
   return `${nameOf(path)}() {
@@ -145,7 +145,7 @@ ${cases.join('\n')}
 }`
 }
 
-/** An empty list. Without one zsh shows a message, and where it does, it inserts no option either. */
+/** An empty candidate list. Without it, zsh shows a message and then does not insert options either. */
 const anyWord = '()'
 
 function optionSpec({ names, text, value, isRepeatable }: OptionWords): string {
@@ -165,9 +165,9 @@ function actionOf(place: Place): string {
 const escaped = (text: string): string =>
   text.replaceAll(/[\\[\]:]/g, character => `\\${character}`).replaceAll("'", `'\\''`)
 
-// Completion for bash from 3.2 on, which macOS has, and without the package bash-completion.
+// The bash script works from bash 3.2, which macOS ships, and does not need the bash-completion package.
 
-/** A table of all commands, and a function that walks the line through it. */
+/** Generates a table of all commands and a function that matches the command line against it. */
 const bashScript = (root: CommandWords): string => `# Completion of glyn-node for bash.
 
 # What may follow a command. In values and places: @file, @folder, words with | between them, or nothing in particular.
@@ -198,7 +198,8 @@ function encode(place: Place): string {
   return typeof place === 'string' ? `@${place}` : place.join('|')
 }
 
-// COMP_WORDS is cut at = and :, which addresses and key=value are full of; so the line is cut here, at blanks.
+// COMP_WORDS splits at = and :, which are common in addresses and key=value pairs, so the script splits at whitespace
+// instead.
 const walk = `_glyn_node() {
   local commands options values places words word current kind='' option='' prefix='' at='' place=0 last
   local line="\${COMP_LINE:0:$COMP_POINT}"

@@ -1,4 +1,4 @@
-// `consume`: runs a program for each event of a named consumer, or prints them. Who runs it several times shares the work.
+// `consume` runs a program for each event of a named consumer, or prints the events. Several instances share the work.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { Command } from 'commander'
@@ -22,7 +22,7 @@ share the work: events of one aggregate stay in order. glyn-node consumers creat
 Many APIs forget an idempotency key after 24 hours. Before you charge money, also look for an earlier charge.`
 
 const concurrencyMax = 1000
-/** Of what the program wrote last to standard error. */
+/** The length of the tail of the program's stderr that is kept as the failure reason. */
 const reasonCharactersMax = 1000
 
 interface Flags extends TargetFlags {
@@ -41,7 +41,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
   return addTargetOptions(command).action(
     async (name: string, [program, ...args]: readonly string[], flags: Flags) => {
       const stop = new AbortController()
-      const forget = io.onStopSignal(() => stop.abort())
+      const unsubscribe = io.onStopSignal(() => stop.abort())
       const handle = (event: EventEnvelope, context: HandlerContext): Promise<void> =>
         program === undefined ? writeJson(io.stdout, event) : run(io, { program, args, event, context })
       try {
@@ -51,7 +51,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
             concurrency: parseCount('--concurrency', flags.concurrency, concurrencyMax),
             timeoutMs: parseDuration('--timeout', flags.timeout),
             onError(error, event) {
-              // Whoever read the lines has gone.
+              // The reader of stdout has exited.
               if (isGone(error)) stop.abort()
               const text = error instanceof Error ? error.message : String(error)
               void writeLine(io.stderr, event === null ? text : `${event.id}: ${text}`)
@@ -60,7 +60,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
           await suggesting({ ENTITY_NOT_FOUND: name }, working)
         })
       } finally {
-        forget()
+        unsubscribe()
       }
     },
   )
@@ -87,16 +87,16 @@ async function run(
     signal: context.signal,
     killSignal: 'SIGKILL',
   })
-  let said = ''
+  let stderrTail = ''
   child.stdout.on('data', (bytes: Buffer) => void writeData(io.stdout, bytes.toString()))
   child.stderr.on('data', (bytes: Buffer) => {
-    said = `${said}${bytes.toString()}`.slice(-reasonCharactersMax)
+    stderrTail = `${stderrTail}${bytes.toString()}`.slice(-reasonCharactersMax)
   })
-  // It need not read the event.
+  // The program does not have to read its stdin.
   child.stdin.on('error', () => {})
   child.stdin.end(`${JSON.stringify(event)}\n`)
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null]
   if (code === 0) return
-  const why = said.trim()
+  const why = stderrTail.trim()
   throw new Error(`${program} ended with ${signal ?? `exit code ${code}`}${why === '' ? '' : `: ${why}`}`)
 }

@@ -1,4 +1,4 @@
-// `consumers`: programs outside of the cluster that share its events, how far they are, and what they failed at.
+// `consumers` manages named consumers (external programs that share the events) and shows their lag and parked events.
 import { Command } from 'commander'
 import type { ConsumerStatus } from '../../api/consumers-api.ts'
 import { subscribeOptions } from '../../api/subscribe-options.ts'
@@ -119,7 +119,7 @@ function tableOf({ io }: CommandContext, found: readonly ConsumerStatus[]): stri
     each.name,
     each.state,
     String(each.lag),
-    // A node of an earlier release does not say it.
+    // A node of an earlier release does not report `lagSeconds`.
     each.lag === 0 || each.lagSeconds === undefined ? '' : formatDuration(each.lagSeconds * 1000),
     String(each.leased),
     String(each.parked),

@@ -61,8 +61,8 @@ async function show(
   io: Io,
   { aggregate: { type, id }, isDeleted, waitsFor, notReached }: Deletion,
 ): Promise<void> {
-  const list = async (places: Deletion['waitsFor']): Promise<void> => {
-    for (const { text, nodes } of places)
+  const list = async (items: Deletion['waitsFor']): Promise<void> => {
+    for (const { text, nodes } of items)
       await writeLine(io.stdout, `- ${asCalled(io, showText(text))} (on ${nodes.join(', ')})`)
   }
   const name = showText(`${type}/${id}`)

@@ -1,4 +1,4 @@
-// `demo`: what this is, in half a minute: three nodes, deposits, a kill, and nothing lost.
+// `demo` runs three nodes under load for half a minute, kills one, and shows that nothing is lost.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -22,7 +22,7 @@ Exits 0 when every acknowledged deposit is on every node once, and 1 when not.`
 const secondsMax = 3600
 const rateMax = 100_000
 
-/** Also when its terminal is closed: nothing may stay. */
+/** SIGHUP is included so that closing the terminal also cleans up. */
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 interface DemoFlags {
@@ -59,11 +59,14 @@ export function createDemoCommand({ io, setExitCode }: CommandContext): Command 
     })
 }
 
-/** Unless it is kept it goes with this process at the latest, also when that ends because nobody reads its output. */
+/**
+ * Unless the folder is kept, it is removed when this process exits at the latest, even if a closed stdout causes the
+ * exit.
+ */
 function makeFolder(isKept: boolean): { readonly folder: string; close(): void } {
   const folder = mkdtempSync(join(tmpdir(), 'glyn-demo-'))
   const remove = (): void => {
-    // Again where a process that was just killed has written one more file.
+    // Retry, because a process that was just killed may have written another file.
     if (!isKept) rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
   }
   process.once('exit', remove)
@@ -76,11 +79,11 @@ function makeFolder(isKept: boolean): { readonly folder: string; close(): void }
   }
 }
 
-/** The exit code of the work, or that of a process that the signal ended. */
+/** Returns the work's exit code, or the conventional exit code of the signal that interrupted it. */
 async function untilSignal(io: Io, work: (signal: AbortSignal) => Promise<number>): Promise<number> {
   const stop = new AbortController()
   let stoppedBy: NodeJS.Signals | null = null
-  const forget = io.onStopSignal(signal => {
+  const unsubscribe = io.onStopSignal(signal => {
     stoppedBy ??= signal
     stop.abort(new Error(`stopped by ${signal}`))
   }, stopSignals)
@@ -88,10 +91,10 @@ async function untilSignal(io: Io, work: (signal: AbortSignal) => Promise<number
     return await work(stop.signal)
   } catch (error) {
     if (stoppedBy === null) throw error
-    // Below the ^C of the terminal.
+    // Start a new line below the terminal's ^C.
     if (io.stderr.isTTY === true) await writeLine(io.stderr, '\nstopped, and no process is left')
     return 128 + constants.signals[stoppedBy]
   } finally {
-    forget()
+    unsubscribe()
   }
 }

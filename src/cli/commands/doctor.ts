@@ -1,4 +1,4 @@
-// `doctor`: whether an installation is in order, and what to do where it is not.
+// `doctor` checks an installation and suggests a fix for each problem.
 import { resolve } from 'node:path'
 import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
@@ -56,7 +56,7 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
     })
 }
 
-/** Undefined when no node runs there; the error when one does, and does not say how it is. */
+/** Returns undefined if no node is running, and the error if a running node fails to report its status. */
 async function askNode(dataDirectory: string): Promise<NodeStatus | Error | undefined> {
   const client = createControlClient({ socketPath: resolve(dataDirectory, controlSocketName) })
   try {

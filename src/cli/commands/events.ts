@@ -1,4 +1,4 @@
-// `events`: the history of one aggregate, or of all; with --follow, what comes next.
+// `events` prints the history of one aggregate or of all aggregates. With --follow, it also prints new events.
 import { Command } from 'commander'
 import { fromSent, streamOptions } from '../../api/subscribe-options.ts'
 import { suggesting } from '../../api/suggest.ts'
@@ -22,7 +22,7 @@ Examples:
 
 Events of one aggregate come by sequence. Events of all come partition by partition in order; partitions are mixed.`
 
-/** Events asked for at once. */
+/** The number of events per request. */
 const pageEvents = 500
 
 interface EventsFlags extends TargetFlags {
@@ -32,7 +32,7 @@ interface EventsFlags extends TargetFlags {
 }
 
 interface Reading {
-  /** Of the stream: what its flags say. */
+  /** The subscription options that the flags set. */
   readonly options: object
   readonly io: Io
   readonly client: PeerClient
@@ -53,7 +53,7 @@ export function createEventsCommand({ io }: CommandContext): Command {
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string | undefined, id: string | undefined, flags: EventsFlags) => {
       const stop = new AbortController()
-      const forget = io.onStopSignal(() => stop.abort())
+      const unsubscribe = io.onStopSignal(() => stop.abort())
       try {
         await withAggregateClient(io, flags, async client => {
           const options = readFlags(streamOptions, flags)
@@ -66,13 +66,13 @@ export function createEventsCommand({ io }: CommandContext): Command {
             })
         })
       } finally {
-        forget()
+        unsubscribe()
       }
     },
   )
 }
 
-/** From a place of the stream on, and with --follow for ever. */
+/** Prints events from a position in the stream, indefinitely with --follow. */
 async function readStream(
   { io, client, flags, options, signal }: Reading,
   { from = 'start', filter }: { readonly from?: string | undefined; readonly filter: SubscriptionFilter },
@@ -86,7 +86,7 @@ async function readStream(
     shown += 1
     await print(io, flags, event)
   }
-  // A type whose file is gone keeps its history, so that an unknown type is no mistake by itself.
+  // An unknown type is not an error, because a type keeps its history after its file is removed.
   if (shown === 0 && flags.follow !== true && flags.json !== true) {
     const { aggregateTypes: [type] = [], aggregateId: id } = filter
     const named = id === undefined ? `type ${JSON.stringify(type)}` : `${type} ${JSON.stringify(id)}`
@@ -95,7 +95,7 @@ async function readStream(
   }
 }
 
-/** Places of the stream are words, or have a colon. */
+/** Distinguishes a sequence from a stream position, which is a keyword or contains a colon. */
 const isSequence = (from: string | undefined): from is string =>
   from !== undefined && !['start', 'now'].includes(from) && !from.includes(':')
 
@@ -106,7 +106,7 @@ async function readAggregate(reading: Reading, type: string, id: string): Promis
     suggesting({ UNKNOWN_AGGREGATE_TYPE: type }, client.loadEvents(type, id, { fromSequence, limit, signal }))
   const from = isSequence(flags.from) ? undefined : flags.from
   if (flags.follow === true || from !== undefined || Object.keys(options).length > 0) {
-    // Of a type that nobody knows nothing would come, for ever.
+    // Fail early for an unknown type, for which the subscription would wait indefinitely.
     await read(first, 1)
     const filter = { aggregateTypes: [type], aggregateId: id, fromSequence: first }
     await readStream(reading, { from, filter })
@@ -127,7 +127,7 @@ async function print(io: Io, flags: EventsFlags, event: EventEnvelope): Promise<
   if (flags.json === true) return await writeJson(io.stdout, event)
   const paint = createPaint(io, io.stdout)
   const { partition, index } = event.position
-  const place = paint('dim', `${event.time} ${partition}:${index}`)
+  const prefix = paint('dim', `${event.time} ${partition}:${index}`)
   const name = `${event.aggregate.type}/${event.aggregate.id} ${event.id.slice(event.id.lastIndexOf('/') + 1)}`
-  await writeLine(io.stdout, `${place} ${name} ${paint('bold', event.type)} ${JSON.stringify(event.data)}`)
+  await writeLine(io.stdout, `${prefix} ${name} ${paint('bold', event.type)} ${JSON.stringify(event.data)}`)
 }

@@ -1,4 +1,4 @@
-// `explain`: where an aggregate lives, why there, and how far everything is that has to do with it.
+// `explain` shows where an aggregate is placed, why, and the lag of its replicas and queries.
 import { Command } from 'commander'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../api/explanation.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
@@ -12,7 +12,7 @@ Examples:
 
 It asks every node that can be reached, and works without a leader too. The aggregate need not exist yet.`
 
-/** Changes of leadership that people are shown; --json has all that is kept. */
+/** The number of leadership changes printed as text. --json includes all retained ones. */
 const changesShownMax = 8
 
 export function createExplainCommand({ io }: CommandContext): Command {
@@ -50,7 +50,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
       ? `leader     ${paint('red', 'none')}, term ${term}`
       : `leader     ${paint('bold', leader.name)} ${leader.peerId}, term ${term}${since}`,
     `committed  index ${commitIndex}`,
-    `pending    ${pendingInWords(pending)}`,
+    `pending    ${formatPending(pending)}`,
     ...pending.oldest.map(
       ({ aggregate: of, commandId, index }) =>
         `           index ${index}: ${of.type}/${of.id}, command ${commandId}`,
@@ -73,7 +73,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
     ])
     parts.push(formatTable(io, ['query', 'on', 'state', 'index', 'behind', 'why'], rows))
   }
-  // A node of an earlier release says nothing about them.
+  // A node of an earlier release does not report refusals.
   const { refusals = [] } = explanation as Partial<Explanation>
   if (refusals.length > 0)
     parts.push(
@@ -100,7 +100,7 @@ function formatQuarantined(
   return `${paint('red', 'quarantined')} since ${clockTime(since)}: it takes no commands. Event ${sequence}, ${eventType} v${version}: ${reason}\n`
 }
 
-function pendingInWords({ commands, reads }: Explanation['pending']): string {
+function formatPending({ commands, reads }: Explanation['pending']): string {
   if (commands + reads === 0) return 'nothing'
   const count = (number: number, what: string): string => `${number} ${what}${number === 1 ? '' : 's'}`
   return `${count(commands, 'command')} and ${count(reads, 'read')}`
@@ -116,22 +116,22 @@ function formatReplicas(io: Io, { replicas, ranking }: Explanation): string {
     ['replica', 'seat', 'rank', 'index', 'behind', 'contact', 'peer id'],
     replicas.map(replica => [
       replica.name,
-      seatInWords(replica),
+      formatSeat(replica),
       rankOf(replica.peerId),
       replica.matchIndex === null ? '?' : String(replica.matchIndex),
       replica.behind === null ? '?' : String(replica.behind),
-      contactInWords(io, replica),
+      formatContact(io, replica),
       replica.peerId,
     ]),
   )
 }
 
-function seatInWords({ seat, isLeader, isWanted }: ReplicaExplanation): string {
+function formatSeat({ seat, isLeader, isWanted }: ReplicaExplanation): string {
   const leads = isLeader ? 'leader, ' : ''
   return `${leads}${seat}${isWanted ? '' : ', on its way out'}`
 }
 
-function contactInWords(io: Io, { isReachable, unreachableSince, isActive }: ReplicaExplanation): string {
+function formatContact(io: Io, { isReachable, unreachableSince, isActive }: ReplicaExplanation): string {
   const paint = createPaint(io, io.stdout)
   if (!isReachable) return paint('red', `none since ${clockTime(unreachableSince ?? '')}`)
   return isActive ? 'yes' : paint('yellow', 'connected, not heard by a leader')
@@ -151,5 +151,5 @@ function formatChanges(io: Io, changes: readonly LeadershipChange[]): string {
   return `${paint('bold', 'changes of leadership')}\n${lines.join('')}${rest}${none}`
 }
 
-/** `2026-01-31 08:31:04.120` in UTC. */
+/** Formats a UTC time as `2026-01-31 08:31:04.120`. */
 const clockTime = (iso: string): string => iso.replace('T', ' ').replace('Z', '')

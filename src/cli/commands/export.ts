@@ -1,4 +1,4 @@
-// `export`: the events of a store as lines, to read elsewhere or to import into another store.
+// `export` writes a store's events as JSON lines, for other tools or for import into another store.
 import { existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { Command, Option } from 'commander'
@@ -80,7 +80,7 @@ export function createExportCommand({ io }: CommandContext): Command {
             : exportToFile(source, resolve(io.cwd, file), options))
         })
         bar.stop()
-        if (summary !== undefined) await tell(io, file, flags, summary)
+        if (summary !== undefined) await printSummary(io, file, flags, summary)
       } finally {
         bar.stop()
       }
@@ -88,7 +88,7 @@ export function createExportCommand({ io }: CommandContext): Command {
   })
 }
 
-async function tell(io: Io, file: string, flags: ExportFlags, summary: ExportSummary): Promise<void> {
+async function printSummary(io: Io, file: string, flags: ExportFlags, summary: ExportSummary): Promise<void> {
   const output = file === '-' ? io.stderr : io.stdout
   if (flags.json === true) return await writeJson(output, { file, ...summary })
   const { events, commands, hash, token, resumedAfter, remarks } = summary
@@ -103,7 +103,7 @@ async function tell(io: Io, file: string, flags: ExportFlags, summary: ExportSum
   await writeLine(output, lines.join('\n'))
 }
 
-// Where `export` reads from: the node that the flags name, or its data directory when no node runs there.
+// `export` reads from a shared store, from the selected node, or from its data directory if the node is not running.
 
 async function withEventSource(
   io: Io,
@@ -112,11 +112,11 @@ async function withEventSource(
 ): Promise<void> {
   const { upcast = false } = flags
   const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<ExportFlags, 'order'>
-  const isShared = await withSharedPlace(flags, async place => {
+  const isShared = await withSharedPlace(flags, async opened => {
     if (upcast) throw needsNode('a store by itself')
     if (order !== undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
     const { sharedSource } = await import('../../backup/shared-store.ts')
-    await call(await sharedSource(place))
+    await call(await sharedSource(opened))
   })
   if (isShared) return
   const client = await openControlClient(io, flags)
@@ -143,11 +143,11 @@ async function withEventSource(
   }
 }
 
-/** Only a node has the code that upcasts. */
-const needsNode = (place: string): GlynError =>
+/** Only a running node has the upcasting code. */
+const needsNode = (source: string): GlynError =>
   new GlynError(
     'INVALID_ARGUMENT',
-    `--upcast: ${place} shows events only as they are stored; name a running node that has loaded the aggregates`,
+    `--upcast: ${source} shows events only as they are stored; name a running node that has loaded the aggregates`,
   )
 
 async function callStopped(

@@ -1,4 +1,4 @@
-// `forget`: destroys the keys of a subject on every node, and shows who has confirmed.
+// `forget` destroys a subject's keys on every node and shows which members have confirmed.
 import { Command } from 'commander'
 import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -59,7 +59,7 @@ export function createForgetCommand({ io, setExitCode }: CommandContext): Comman
     await withControlClient(io, flags, async client => {
       if (flags.status !== true && flags.yes !== true) {
         refuseUnasked(io, forgetting)
-        // A misspelt subject has no data, and nobody should read that they become unreadable.
+        // A misspelt subject has no data, so do not tell the user that its data will become unreadable.
         if (flags.force !== true && isUnknown(await client.forgetStatus(subject, { timeoutMs })))
           throw new GlynError(
             'ENTITY_NOT_FOUND',
@@ -83,7 +83,7 @@ export function createForgetCommand({ io, setExitCode }: CommandContext): Comman
   })
 }
 
-/** Finds them, asks, and declares them lost. */
+/** Finds the missing keys, asks for confirmation, and declares them lost. */
 async function forgetLostKeys(io: Io, flags: ForgetFlags): Promise<void> {
   const timeoutMs = parseDuration('--timeout', flags.timeout ?? '10m')
   await withControlClient(io, flags, async client => {
@@ -118,7 +118,7 @@ function describeLostKeys({ keys, events, aggregates, notAsked }: LostKeys): str
   return `${keys} keys are missing, and ${events} events cannot be read without them, of ${showText(named)}${aggregates.length < keys ? ' and others' : ''}\n${silent}`
 }
 
-/** All members say that they have no data of the subject, and never had. */
+/** Returns true if every member reports that it has no data for the subject and never had any. */
 const isUnknown = ({ members }: SubjectReport): boolean =>
   members.every(({ state, keys }) => state === 'remembers' && keys === 0)
 
@@ -130,14 +130,14 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
   const rows = report.members.map(member => [
     member.name,
     member.peerId,
-    paint(member.state === 'forgotten' ? 'green' : 'yellow', stateInWords(member)),
+    paint(member.state === 'forgotten' ? 'green' : 'yellow', formatState(member)),
     member.keys === null ? '' : String(member.keys),
     noteOf(member),
   ])
   await write(io.stdout, formatTable(io, ['node', 'peer id', 'state', 'keys', 'note'], rows))
   if (report.keyCopy !== undefined) await writeLine(io.stdout, describeKeyCopy(report.keyCopy))
   await writeLine(io.stdout, asCalled(io, sumUp(report, isStatus)))
-  // A node of the first release does not say.
+  // A node of the first release does not report this field.
   const notReached = report.notReached ?? []
   if (notReached.length === 0) return
   await writeLine(io.stdout, `\nNot reached, and up to you:`)
@@ -150,7 +150,7 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
 const describeKeyCopy = ({ location, isRemoved, problem }: KeyCopyReport): string =>
   showText(`key copy ${location}: ${isRemoved ? 'the keys are removed' : `pending, because ${problem}`}`)
 
-const stateInWords = ({ state }: MemberMemory): string =>
+const formatState = ({ state }: MemberMemory): string =>
   state === 'forgotten' ? 'has forgotten' : state === 'remembers' ? 'remembers' : 'has not confirmed'
 
 function noteOf({ state, untold, error }: MemberMemory): string {

@@ -1,4 +1,4 @@
-// `handlers`: how event handlers are, and what is to be done with events that they failed at.
+// `handlers` shows the status of event handlers and manages their parked events.
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
 import { addDeadLetterCommands, type DeadLetterWords } from '../dead-letters.ts'

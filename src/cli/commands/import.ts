@@ -1,4 +1,4 @@
-// `import`: the events of an export into a running node, or into a store that has none.
+// `import` loads an export into a running node, or directly into a shared store.
 import { createReadStream, existsSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
@@ -83,18 +83,18 @@ export function createImportCommand({ io }: CommandContext): Command {
     if (flags.records === true)
       return await untilStopped(io, again, signal => importRecords(io, flags, input, { signal, timeoutMs }))
     await untilStopped(io, again, async signal => {
-      // Before anything is written. A stream is checked block by block, as it comes.
+      // Validate a file before writing anything. A stream is validated block by block as it arrives.
       if (flags.check === true || input.isFile) {
         const contents = await withBar(io, input, 'checking', onProgress =>
           checkExport(input.open(), input.name, { signal, onProgress }),
         )
-        if (flags.check === true) return await tellContents(io, flags, input.name, contents)
+        if (flags.check === true) return await printContents(io, flags, input.name, contents)
       }
       const fill = async (target: ImportTarget): Promise<void> => {
         const summary = await withBar(io, input, 'importing', onProgress =>
           runImport(input.open(), input.name, target, { signal, timeoutMs, onProgress }),
         )
-        await tell(io, flags, input.name, summary)
+        await printSummary(io, flags, input.name, summary)
       }
       await withImportTarget(io, flags, fill)
     })
@@ -106,14 +106,17 @@ async function withImportTarget(
   flags: ImportFlags,
   fill: (target: ImportTarget) => Promise<void>,
 ): Promise<void> {
-  const isShared = await withSharedPlace(flags, async place => {
+  const isShared = await withSharedPlace(flags, async opened => {
     const { sharedTarget } = await import('../../backup/shared-store.ts')
-    await fill(sharedTarget(place))
+    await fill(sharedTarget(opened))
   })
   if (!isShared) await withControlClient(io, flags, fill)
 }
 
-/** Of the aggregates in a config directory. Throws INVALID_ARGUMENT for one that was named and is not there. */
+/**
+ * Loads the aggregate definitions of a config directory. Throws INVALID_ARGUMENT if an explicitly named directory has
+ * none.
+ */
 async function definitionsIn(io: Io, named?: string): Promise<ReadonlyMap<string, AnyAggregate>> {
   const configDirectory = resolve(io.cwd, named ?? io.env['GLYN_CONFIG'] ?? 'config')
   if (!existsSync(join(configDirectory, 'aggregates'))) {
@@ -125,7 +128,7 @@ async function definitionsIn(io: Io, named?: string): Promise<ReadonlyMap<string
   return new Map([...bindings].map(([type, { definition }]) => [type, definition]))
 }
 
-/** The level of the first release whose handlers and processes pass over the past. */
+/** The level of the first release whose handlers and processes skip imported historical records. */
 const pastLevel = 3
 
 async function importRecords(
@@ -140,7 +143,7 @@ async function importRecords(
       'INVALID_ARGUMENT',
       '--records does not go with --store: only a running node knows whether handlers of an older release would act on the records; leave --store out, and name the node with --data-dir or --url',
     )
-  const given = {
+  const recordOptions = {
     ...(type === undefined ? {} : { type }),
     ...(event === undefined ? {} : { event }),
     asListed,
@@ -160,18 +163,18 @@ async function importRecords(
         yield part
       }
     }
-    for await (const command of readRecords(counted(), { ...given, onOlder })) {
+    for await (const command of readRecords(counted(), { ...recordOptions, onOlder })) {
       progress.events += 1
       yield command
     }
   }
-  const tellOlder = async (): Promise<void> => {
+  const warnOfOlder = async (): Promise<void> => {
     const { count, firstLine } = older
     if (count === 0) return
     const text = `${count} records are older than the one before them of their aggregate, the first in line ${firstLine}`
     await writeLine(io.stderr, `${text}: the history has them in the order of the file`)
   }
-  // Before anything is written. A stream is checked as it comes.
+  // Validate a file before writing anything. A stream is validated as it arrives.
   if (flags.check === true || input.isFile) {
     let events = 0
     const definitions =
@@ -182,7 +185,7 @@ async function importRecords(
         events += command.events.length
       }
     })
-    await tellOlder()
+    await warnOfOlder()
     if (flags.check === true)
       return await (flags.json === true
         ? writeJson(io.stdout, { file: input.name, events })
@@ -197,7 +200,7 @@ async function importRecords(
     const summary = await withBar(io, input, 'importing', onProgress =>
       importCommands(read(onProgress), input.name, client, options),
     )
-    if (!input.isFile) await tellOlder()
+    if (!input.isFile) await warnOfOlder()
     if (flags.json === true) return await writeJson(io.stdout, { file: input.name, ...summary })
     const before = summary.there === 0 ? '' : `; ${summary.there} were there already`
     await writeLine(
@@ -248,7 +251,7 @@ async function withBar<Result>(
   }
 }
 
-async function tellContents(
+async function printContents(
   io: Io,
   flags: ImportFlags,
   name: string,
@@ -265,7 +268,7 @@ async function tellContents(
   await writeLine(io.stdout, lines.join('\n'))
 }
 
-async function tell(io: Io, flags: ImportFlags, name: string, summary: ImportSummary): Promise<void> {
+async function printSummary(io: Io, flags: ImportFlags, name: string, summary: ImportSummary): Promise<void> {
   if (flags.json === true) return await writeJson(io.stdout, { file: name, ...summary })
   const { events, commands, appended, there, hash } = summary
   const before = there === 0 ? '' : `; ${there} were there already`

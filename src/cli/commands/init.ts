@@ -1,4 +1,4 @@
-// `init`: a config folder to start from, the bank of the documentation.
+// `init` creates a starter config folder with the bank example from the manual.
 import { access, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { Command } from 'commander'
@@ -54,16 +54,16 @@ and in another terminal:
     })
 }
 
-/** A node takes its plugins for ES modules whatever this says; TypeScript and editors go by it. */
+/** A node always loads plugins as ES modules, but TypeScript and editors need this package.json. */
 const moduleMark = `${JSON.stringify({ private: true, type: 'module' }, null, 2)}\n`
 
-/** What the nearest package.json says of files in this folder. */
+/** Returns true if the nearest package.json declares ES modules. */
 async function isModule(directory: string): Promise<boolean> {
   try {
     const found: unknown = JSON.parse(await readFile(join(directory, 'package.json'), 'utf8'))
     return (found as { readonly type?: unknown } | null)?.type === 'module'
   } catch {
-    // None here, or none that can be read: then the one above counts.
+    // There is no readable package.json here, so the parent folder's applies.
     const above = dirname(directory)
     return above !== directory && (await isModule(above))
   }

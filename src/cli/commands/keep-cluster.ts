@@ -1,4 +1,4 @@
-// `keep-cluster`: a cluster that was begun beside an older one was no mistake.
+// `keep-cluster` confirms that a cluster was created next to an older one on purpose.
 import { Command } from 'commander'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'

@@ -1,4 +1,4 @@
-// `keygen`: the secret that only the nodes of one mesh have.
+// `keygen` generates the secret that the nodes of one mesh share.
 import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Command } from 'commander'

@@ -1,4 +1,4 @@
-// `leave`: a node goes for ever, and hands over what it holds first.
+// `leave` moves a node's replicas to other members and then removes the node permanently.
 import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { LeaveProgress } from '../../api/node-api.ts'
@@ -35,7 +35,7 @@ export function createLeaveCommand({ io }: CommandContext): Command {
     .addHelpText('after', examples)
   return addTargetOptions(command).action(async (flags: LeaveFlags) => {
     const stop = new AbortController()
-    const forget = io.onStopSignal(signal =>
+    const unsubscribe = io.onStopSignal(signal =>
       stop.abort(
         new GlynError(
           'UNAVAILABLE',
@@ -60,7 +60,7 @@ export function createLeaveCommand({ io }: CommandContext): Command {
         await report.onLeft()
       })
     } finally {
-      forget()
+      unsubscribe()
     }
   })
 }
@@ -90,7 +90,7 @@ interface Report {
   close(): void
 }
 
-/** Only what is news. */
+/** Prints a line only when the progress has changed. */
 function createJsonReport(io: Io): Report {
   let last = ''
   return {
@@ -117,12 +117,13 @@ function createTextReport(io: Io): Report {
       : null
   let isStarted = false
   let waitedFor = ''
-  let told = -1
+  let lastPrinted = -1
   return {
     onProgress({ replicas, leads, total, waitsFor }) {
       const moved = total - replicas
-      if (bar === null && moved !== told) void writeLine(io.stderr, `${moved} of ${total} replicas moved`)
-      told = moved
+      if (bar === null && moved !== lastPrinted)
+        void writeLine(io.stderr, `${moved} of ${total} replicas moved`)
+      lastPrinted = moved
       if (!isStarted) bar?.start(total, moved, { leads })
       isStarted = true
       bar?.setTotal(total)

@@ -1,4 +1,4 @@
-// `left-behind`: what handlers and processes have left whose files are gone, and who is to look after it.
+// `left-behind` lists, hands over or drops the orphaned state of handlers and processes whose files were removed.
 import { Command } from 'commander'
 import type { LeftBehind } from '../../api/left-behind-api.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -63,9 +63,9 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
     .action(async (kind: string, name: string, to: string, _: object, own: Command) => {
       const flags = own.optsWithGlobals<Flags>()
       await withControlClient(io, flags, async client => {
-        const given = await client.leftBehind.handOver(checkKind(kind), name, { to })
-        if (flags.json === true) return await writeJson(io.stdout, given)
-        await writeLine(io.stdout, `handed over to ${to}: ${describe(given)}`)
+        const handedOver = await client.leftBehind.handOver(checkKind(kind), name, { to })
+        if (flags.json === true) return await writeJson(io.stdout, handedOver)
+        await writeLine(io.stdout, `handed over to ${to}: ${describe(handedOver)}`)
         const left = (await client.leftBehind.list()).find(one => one.kind === kind && one.name === name)
         if (left === undefined) return
         const why = `${to} knows these cases already, or their instances wait for you`

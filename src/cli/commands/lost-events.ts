@@ -23,7 +23,7 @@ A released aggregate continues from the events that it still has. Correct its st
 See docs/restore.md.`
 
 /** Commands in flight. */
-const atOnce = 32
+const concurrency = 32
 
 interface Flags extends TargetFlags {
   readonly json?: boolean
@@ -88,9 +88,9 @@ function createAcceptCommand({ io }: CommandContext): Command {
           const outcome = await execute(type, id, { type: acceptLossCommand, data: {} }, { signal })
           if (outcome.type === 'accepted' && outcome.events.length > 0) accepted.push({ type, id })
         }
-        for (let done = 0; done < wanted.length; done += atOnce) {
+        for (let done = 0; done < wanted.length; done += concurrency) {
           bar.update(done, wanted.length, `${done} aggregates`)
-          await Promise.all(wanted.slice(done, done + atOnce).map(accept))
+          await Promise.all(wanted.slice(done, done + concurrency).map(accept))
         }
       }).finally(() => bar.stop()),
     )

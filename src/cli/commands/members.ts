@@ -1,4 +1,4 @@
-// `members`: who belongs to the cluster, and who shall no longer.
+// `members` lists the cluster's members and removes them.
 import { Command } from 'commander'
 import type { NodeStatus } from '../../api/node-api.ts'
 import { suggesting } from '../../api/suggest.ts'
@@ -75,7 +75,7 @@ export function createMembersCommand({ io }: CommandContext): Command {
   return members
 }
 
-/** Asks where there is a terminal. A script that removes members has decided already, and finds the warnings in its log. */
+/** Prompts on a terminal. A script continues without a prompt and finds the warnings in its log. */
 async function warn(io: Io, warnings: readonly string[]): Promise<void> {
   if (warnings.length === 0) return
   for (const text of warnings) await writeWarning(io, text)
@@ -94,7 +94,9 @@ async function warnOfLastFullCopy(
   if (lost !== null) await writeWarning(io, lost)
 }
 
-/** What gets worse when this member is removed. What would stop a partition at once is refused by the node. */
+/**
+ * Describes the risks of removing a member. The node itself refuses a removal that would stop a partition immediately.
+ */
 export function removalWarnings(
   status: Pick<NodeStatus, 'cluster' | 'members' | 'partitions'>,
   peerId: string,
@@ -103,7 +105,7 @@ export function removalWarnings(
   const member = members.find(one => one.peerId === peerId)
   if (member === undefined || member.state === 'removed') return []
   const { name } = member
-  /** This node may lack the way to it that others have. Older releases do not say that. */
+  /** Other members may reach a member that this node cannot. Older releases do not report that. */
   const isReachable = (id: string): boolean =>
     members.some(
       ({ peerId: one, reachable, noContactWith = [] }) =>

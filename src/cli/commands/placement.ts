@@ -1,4 +1,4 @@
-// `placement`: a picture of which node holds which partition.
+// `placement` draws a chart of which node holds which partition.
 import { Command } from 'commander'
 import type { PlacementStatus } from '../../api/node-api.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
@@ -11,9 +11,9 @@ Examples:
 
 /** Width of the longest bar. */
 const barColumns = 32
-/** Moves that are named one by one. */
+/** The maximum number of moves that are listed individually. */
 const movesShownMax = 10
-/** Partitions beside each other in one block of the picture. */
+/** The number of partitions in one block of the chart. */
 const blockColumns = 64
 
 export function createPlacementCommand({ io }: CommandContext): Command {
@@ -67,7 +67,7 @@ function formatPlacement(io: Io, placement: PlacementStatus): string {
   }
 }
 
-/** A bar for each node: what it leads, then what else it holds. */
+/** Draws a bar for each node, showing the partitions that it leads and then its other replicas. */
 function formatSpread(io: Io, { nodes }: PlacementStatus): string {
   const paint = createPaint(io, io.stdout)
   const width = Math.max(4, ...nodes.map(node => node.name.length))

@@ -1,4 +1,4 @@
-// `processes`: how process managers are, and what is to be done with commands of theirs that were refused.
+// `processes` shows the status of process managers and manages their refused commands.
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
 import { addDeadLetterCommands, type DeadLetterWords } from '../dead-letters.ts'
@@ -41,7 +41,7 @@ export function createProcessesCommand(context: CommandContext): Command {
         each.state,
         String(each.lag),
         String(each.timers),
-        // A node of the first release says neither.
+        // A node of the first release reports neither count.
         String(each.refused ?? 'unknown'),
         String(each.passedOver ?? 'unknown'),
         showText(each.lastError?.message ?? ''),

@@ -1,4 +1,4 @@
-// `publish`: a message to the queries of all nodes that is no event.
+// `publish` sends a transient message, which is not an event, to the queries on all nodes.
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'
@@ -48,7 +48,7 @@ export function createPublishCommand({ io }: CommandContext): Command {
 }
 
 function parseAggregate(text: string): { readonly type: string; readonly id: string } {
-  const place = text.indexOf('/')
-  if (place > 0 && place < text.length - 1) return { type: text.slice(0, place), id: text.slice(place + 1) }
+  const index = text.indexOf('/')
+  if (index > 0 && index < text.length - 1) return { type: text.slice(0, index), id: text.slice(index + 1) }
   throw new GlynError('INVALID_ARGUMENT', `--aggregate is ${JSON.stringify(text)}; allowed: <type>/<id>`)
 }

@@ -1,4 +1,4 @@
-// `queries`: how read models are, and what can be done with them beside asking them.
+// `queries` shows the status of queries (projections), and rebuilds, pauses and resumes them.
 import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { QueryStatus } from '../../api/queries-api.ts'
@@ -102,7 +102,7 @@ The history keeps the events; the read model never sees them, until it is built 
   toJson: (query, list) => ({ query, ...list }),
 }
 
-// `queries pause` and `queries resume`: a query sees no more events for a while, and answers.
+// `queries pause` and `queries resume`. A paused query receives no events but still answers.
 
 function createQueriesPauseCommand({ io }: CommandContext, action: 'pause' | 'resume'): Command {
   return new Command(action)
@@ -128,7 +128,7 @@ function createQueriesPauseCommand({ io }: CommandContext, action: 'pause' | 're
     })
 }
 
-// `queries` without a command: all of them, once or again and again.
+// `queries` without a subcommand lists all queries, once or repeatedly.
 
 const watchMs = 1000
 const toTop = `${ownEscape}[H`
@@ -142,18 +142,18 @@ async function listQueries(io: Io, client: ControlClient, isJson: boolean): Prom
 }
 
 /**
- * Every second until a signal: on a terminal in place, elsewhere what has changed; with `--json` an array per line. A node
- * that goes away is waited for.
+ * Refreshes every second until a stop signal. A terminal is redrawn in place. Otherwise only changes are printed, with
+ * `--json` as one array per line. Polling continues while the node is down.
  */
 async function watchQueries(io: Io, client: ControlClient, isJson: boolean): Promise<void> {
   const stop = new AbortController()
-  const forget = io.onStopSignal(() => stop.abort())
+  const unsubscribe = io.onStopSignal(() => stop.abort())
   const inPlace = !isJson && io.stdout.isTTY === true
   let last = ''
   try {
     if (inPlace) await write(io.stdout, `${toTop}${clearBelow}`)
     while (!stop.signal.aborted) {
-      const text = await look(io, client, isJson)
+      const text = await poll(io, client, isJson)
       if (inPlace) {
         const now = new Date().toTimeString().slice(0, 8)
         const note = createPaint(io, io.stdout)('dim', `${now}, every second; Ctrl-C ends`)
@@ -168,11 +168,11 @@ async function watchQueries(io: Io, client: ControlClient, isJson: boolean): Pro
       await pause(systemClock, watchMs, stop.signal)
     }
   } finally {
-    forget()
+    unsubscribe()
   }
 }
 
-async function look(io: Io, client: ControlClient, isJson: boolean): Promise<string> {
+async function poll(io: Io, client: ControlClient, isJson: boolean): Promise<string> {
   try {
     const queries = await client.queries.list()
     return isJson ? `${JSON.stringify(queries)}\n` : formatQueries(io, queries)
@@ -183,7 +183,7 @@ async function look(io: Io, client: ControlClient, isJson: boolean): Promise<str
   }
 }
 
-// `queries rebuild`: a read model is made again beside the old one.
+// `queries rebuild` builds a new read model alongside the old one.
 
 const queriesRebuildExamples = `
 Examples:
@@ -198,7 +198,7 @@ interface RebuildFlags extends TargetFlags {
   readonly json?: boolean
 }
 
-const lookMs = 200
+const pollIntervalMs = 200
 
 function createQueriesRebuildCommand({ io }: CommandContext): Command {
   return new Command('rebuild')
@@ -228,7 +228,7 @@ async function waitForBuild(
   { name, isJson }: { readonly name: string; readonly isJson: boolean },
 ): Promise<void> {
   const stop = new AbortController()
-  const forget = io.onStopSignal(signal =>
+  const unsubscribe = io.onStopSignal(signal =>
     stop.abort(
       new GlynError(
         'UNAVAILABLE',
@@ -259,12 +259,12 @@ async function waitForBuild(
         )
       }
       report.show(query.building)
-      await pause(systemClock, lookMs, stop.signal)
+      await pause(systemClock, pollIntervalMs, stop.signal)
       stop.signal.throwIfAborted()
     }
   } finally {
     report.close()
-    forget()
+    unsubscribe()
   }
 }
 
@@ -273,7 +273,7 @@ interface Report {
   close(): void
 }
 
-/** Only what is news. */
+/** Prints a line only when the progress has changed. */
 function createJsonReport(io: Io): Report {
   let last = ''
   return {
@@ -288,7 +288,7 @@ function createJsonReport(io: Io): Report {
 
 function createBar(io: Io, name: string): Report {
   if (io.stderr.isTTY !== true) return { show() {}, close() {} }
-  // The bar writes by itself.
+  // The bar writes to the stream directly, bypassing `write`.
   const paint = (style: 'cyan' | 'yellow', text: string): string =>
     onTerminal(createPaint(io, io.stderr)(style, text))
   const bar = new SingleBar({

@@ -1,4 +1,4 @@
-// `query`: a question to a read model.
+// `query` asks a read model a question.
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
 import type { ControlClient } from '../../client/control-client.ts'

@@ -1,4 +1,5 @@
-// `recover`: what is left goes on alone, after a majority is lost for good. Offline, explicit and loud.
+// `recover` lets the surviving nodes continue after a permanent loss of quorum. It runs offline, warns of data loss and
+// requires confirmation.
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { Command } from 'commander'
@@ -86,7 +87,7 @@ function formatPlan(io: Io, plan: RecoveryPlan): string {
     group.action === 'begin-anew' ? '' : String(group.lastTerm),
     group.shorter.map(({ peerId, lastIndex }) => `${nameOf(peerId)} ends at ${lastIndex}`).join(', '),
   ])
-  const anew = plan.groups.filter(({ action }) => action === 'begin-anew').length
+  const emptyCount = plan.groups.filter(({ action }) => action === 'begin-anew').length
   const former = plan.groups.filter(({ isFormer }) => isFormer).length
   return [
     `cluster  ${plan.clusterId}\n`,
@@ -106,9 +107,9 @@ function formatPlan(io: Io, plan: RecoveryPlan): string {
     former === 0
       ? ''
       : `${paint('red', `Of ${former} partitions only a replica is left that they had moved away from`)}: all since then is lost.\n`,
-    anew === 0
+    emptyCount === 0
       ? ''
-      : `${paint('red', `No replica is left of ${anew} partitions: they begin anew, empty.`)}\n`,
+      : `${paint('red', `No replica is left of ${emptyCount} partitions: they begin anew, empty.`)}\n`,
   ].join('')
 }
 

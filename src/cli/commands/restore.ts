@@ -1,4 +1,4 @@
-// `restore`: a new data directory with the history of a backup, or of an archive at a moment.
+// `restore` creates a data directory from a backup, or from an archive as of a point in time.
 import { createReadStream } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -75,7 +75,7 @@ export function createRestoreCommand({ io }: CommandContext): Command {
       const progress = createReadProgress(io, 'restore', { isJson: flags.json })
       const report = await restore(io, file, flags, progress).finally(progress.stop)
       if (flags.json === true) await writeJson(io.stdout, report)
-      else await tell(io, flags.dataDir, report)
+      else await printReport(io, flags.dataDir, report)
     })
 }
 
@@ -107,7 +107,7 @@ async function restore(io: Io, file: string, flags: RestoreFlags, progress: Read
   const audit = new KeyAudit(flags.keys === undefined ? undefined : await openLocation(flags.keys, progress))
   const damage = new Set<string>()
   try {
-    // Before anything is made.
+    // Check that the file is readable before creating anything.
     if (file !== '-' && openPoint === null) await access(path, constants.R_OK)
     const summary = await untilStopped(io, 'nothing was restored', signal => {
       let point: ArchivedPoint | undefined
@@ -163,17 +163,17 @@ function startCommandOf(
   { dataDir, keys }: RestoreFlags,
   archive: string | undefined,
 ): string {
-  const words = [
+  const args = [
     ...['glyn-node', 'start', '--topic', topic],
     ...(scope === 'default' ? [] : ['--scope', scope]),
     ...['--data-dir', dataDir],
     ...(archive === undefined ? [] : ['--archive', archive]),
     ...(archive === undefined || keys === undefined ? [] : ['--keys-to', keys]),
   ]
-  return words.map(quoted).join(' ')
+  return args.map(quoted).join(' ')
 }
 
-async function tell(io: Io, directory: string, report: Report): Promise<void> {
+async function printReport(io: Io, directory: string, report: Report): Promise<void> {
   const { cluster, clusterId, entries, events, commands, hash, token, warnings, startCommand, isMixed } =
     report
   const paint = createPaint(io, io.stdout)

@@ -1,4 +1,4 @@
-// `resume-reactions`: handlers and processes go on after a shared store has lost events.
+// `resume-reactions` resumes handlers and processes after a shared store has lost events.
 import { Command } from 'commander'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'

@@ -1,4 +1,4 @@
-// `send-command`: one command and its outcome; with --batch, a file of them.
+// `send-command` sends one command and prints its outcome. With --batch, it sends a file of commands.
 import { Command } from 'commander'
 import { v7 as uuidv7 } from 'uuid'
 import { executeOptions } from '../../api/execute-options.ts'
@@ -111,10 +111,10 @@ async function sendOne(
     )
   }
   let outcome: Outcome | null = null
-  let hasTold = false
+  let hasWarned = false
   const onRetry = (error: Error): void => {
-    if (hasTold || flags.json === true || io.stderr.isTTY !== true) return
-    hasTold = true
+    if (hasWarned || flags.json === true || io.stderr.isTTY !== true) return
+    hasWarned = true
     void writeLine(io.stderr, `trying for ${timeoutMs / 1000} s: ${showText(error.message)}`)
   }
   const send = async (client: PeerClient): Promise<void> => {
@@ -129,7 +129,7 @@ async function sendOne(
   return outcome as unknown as Outcome
 }
 
-/** A caller that was not answered needs the id to try again. */
+/** Adds the command id to a retryable error, because the caller needs it to retry. */
 async function withId(sent: Promise<Outcome>, commandId: string): Promise<Outcome> {
   try {
     return await sent

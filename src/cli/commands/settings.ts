@@ -1,4 +1,4 @@
-// `settings`: what all members of a cluster share, and how to change it while they run.
+// `settings` shows and changes the cluster-wide settings at runtime.
 import { Command } from 'commander'
 import type { SharedSettings } from '../../api/node-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
@@ -30,14 +30,14 @@ export function createSettingsCommand({ io }: CommandContext): Command {
     .option('--json', 'one JSON object')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(
-    async (given: readonly string[], flags: TargetFlags & { readonly json?: boolean }) => {
-      const changes = fromPairs(given, text => [text.split('=')[0] ?? '', parseChange(text)])
+    async (pairs: readonly string[], flags: TargetFlags & { readonly json?: boolean }) => {
+      const changes = fromPairs(pairs, text => [text.split('=')[0] ?? '', parseChange(text)])
       const changed = Object.assign({}, ...Object.values(changes)) as Partial<SharedSettings>
       await withControlClient(io, flags, async client => {
         if (changed.replicas !== undefined)
           await warn(io, client, { replicas: changed.replicas, isJson: flags.json === true })
         const { replicas, replaceAfterMs } =
-          given.length === 0 ? (await client.status()).cluster : await client.changeSettings(changed)
+          pairs.length === 0 ? (await client.status()).cluster : await client.changeSettings(changed)
         if (flags.json === true) return await writeJson(io.stdout, { replicas, replaceAfterMs })
         const after = replaceAfterMs === 0 ? '0 (never)' : `${replaceAfterMs / 1000}s`
         await writeLine(io.stdout, `replicas       ${replicas}\nreplace-after  ${after}`)
@@ -61,9 +61,9 @@ async function warn(
 }
 
 function parseChange(text: string): Partial<SharedSettings> {
-  const place = text.indexOf('=')
-  const parse = change[text.slice(0, place)]
-  if (place > 0 && parse !== undefined) return parse(text.slice(place + 1))
+  const index = text.indexOf('=')
+  const parse = change[text.slice(0, index)]
+  if (index > 0 && parse !== undefined) return parse(text.slice(index + 1))
   const allowed = Object.keys(change).map(name => `${name}=<value>`)
   throw new GlynError(
     'INVALID_ARGUMENT',

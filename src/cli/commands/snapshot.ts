@@ -1,4 +1,4 @@
-// `snapshot`: what was written down of an aggregate, so that loading it does not begin with its first event.
+// `snapshot` shows an aggregate's snapshot, which lets a node load it without replaying from the first event.
 import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { SnapshotRebuildProgress, SnapshotRebuildSummary } from '../../api/inspection.ts'
@@ -43,8 +43,8 @@ export function createSnapshotCommand(context: CommandContext): Command {
       if (flags.json === true) return await writeJson(io.stdout, snapshot)
       const paint = createPaint(io, io.stdout)
       const { sequence, position, time, bytes, isCurrent, definition } = snapshot
-      const place = `sequence ${sequence}, partition ${position.partition}, index ${position.index}, ${time}, ${bytes} bytes`
-      await writeLine(io.stdout, `${paint('bold', `${type}/${id}`)}  ${paint('dim', place)}`)
+      const details = `sequence ${sequence}, partition ${position.partition}, index ${position.index}, ${time}, ${bytes} bytes`
+      await writeLine(io.stdout, `${paint('bold', `${type}/${id}`)}  ${paint('dim', details)}`)
       if (!isCurrent)
         await writeLine(
           io.stdout,
@@ -56,7 +56,7 @@ export function createSnapshotCommand(context: CommandContext): Command {
   return command.addCommand(createSnapshotRebuildCommand(context))
 }
 
-// `snapshot rebuild`: snapshots are made again from the first event, and compared with what they were.
+// `snapshot rebuild` rebuilds snapshots from the first event and compares them with the previous ones.
 
 const snapshotRebuildExamples = `
 Examples:
@@ -78,7 +78,7 @@ function createSnapshotRebuildCommand({ io, setExitCode }: CommandContext): Comm
     .action(async (type: string, id: string | undefined, _: object, command: Command) => {
       const flags = command.optsWithGlobals<RebuildFlags>()
       const stop = new AbortController()
-      const forget = io.onStopSignal(signal =>
+      const unsubscribe = io.onStopSignal(signal =>
         stop.abort(new GlynError('UNAVAILABLE', `stopped by ${signal}; what was made again stays`)),
       )
       const report = createReport(io, flags.json === true)
@@ -94,17 +94,17 @@ function createSnapshotRebuildCommand({ io, setExitCode }: CommandContext): Comm
           )
           report.close()
           if (flags.json === true) await writeJson(io.stdout, { event: 'rebuilt', ...summary })
-          else await tell(io, type, summary)
+          else await printSummary(io, type, summary)
           if (summary.failed + summary.busy + summary.differencesTotal > 0) setExitCode(1)
         })
       } finally {
         report.close()
-        forget()
+        unsubscribe()
       }
     })
 }
 
-async function tell(io: Io, type: string, summary: SnapshotRebuildSummary): Promise<void> {
+async function printSummary(io: Io, type: string, summary: SnapshotRebuildSummary): Promise<void> {
   const paint = createPaint(io, io.stdout)
   const { rebuilt, failed, busy, failures, differences, differencesTotal } = summary
   const nameOf = ({ id }: { readonly id: string }): string => `${type}/${id}`

@@ -1,4 +1,4 @@
-// `sql`: one SELECT on a read model.
+// `sql` runs one SELECT statement on a read model.
 import { Command } from 'commander'
 import { type SqlAnswer, type SqlValue, sqlLimits } from '../../api/queries-api.ts'
 import { suggesting } from '../../api/suggest.ts'
@@ -83,7 +83,7 @@ function showCell(value: SqlValue): string {
   return blob.length > blobBytesShownMax ? `x'${hex}…' (${blob.length} bytes)` : `x'${hex}'`
 }
 
-/** RFC 4180, but with single newlines. NULL is an empty field, an empty text is `""`. */
+/** Follows RFC 4180, but with LF line endings. NULL is an empty field, and an empty string is `""`. */
 function toCsv({ columns, rows }: SqlAnswer): string {
   const lines = [columns.map(quoted), ...rows.map(row => columns.map(column => field(row[column] ?? null)))]
   return lines.map(fields => `${fields.join(',')}\n`).join('')

@@ -1,4 +1,4 @@
-// `start` and `dev`: run a node until it is told to stop.
+// `start` and `dev` run a node until it receives a stop signal.
 import { execFile } from 'node:child_process'
 import { flushCompileCache } from 'node:module'
 import { join, resolve } from 'node:path'
@@ -41,13 +41,13 @@ Examples:
 As \`start\`, and files in config/aggregates, handlers and processes count as soon as they are saved; those in queries always do. An
 aggregate whose code has changed is made anew from its events: what does not fit them is printed, with the file and the line.`
 
-/** A terminal and npx may both pass on one Ctrl-C: what comes this soon is the same signal. */
+/** The terminal and npx may both forward one Ctrl-C, so a second signal within this time is a duplicate. */
 const sameSignalMs = 1000
 const notifyMsMax = 10_000
 
 type StartSettings = LoadedSettings<(typeof nodeSettingNames)[number]>
 
-/** Where `start` gets its node from; tests give another one. */
+/** The factory that `start` creates its node with. Tests inject their own. */
 export type CreateNode = (options: NodeOptions) => Promise<NodeApi>
 
 const createRealNode: CreateNode = async options => {
@@ -55,7 +55,7 @@ const createRealNode: CreateNode = async options => {
   return (await import('../../runtime/create-node.ts')).createNode(options)
 }
 
-/** `dev`: the node takes files that change. */
+/** Creates `start` or `dev`. With `dev`, the node reloads changed files. */
 export function createStartCommand(
   { io, setExitCode }: CommandContext,
   createNode: CreateNode = createRealNode,
@@ -257,9 +257,9 @@ async function runNode(
     const { node, socketPath, url } = served
     await announceReady(io, node, { socketPath, url, isJson: run.isJson })
     notifySystemd(io, log)
-    // Else only a node that ends by itself would leave its compiled code to the next start.
+    // Otherwise the compile cache would be saved only when the process exits normally.
     flushCompileCache()
-    tellIgnored(log, node, run.loaded).catch((error: unknown) => {
+    warnOfIgnoredSettings(log, node, run.loaded).catch((error: unknown) => {
       log.debug(
         { error: String(error) },
         'node: its settings could not be compared with those of the cluster',
@@ -267,7 +267,7 @@ async function runNode(
     })
     return await end.promise
   } catch (error) {
-    // Told to stop while it was still starting.
+    // A stop signal arrived while the node was still starting.
     if (end.signal.aborted && end.failure() === null) return 0
     throw end.failure() ?? error
   } finally {
@@ -277,7 +277,7 @@ async function runNode(
   }
 }
 
-/** A unit with `Type=notify` counts as started from now on. Node.js has no sockets of the kind that systemd listens on. */
+/** Reports readiness to a `Type=notify` unit. It runs systemd-notify because Node.js lacks Unix datagram sockets. */
 function notifySystemd({ env }: Io, log: Log): void {
   if (env['NOTIFY_SOCKET'] === undefined) return
   execFile('systemd-notify', ['--ready'], { env, timeout: notifyMsMax }, error => {
@@ -286,28 +286,32 @@ function notifySystemd({ env }: Io, log: Log): void {
   })
 }
 
-/** All members share these, whatever a node is started with. */
-async function tellIgnored(log: Log, node: NodeApi, { settings, given }: StartSettings): Promise<void> {
+/** Warns about local values that differ from cluster-wide settings, which take precedence. */
+async function warnOfIgnoredSettings(
+  log: Log,
+  node: NodeApi,
+  { settings, given }: StartSettings,
+): Promise<void> {
   const { cluster } = await node.status()
-  const tell = (name: string, values: readonly [unknown, unknown], advice: string): void => {
+  const warnIfDifferent = (name: string, values: readonly [unknown, unknown], advice: string): void => {
     if (values[0] !== values[1])
       log.warn({}, `${name} is ${values[0]} here and ${values[1]} in the cluster: ${advice}`)
   }
   if (given.includes('partitions'))
-    tell(
+    warnIfDifferent(
       'partitions',
       [settings.partitions, cluster.partitions],
       'the value here is ignored, because it cannot be changed',
     )
   if (given.includes('replicas'))
-    tell(
+    warnIfDifferent(
       'replicas',
       [settings.replicas, cluster.replicas],
       `glyn-node settings replicas=${settings.replicas} changes it for all members`,
     )
   const after = settings['replace-after']
   if (after !== undefined)
-    tell(
+    warnIfDifferent(
       'replace-after',
       [`${after / 1000}s`, `${cluster.replaceAfterMs / 1000}s`],
       `glyn-node settings replace-after=${after / 1000}s changes it for all members`,
@@ -348,17 +352,17 @@ async function announceReady(
   await writeLine(io.stdout, lines.join('\n'))
 }
 
-/** A browser of this machine opens `localhost`, not the address that stands for all. */
+/** Replaces the wildcard address with `localhost`, which a local browser can open. */
 const addressToOpen = (url: string): string =>
   url.replace(/(?<=^https?:\/\/)(0\.0\.0\.0|\[::\])(?=:)/, 'localhost')
 
 interface End {
-  /** Aborted by the first signal, or a failure. */
+  /** Aborted by the first stop signal or by a failure. */
   readonly signal: AbortSignal
-  /** The exit code. Rejects with the failure. */
+  /** Resolves with the exit code, or rejects with the failure. */
   readonly promise: Promise<number>
   fail(error: unknown): void
-  /** The node has left its cluster: its work is done. */
+  /** Stops with exit code 0 because the node has left its cluster. */
   leave(): void
   failure(): unknown
   forget(): void
@@ -401,7 +405,7 @@ function createEnd(io: Io, log: Log): End {
   }
 }
 
-/** Undefined without TLS. Throws INVALID_CONFIGURATION for a part of it. */
+/** Returns undefined without TLS. Throws INVALID_CONFIGURATION if the TLS settings are incomplete. */
 function tlsFilesOf(io: Io, settings: StartSettings['settings']): TlsFiles | undefined {
   const [cert, key, clientCa] = (['http-cert', 'http-key', 'http-client-ca'] as const).map(name => {
     const file = settings[name]
@@ -418,20 +422,20 @@ function tlsFilesOf(io: Io, settings: StartSettings['settings']): TlsFiles | und
 }
 
 function splitHostPort(text: string): { host: string; port: number } {
-  const place = text.lastIndexOf(':')
-  return { host: text.slice(0, place).replace(/^\[|\]$/g, ''), port: Number(text.slice(place + 1)) }
+  const index = text.lastIndexOf(':')
+  return { host: text.slice(0, index).replace(/^\[|\]$/g, ''), port: Number(text.slice(index + 1)) }
 }
 
-// What nobody caught. A mistake ends the node with a message; a stream that broke at the wrong moment does not.
+// An uncaught exception stops the node with a message, unless it comes from a broken stream.
 
 /**
- * libp2p may write to a stream in the moment its connection breaks, and throw where no caller can catch it. The
- * connection is gone either way, and the dialer makes another.
+ * libp2p may write to a stream just as its connection breaks, and throw where no caller can catch the error. The
+ * connection is lost either way, and the dialer reconnects.
  */
 const isBrokenStream = (error: unknown): boolean =>
   error instanceof Error && ['StreamStateError', 'StreamResetError', 'StreamClosedError'].includes(error.name)
 
-/** From now on; returns how to stop. */
+/** Installs the handler for uncaught exceptions and returns a function that removes it. */
 function guardProcess(log: Log, fail: (error: unknown) => void): () => void {
   const guard = (error: unknown): void => {
     const fields = { error: String(error), stack: error instanceof Error ? error.stack : undefined }

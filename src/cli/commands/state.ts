@@ -1,4 +1,4 @@
-// `state`: what an aggregate is now.
+// `state` shows the current or a past state of an aggregate.
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -49,8 +49,8 @@ export function createStateCommand({ io }: CommandContext): Command {
         if (flags.json === true) return await writeJson(io.stdout, loaded)
         const paint = createPaint(io, io.stdout)
         const { partition, index } = loaded.position
-        const place = paint('dim', `sequence ${loaded.sequence}, partition ${partition}, index ${index}`)
-        await writeLine(io.stdout, `${paint('bold', `${type}/${id}`)}  ${place}`)
+        const details = paint('dim', `sequence ${loaded.sequence}, partition ${partition}, index ${index}`)
+        await writeLine(io.stdout, `${paint('bold', `${type}/${id}`)}  ${details}`)
         await writeLine(io.stdout, JSON.stringify(loaded.state, null, 2))
       })
     },

@@ -1,4 +1,4 @@
-// `stats`: what a node has counted, or what the history of one aggregate amounts to.
+// `stats` shows the statistics of a node or of one aggregate's history.
 import { Command } from 'commander'
 import type { AggregateStats, SystemStats } from '../../api/inspection.ts'
 import { suggesting } from '../../api/suggest.ts'

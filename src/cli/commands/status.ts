@@ -1,4 +1,4 @@
-// `status`: the node, its cluster, its queries, handlers and processes, and what is wrong with them.
+// `status` shows the node, its cluster, its queries, handlers and processes, and their problems.
 import { Command } from 'commander'
 import type { NodeStatus } from '../../api/node-api.ts'
 import { problemWords } from '../../api/problem-words.ts'
@@ -60,23 +60,23 @@ function formatStatus(io: Io, status: NodeStatus): string {
 
 const labels = { critical: 'problem:', warning: 'problem:', info: 'problem:', passing: 'wait:' } as const
 
-/** What is wrong, and below it what to do. */
+/** Lists each problem with its remedy below it. */
 function formatProblems(io: Io, status: NodeStatus): string {
   const paint = createPaint(io, io.stdout)
-  const words = problemWords(status, Date.now())
+  const descriptions = problemWords(status, Date.now())
   const fine =
-    words.length > 0
+    descriptions.length > 0
       ? []
       : [
           `${paint('green', 'No problems.')} Every partition has its replicas and a leader, and every query keeps up.`,
         ]
-  const problems = words.flatMap(({ weight, who, what, todo }) => {
+  const problems = descriptions.flatMap(({ weight, who, what, todo }) => {
     const colour = weight === 'critical' ? 'red' : weight === 'passing' ? 'dim' : 'yellow'
     const label = paint(colour, labels[weight].padEnd(8))
     const said = `${label} ${who.length === 0 ? '' : `on ${who.join(', ')}: `}${what}`
     return todo === null ? [said] : [said, `         ${todo}`]
   })
-  // A node of an earlier release has none.
+  // A node of an earlier release reports no notes.
   const notes = (status.notes ?? []).map(note => `${paint('dim', 'note:   ')} ${note}`)
   return [...problems, ...fine, ...notes].map(line => `${line}\n`).join('')
 }
@@ -89,7 +89,7 @@ function formatStore({ store }: NodeStatus): string {
   return `store      ${store.location}${shared}${advice}\n`
 }
 
-/** A node of the first release says nothing about it. */
+/** A node of the first release does not report its disk. */
 function formatDisk({ disk }: NodeStatus): string {
   if (disk === null || disk === undefined) return ''
   const gibibytes = (bytes: number): string => (bytes / 1024 ** 3).toFixed(1)
@@ -124,7 +124,7 @@ function formatKeyCopy({ archive }: NodeStatus): string {
   return `keys       ${location}: ${age}${problem === null ? '' : `; ${problem}`}\n`
 }
 
-/** A node of an earlier release says nothing about them. */
+/** A node of an earlier release does not report zones. */
 function formatZones({ cluster: { zones = [] } }: NodeStatus): string {
   if (zones.length === 0) return ''
   const stopping = zones.filter(({ stops }) => stops.length > 0)
@@ -138,7 +138,10 @@ function formatZones({ cluster: { zones = [] } }: NodeStatus): string {
   return `zones      ${zones.map(({ name }) => name).join(', ')}; ${what}\n`
 }
 
-/** Nothing while all members run the same release, and nothing waits for it. A node of an earlier release does not say how long. */
+/**
+ * Returns an empty string unless an upgrade is in progress. A node of an earlier release does not report the remaining
+ * time.
+ */
 function formatUpgrade({ cluster, members }: NodeStatus): string {
   const leftMs = cluster.levelRisesInMs ?? null
   if (leftMs !== null)

@@ -1,4 +1,4 @@
-// `story`: what became of a business case, and why, as a list that reads from top to bottom.
+// `story` shows the causal history of a business case as a chronological list.
 import { Command } from 'commander'
 import { askedAgain, type Story, type StoryBox, storyWords } from '../../api/story-api.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
@@ -32,7 +32,7 @@ export function createStoryCommand({ io }: CommandContext): Command {
   )
 }
 
-/** Characters of the data of an event. */
+/** The maximum number of characters of event data that are shown. */
 const dataMax = 100
 
 function formatStory(io: Io, story: Story): string {
@@ -43,16 +43,16 @@ function formatStory(io: Io, story: Story): string {
   const timeWidth = Math.max(0, ...times.map(({ length }) => length))
   const laneWidth = Math.max(0, ...lanes.map(({ name }) => showText(name).length))
   const margin = ' '.repeat(timeWidth + laneWidth + 4)
-  const text = boxes.flatMap((box, place) => {
+  const text = boxes.flatMap((box, index) => {
     const name = showText(lanes[box.lane]?.name ?? '').padEnd(laneWidth)
     const [first = '', ...more] = linesOf(box, paint)
     return [
-      `${(times[place] ?? '').padStart(timeWidth)}  ${box.kind === 'step' ? paint('dim', name) : name}  ${first}`,
+      `${(times[index] ?? '').padStart(timeWidth)}  ${box.kind === 'step' ? paint('dim', name) : name}  ${first}`,
       ...more.map(line => margin + line),
     ]
   })
-  const words = storyWords(story, clockTime).map(showText)
-  return `${[paint('bold', showText(story.about.id)), ...text, '', ...words, ...notes.map(note => paint('yellow', showText(note)))].join('\n')}\n`
+  const summary = storyWords(story, clockTime).map(showText)
+  return `${[paint('bold', showText(story.about.id)), ...text, '', ...summary, ...notes.map(note => paint('yellow', showText(note)))].join('\n')}\n`
 }
 
 function linesOf(
@@ -87,7 +87,7 @@ function linesOf(
   return [paint('dim', `told of ${showText(title)}`), ...decided]
 }
 
-/** `+0.7 s`, `+3 min 1 s`. */
+/** Formats an offset as `+0.7 s` or `+3 min 1 s`. */
 function sinceStart(ms: number): string {
   const seconds = ms / 1000
   if (seconds < 60) return `+${seconds.toFixed(1)} s`
@@ -97,5 +97,5 @@ function sinceStart(ms: number): string {
   return hours < 48 ? `+${hours} h ${minutes % 60} min` : `+${Math.floor(hours / 24)} d ${hours % 24} h`
 }
 
-/** `2026-01-31 08:31:04` in UTC. */
+/** Formats a UTC time as `2026-01-31 08:31:04`. */
 const clockTime = (iso: string): string => iso.slice(0, 19).replace('T', ' ')

@@ -1,4 +1,4 @@
-// `subscribers`: which nodes run which queries.
+// `subscribers` shows which nodes run which queries.
 import { Command } from 'commander'
 import type { NodeSubscribers } from '../../api/node-api.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'

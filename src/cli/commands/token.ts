@@ -1,4 +1,4 @@
-// `token`: who may do what over HTTP.
+// `token` manages the access tokens and permissions of the HTTP API.
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
 import type { TokenStatus } from '../../api/tokens-api.ts'
@@ -57,7 +57,7 @@ export function createTokenCommand({ io }: CommandContext): Command {
           ...(expires === undefined ? {} : { expires: parseExpires(expires) }),
         })
         if (json === true) return await writeJson(io.stdout, created)
-        // By itself, so that it can go to a file.
+        // Only the token goes to stdout, so that it can be redirected to a file.
         await writeLine(io.stdout, created.token)
         await writeLine(io.stderr, `${describe(created)}; this is the only time that its token is shown`)
       })

@@ -1,4 +1,4 @@
-// Claims about appends: expected sequences, command ids, several in one call.
+// Conformance checks for appends: expected sequences, command ids and batches.
 import { partitionOf } from '../../core/partition-of.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import {
@@ -191,7 +191,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
       const written = appends.filter((_, number) => results[number]?.type === 'appended')
       expectEqual({
         did: 'the same, then readStream',
-        expected: written.flatMap((append, place) => rowsOf(append, place + 1)),
+        expected: written.flatMap((append, index) => rowsOf(append, index + 1)),
         came: plainRows(await store.readStream(key('a'), { fromSequence: 1, limit: 100 })),
         advice: 'what was answered is what was written',
       })
@@ -258,7 +258,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
       for (let partition = 1; partition <= binding.partitions; partition += 1) {
         const rows = appends
           .filter(append => append.partition === partition)
-          .flatMap((append, place) => rowsOf(append, place + 1))
+          .flatMap((append, index) => rowsOf(append, index + 1))
         expectEqual({
           did: `the same, then readLog(${partition}) to its end`,
           expected: rows,

@@ -1,4 +1,4 @@
-// The conformance kit of shared stores: runs every claim on the author's store and says in words what is wrong.
+// The conformance suite for shared stores runs every claim (a requirement with its check) and explains each failure.
 import type { SharedStore } from '../../store/shared-store.ts'
 import { appendClaims } from './append-claims.ts'
 import { BrokenClaim, binding, inShort, type SharedStoreClaim } from './claim.ts'
@@ -8,21 +8,23 @@ import { readClaims } from './read-claims.ts'
 import { textClaims } from './text-claims.ts'
 import { transactionClaims } from './transaction-claims.ts'
 
-/** A store to check, and how to make more of it. */
+/** The store implementation under test. */
 export interface SharedStoreSubject {
   /**
-   * A store object, not opened yet, for the data of this name: a schema, a file, an entry of a Map. One name is always the
-   * same data, as another node would reach it; a name that was not seen before is empty. Names are lower-case letters,
-   * digits and `_`, at most 40 of them.
+   * Creates an unopened store for the named data set, such as a schema, a file or a Map entry. The same name must
+   * always reach the same data, as it would from another node, and a new name must be empty. A name has at most 40
+   * lower-case letters, digits and underscores.
    */
-  readonly create: (place: string) => SharedStore | Promise<SharedStore>
-  /** Removes the data of a name, after its stores are closed. */
-  readonly remove?: (place: string) => void | Promise<void>
-  /** For one claim. Default: 60,000. */
+  readonly create: (name: string) => SharedStore | Promise<SharedStore>
+  /** Removes the named data set after its stores are closed. */
+  readonly remove?: (name: string) => void | Promise<void>
+  /** The timeout of one claim. Defaults to 60,000. */
   readonly timeoutMs?: number
 }
 
-/** Every claim, for a test runner that wants to run and report them one by one with {@link checkClaim}. */
+/**
+ * All claims (conformance checks), for a test runner that runs and reports them individually with {@link checkClaim}.
+ */
 export const sharedStoreClaims: readonly SharedStoreClaim[] = [
   ...lifeClaims,
   ...appendClaims,
@@ -33,8 +35,8 @@ export const sharedStoreClaims: readonly SharedStoreClaim[] = [
 ]
 
 /**
- * Runs every claim, one after the other, each on data of its own. Resolves with the names of those that hold, which are all; rejects with an
- * Error that lists every claim that does not hold: what was done, what was expected, what came, and what to do.
+ * Runs all claims in sequence, each on its own data set. Resolves with their names if all hold. Otherwise rejects with
+ * an Error that lists, for each failed claim, the operation, the expected and actual results, and a suggested fix.
  */
 export async function checkSharedStore(subject: SharedStoreSubject): Promise<readonly string[]> {
   const broken: string[] = []
@@ -51,15 +53,15 @@ export async function checkSharedStore(subject: SharedStoreSubject): Promise<rea
   )
 }
 
-let placesMade = 0
+let dataSetCount = 0
 
-/** Runs one claim. Rejects with an Error whose message is the claim and what is wrong. */
+/** Runs one claim. Rejects with an Error whose message names the claim and describes the failure. */
 export async function checkClaim(claim: SharedStoreClaim, subject: SharedStoreSubject): Promise<void> {
-  placesMade += 1
-  const place = `kit_${Date.now().toString(36)}_${process.pid}_${placesMade}`
+  dataSetCount += 1
+  const name = `kit_${Date.now().toString(36)}_${process.pid}_${dataSetCount}`
   const stores: SharedStore[] = []
   const unopened = async (): Promise<SharedStore> => {
-    const store = await subject.create(place)
+    const store = await subject.create(name)
     stores.push(store)
     return store
   }
@@ -73,11 +75,11 @@ export async function checkClaim(claim: SharedStoreClaim, subject: SharedStoreSu
     await inTime(subject.timeoutMs ?? 60_000, closeAll(stores))
   } catch (error) {
     await inTime(5000, closeAll(stores)).catch(() => {
-      // The claim does not hold already; that its stores do not close either would hide why.
+      // The claim has already failed, and an error from closing its stores would hide the reason.
     })
     throw new Error(`✗ ${claim.name}\n${indented(error)}`, { cause: error })
   } finally {
-    await subject.remove?.(place)
+    await subject.remove?.(name)
   }
 }
 

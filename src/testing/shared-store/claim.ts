@@ -1,4 +1,4 @@
-// One claim about a shared store, and the words for what is wrong with it.
+// The type of a conformance claim, and helpers that check results and describe failures.
 import { isDeepStrictEqual } from 'node:util'
 import type { AggregateKey } from '../../core/command.ts'
 import { type ErrorCode, hasCode } from '../../core/errors.ts'
@@ -7,31 +7,31 @@ import { partitionOf } from '../../core/partition-of.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import type { Append, AppendResult, SharedStore } from '../../store/shared-store.ts'
 
-/** One thing that a shared store has to do. */
+/** A requirement that every shared store must meet, with its check. */
 export interface SharedStoreClaim {
-  /** What every store must do, as a sentence. */
+  /** The requirement as a sentence. */
   readonly name: string
-  /** Throws, with what was done and what came, when it does not. */
+  /** Throws an error that describes the operation and its result if the store violates the requirement. */
   readonly check: (world: World) => Promise<void>
 }
 
-/** Where a claim gets its stores from. All that it opens is closed after it. */
+/** Provides a claim with stores, all of which are closed afterwards. */
 export interface World {
-  /** A store object on the claim's data that is open. Each call gives another object, as another node has its own. */
+  /** Returns an open store on the claim's data. Each call returns a new object, as each node would have. */
   open(): Promise<SharedStore>
-  /** The same before `open`. */
+  /** Like `open`, but returns the store unopened. */
   unopened(): Promise<SharedStore>
 }
 
-/** What the kit binds every store to. */
+/** The binding that the suite opens every store with. */
 export const binding = { scope: 'conformance', partitions: 4 } as const
 
 interface Finding {
-  /** What the kit did. */
+  /** The operation that the suite performed. */
   readonly did: string
   readonly expected: string
   readonly came: string
-  /** What the author of the store can do about it. */
+  /** A suggested fix for the store's author. */
   readonly advice: string
 }
 
@@ -79,18 +79,18 @@ export async function expectError(found: {
   throw broken(`no error, but ${inShort(value)}`)
 }
 
-/** One place where two lists differ says more than both lists. */
+/** Describes the first difference between two lists, which is more useful than printing both. */
 function differenceOf(expected: unknown, came: unknown): { expected: string; came: string } {
   if (Array.isArray(expected) && Array.isArray(came)) {
     if (expected.length !== came.length) {
-      const at = expected.findIndex((value, place) => !isDeepStrictEqual(came[place], value))
-      const place = at === -1 ? expected.length : at
+      const at = expected.findIndex((value, index) => !isDeepStrictEqual(came[index], value))
+      const position = at === -1 ? expected.length : at
       return {
-        expected: `${expected.length} of them; number ${place} is ${inShort(expected[place])}`,
-        came: `${came.length} of them; number ${place} is ${inShort(came[place])}`,
+        expected: `${expected.length} of them; number ${position} is ${inShort(expected[position])}`,
+        came: `${came.length} of them; number ${position} is ${inShort(came[position])}`,
       }
     }
-    const at = expected.findIndex((value, place) => !isDeepStrictEqual(came[place], value))
+    const at = expected.findIndex((value, index) => !isDeepStrictEqual(came[index], value))
     const inner = differenceOf(expected[at], came[at])
     return {
       expected: `number ${at} is ${inner.expected}`,
@@ -114,7 +114,7 @@ export function inShort(value: unknown): string {
 
 export const key = (id: string, type = 'account'): AggregateKey => ({ type, id })
 
-/** An append to `account/<id>` of that many events. */
+/** Creates an append, by default of one event to `account/<id>`. */
 export function appendTo(
   id: string,
   expectedSequence: number,
@@ -137,7 +137,7 @@ export function appendTo(
   }
 }
 
-/** Ids of `count` aggregates of one partition, accounts unless another type is named. */
+/** Returns the ids of `count` aggregates in one partition. The type defaults to `account`. */
 export function idsIn(partition: number, count: number, type?: string): string[] {
   const ids: string[] = []
   for (let number = 0; ids.length < count; number += 1) {
@@ -147,7 +147,7 @@ export function idsIn(partition: number, count: number, type?: string): string[]
   return ids
 }
 
-/** The rows that an append leaves at an index. */
+/** Returns the rows that an append stores at an index. */
 export function rowsOf(append: Append, index: number): StoredEvent[] {
   return append.events.map((event, offset) => ({
     partition: append.partition,
@@ -165,19 +165,19 @@ export function rowsOf(append: Append, index: number): StoredEvent[] {
   }))
 }
 
-/** Appends one that must go through, and tells its rows. */
+/** Performs an append that must succeed, and returns its rows. */
 export async function mustAppendRows(store: SharedStore, append: Append): Promise<StoredEvent[]> {
   return rowsOf(append, await mustAppend(store, append))
 }
 
-/** The element at a place that is counted round and round. */
-export function at<T>(list: readonly T[], place: number): T {
-  const found = list[place % list.length]
-  if (found === undefined) throw new RangeError(`nothing at ${place}`)
+/** Returns the element at an index that wraps around. */
+export function at<T>(list: readonly T[], index: number): T {
+  const found = list[index % list.length]
+  if (found === undefined) throw new RangeError(`nothing at ${index}`)
   return found
 }
 
-/** The fields of the port, and no others: a store may have more. */
+/** Keeps only the fields that the interface defines, because a store may return more. */
 export function plainRows(events: readonly StoredEvent[]): StoredEvent[] {
   return Array.from(events, event => ({
     partition: event.partition,
@@ -221,7 +221,7 @@ export async function readWhole(store: SharedStore, partition: number, limit = 1
   }
 }
 
-/** Appends one that must go through, and tells its index. */
+/** Performs an append that must succeed, and returns its index. */
 export async function mustAppend(store: SharedStore, append: Append): Promise<number> {
   const [result] = await store.append([append])
   if (result?.type === 'appended') return result.index

@@ -1,4 +1,4 @@
-// Claims about many callers at once: one winner, one outcome per command id, one order that readers can trust.
+// Conformance checks for concurrent callers: one winner, one outcome per command id, and one order for all readers.
 import type { StoredEvent } from '../../core/record.ts'
 import type { Append } from '../../store/shared-store.ts'
 import {
@@ -88,7 +88,7 @@ export const concurrencyClaims: readonly SharedStoreClaim[] = [
       const write = async (writer: number): Promise<void> => {
         const store = at(stores, writer)
         for (let round = 0; round < rounds; round += 1) {
-          // Calls of all sizes, with other partitions before and behind, and one that is refused.
+          // Vary the size of the calls, and include another partition and an append that is refused.
           const appends: Append[] = [
             appendTo(at(others, writer), round, `r${round}`),
             appendTo(at(ids, writer), round * 2, `r${round}`, { events: 2 }),
@@ -100,7 +100,7 @@ export const concurrencyClaims: readonly SharedStoreClaim[] = [
           await store.append(round % 3 === 0 ? appends : appends.toSpliced(2, 1), {
             isAtomic: round % 3 === 1,
           })
-          // A store that never waits would be done before anybody reads.
+          // Yield, or a store that never waits would finish before any reader runs.
           await turn()
         }
       }
@@ -129,7 +129,7 @@ export const concurrencyClaims: readonly SharedStoreClaim[] = [
       const whole = await readWhole(at(stores, 0), partition)
       expectEqual({
         did: `${did}; the indexes in the end`,
-        expected: Array.from({ length: writers * rounds * 2 }, (_, place) => place + 1),
+        expected: Array.from({ length: writers * rounds * 2 }, (_, index) => index + 1),
         came: [...new Set(whole.map(({ index }) => index))],
         advice:
           'one entry per append, indexes 1, 2, 3 … : take the index from a row of the partition that is locked until the transaction ends, not from a sequence',
@@ -170,7 +170,7 @@ export const concurrencyClaims: readonly SharedStoreClaim[] = [
         const rows = await readWhole(at(stores, 0), partition, 7)
         expectEqual({
           did: `20 writers over 4 partitions, 10 appends each; then readLog(${partition})`,
-          expected: Array.from({ length: 50 }, (_, place) => place + 1),
+          expected: Array.from({ length: 50 }, (_, index) => index + 1),
           came: rows.map(({ index }) => index),
           advice: 'each partition counts its own indexes from 1',
         })
@@ -182,7 +182,7 @@ export const concurrencyClaims: readonly SharedStoreClaim[] = [
 
 const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
 
-/** In the order of the log, each aggregate counts 1, 2, 3 … */
+/** Checks that each aggregate's sequences count up from 1 in log order. */
 function checkSequences(rows: readonly StoredEvent[], did: string): void {
   const last = new Map<string, number>()
   for (const row of rows) {

@@ -1,4 +1,4 @@
-// Claims about opening, closing and coming back.
+// Conformance checks for opening, closing and reopening a store.
 import {
   appendTo,
   binding,
@@ -64,7 +64,11 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
     name: 'a store belongs to the first cluster that claims it, for ever',
     async check({ open }) {
       const store = await open()
-      const told = async (did: string, expected: unknown, call: () => Promise<unknown>): Promise<void> =>
+      const expectResult = async (
+        did: string,
+        expected: unknown,
+        call: () => Promise<unknown>,
+      ): Promise<void> =>
         expectEqual({
           did,
           expected,
@@ -72,17 +76,23 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
           advice:
             'keep the id with the data: write it only where there is none, in one step, and answer with the one that is there then; null when there is none',
         })
-      await told('cluster() of a store that nobody has claimed', null, () => store.cluster())
+      await expectResult('cluster() of a store that nobody has claimed', null, () => store.cluster())
       const ids = Array.from({ length: 6 }, (_, number) => `cluster-${number}`)
       const stores = await Promise.all(ids.map(() => open()))
       const answers = await Promise.all(stores.map((other, number) => other.cluster(ids[number])))
       const winner = answers.find(id => id !== null && ids.includes(id)) ?? ids[0]
       const all = ids.map(() => winner)
-      await told('six store objects, each claims for another cluster at once', all, async () => answers)
-      await told('cluster("late") after that', winner, () => store.cluster('late'))
-      await told('cluster() of another object after that', winner, async () => (await open()).cluster())
+      await expectResult(
+        'six store objects, each claims for another cluster at once',
+        all,
+        async () => answers,
+      )
+      await expectResult('cluster("late") after that', winner, () => store.cluster('late'))
+      await expectResult('cluster() of another object after that', winner, async () =>
+        (await open()).cluster(),
+      )
       await Promise.all([store, ...stores].map(other => other.close()))
-      await told('all were closed, a new one is opened: cluster()', winner, async () =>
+      await expectResult('all were closed, a new one is opened: cluster()', winner, async () =>
         (await open()).cluster(),
       )
     },

@@ -1,4 +1,4 @@
-// Claims about reading: ranges, limits, heads, snapshots, listings.
+// Conformance checks for reads: ranges, limits, heads, snapshots and listings.
 import { passesStored } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import type { SharedSnapshot, SharedStore } from '../../store/shared-store.ts'

@@ -1,4 +1,4 @@
-// Claims about texts: what goes in comes out, character for character, and what cannot be kept is refused.
+// Conformance checks for strings: a store must return them unchanged, or refuse those that it cannot keep.
 import { isDeepStrictEqual } from 'node:util'
 import { hasCode } from '../../core/errors.ts'
 import type { Append } from '../../store/shared-store.ts'
@@ -19,7 +19,7 @@ import {
   type SharedStoreClaim,
 } from './claim.ts'
 
-/** All of them JSON, and none that a parser and a serializer would leave as it is. */
+/** Valid JSON that a store could alter by parsing and serialising it again. */
 const oddTexts = [
   '{ "spaces" :  1 }',
   '{"b":1,"a":2,"a":3}',
@@ -46,11 +46,11 @@ export const textClaims: readonly SharedStoreClaim[] = [
         const append = appendTo('a', number * 2, `c${number}`, { events: 2, data: text })
         return { ...append, metadata: number % 2 === 0 ? '{}' : `{"text":${oddTexts[4]},"n":"\\u0000"}` }
       })
-      // One by one and in one call: these are often two ways through a store.
+      // Append both individually and in a batch, because stores often have separate code paths for the two.
       const rows = await mustAppendRows(store, at(appends, 0))
       const results = await store.append(appends.slice(1))
-      for (const [place, result] of results.entries()) {
-        if (result.type === 'appended') rows.push(...rowsOf(at(appends, place + 1), result.index))
+      for (const [index, result] of results.entries()) {
+        if (result.type === 'appended') rows.push(...rowsOf(at(appends, index + 1), result.index))
       }
       const came = plainRows(await store.readStream(key('a'), { fromSequence: 1, limit: 100 }))
       for (const [number, text] of oddTexts.entries()) {
@@ -192,12 +192,12 @@ export const textClaims: readonly SharedStoreClaim[] = [
       for (const id of ['big', 'many', 'odd']) {
         came.push(...plainRows(await store.readStream(key(id), { fromSequence: 1, limit: 2000 })))
       }
-      for (const [place, row] of expected.entries()) {
-        if (isDeepStrictEqual(row, came[place])) continue
+      for (const [index, row] of expected.entries()) {
+        if (isDeepStrictEqual(row, came[index])) continue
         expectEqual({
           did: `append an event of 1 MiB, a command with 1,000 events, one of version 2,147,483,647 in the year 275760, one before 1970; event ${row.sequence} of ${row.aggregateId}`,
           expected: row,
-          came: came[place],
+          came: came[index],
           advice:
             'data has up to 1 MiB, a command up to 1,000 events, timeMs is a whole number of milliseconds (53 bits and a sign)',
         })

@@ -1,4 +1,4 @@
-// Claims about atomic calls and about calls that are given up.
+// Conformance checks for atomic calls and aborted calls.
 import { GlynError, hasCode } from '../../core/errors.ts'
 import {
   appendTo,
