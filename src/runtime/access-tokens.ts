@@ -1,4 +1,4 @@
-// Named tokens of callers of the HTTP API: they are made here, and rest in the controller's log, which every member reads.
+// Manages the named access tokens of the HTTP API. They are stored in the controller's log, which every member reads.
 import { randomBytes } from 'node:crypto'
 import { checkPositive } from '../api/check-arguments.ts'
 import type { ReadOptions } from '../api/queries-api.ts'
@@ -13,7 +13,9 @@ import { checkMoment } from '../time/moment.ts'
 import { waitUntil } from './enter-cluster.ts'
 
 const timeoutMsDefault = 10_000
-/** Each node has all of them in memory, and the controller's log for ever. */
+/**
+ * Tokens are limited because each node holds all of them in memory, and the controller's log keeps them permanently.
+ */
 const tokensMax = 1000
 const rightsMax = 100
 
@@ -43,7 +45,7 @@ export function createTokensApi(init: {
     )
   }
 
-  /** Resolves when this node knows of the change: whoever asks it next sees what came of it. */
+  /** Resolves once this node has applied the change, so that the next request to this node sees it. */
   async function change(
     command: Parameters<ControllerLog['submit']>[0],
     isKnown: () => boolean,
@@ -136,7 +138,7 @@ function checkRights(may: unknown): void {
 function checkExpires(expires: string, created: string): string {
   const allowed = 'a time to come in ISO 8601, such as 2030-01-31T00:00:00Z'
   const time = new Date(checkMoment('expires', expires, allowed)).toISOString()
-  // Texts of this form sort as the times do.
+  // ISO 8601 strings sort chronologically.
   if (time > created) return time
   throw new GlynError('INVALID_ARGUMENT', `expires is ${JSON.stringify(expires)}; allowed: ${allowed}`)
 }

@@ -1,4 +1,4 @@
-// What a running node does with one aggregate: its leader is asked, wherever it is.
+// Implements the node API for single aggregates. Each call is routed to the aggregate's leader.
 
 import { checkPositive } from '../api/check-arguments.ts'
 import { callTimeoutMs, defaultEventsLimit } from '../api/glyn-node.ts'
@@ -58,8 +58,8 @@ export function createAggregateApi(init: {
     there: remote.append,
   })
 
-  /** Pages of the events of an aggregate, all within the time of the call. */
-  function readingPages(
+  /** Returns a page reader for the aggregate's events. All pages share the deadline of the call. */
+  function createPageReader(
     aggregate: AggregateKey,
     options: ReadOptions,
   ): (page: EventRange) => Promise<EventPage> {
@@ -83,10 +83,10 @@ export function createAggregateApi(init: {
     }
   }
 
-  /** Replays the events up to there, a page at a time. */
+  /** Replays the events up to the given point, one page at a time. */
   async function loadAt(
     aggregate: AggregateKey,
-    place: HistoryPlace,
+    point: HistoryPoint,
     options: ReadOptions,
   ): Promise<LoadedAggregate> {
     const { type, id } = aggregate
@@ -94,8 +94,8 @@ export function createAggregateApi(init: {
       { UNKNOWN_AGGREGATE_TYPE: type },
       (async () => findBinding(aggregates, type))(),
     )
-    const read = readingPages(aggregate, options)
-    const last = 'sequence' in place ? place.sequence : Number.POSITIVE_INFINITY
+    const read = createPageReader(aggregate, options)
+    const last = 'sequence' in point ? point.sequence : Number.POSITIVE_INFINITY
     const position = { partition: partitionOf(aggregate), index: 0 }
     let loaded: LoadedAggregate = {
       aggregate,
@@ -111,9 +111,9 @@ export function createAggregateApi(init: {
       const { events, isCut } = range.limit === 0 ? noEvents : await read(range)
       for (const event of events) {
         const { sequence, partition, index } = event
-        const isBeyond = 'timeMs' in place ? event.timeMs > place.timeMs : sequence > last
-        // That the books are closed changes no state: the next event sets what was there before.
-        const isClosing = isCarriedWord(event)
+        const isBeyond = 'timeMs' in point ? event.timeMs > point.timeMs : sequence > last
+        // A `carried` tombstone does not change the state: the next event restores the previous one.
+        const isClosing = isCarryTombstone(event)
         if (sequence > loaded.sequence + 1 && (isBeyond || (isClosing && sequence === last)))
           throw removedBefore(event, isClosing ? sequence + 1 : sequence)
         if (isBeyond) return loaded
@@ -122,7 +122,7 @@ export function createAggregateApi(init: {
         loaded = { aggregate, sequence, state, position: { partition, index } }
       }
       if (isCut || events.length === replayPageEvents) continue
-      if ('timeMs' in place || loaded.sequence === last) return loaded
+      if ('timeMs' in point || loaded.sequence === last) return loaded
       const text = `at is ${last}, and ${type}/${id} is at sequence ${loaded.sequence}`
       throw new GlynError('INVALID_ARGUMENT', `${text}; allowed: 1 to that one, or a moment`)
     }
@@ -130,7 +130,7 @@ export function createAggregateApi(init: {
 
   const sending = { router, host: () => host, remote, partitionOf }
 
-  /** `before`: the command that this one must come after. */
+  /** `before` is the command that this one must follow. */
   async function execute(
     type: string,
     id: string,
@@ -139,7 +139,7 @@ export function createAggregateApi(init: {
     before?: CommandUnderWay,
   ): Promise<Outcome> {
     const envelope = toEnvelope({ type, id }, command, options, init.createCommandId)
-    // An older release would give it to the code of the aggregate.
+    // An older release would pass this command to the aggregate's own code.
     if (command.type === claimCommand)
       await init.parts.controller.requireLevel(levelForClaims, claimCommand, 'UNAVAILABLE')
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
@@ -147,7 +147,7 @@ export function createAggregateApi(init: {
       sendCommand(sending, command, { timeoutMs, signal: options.signal })
     const startedAt = clock.now()
     try {
-      // Each promise more on this way costs every command something.
+      // This is the hot path, so avoid additional promises.
       const outcome = await tracedCommand(
         envelope,
         'entry',
@@ -173,7 +173,7 @@ export function createAggregateApi(init: {
     async loadAggregate(type, id, options = {}) {
       const aggregate = { type, id }
       checkAggregateKey(aggregate)
-      if (options.at !== undefined) return await loadAt(aggregate, parseHistoryPlace(options.at), options)
+      if (options.at !== undefined) return await loadAt(aggregate, parseHistoryPoint(options.at), options)
       const partition = partitionOf(aggregate)
       const loading = router.route({
         partition,
@@ -194,16 +194,16 @@ export function createAggregateApi(init: {
         fromSequence: checkPositive('fromSequence', options.fromSequence ?? 1),
         limit: checkPositive('limit', options.limit ?? defaultEventsLimit),
       }
-      const read = readingPages(aggregate, options)
+      const read = createPageReader(aggregate, options)
       return (await collectPages(range, read)).map(toExactEnvelope)
     },
   }
 }
 
-const isCarriedWord = ({ type, data }: StoredEvent): boolean =>
+const isCarryTombstone = ({ type, data }: StoredEvent): boolean =>
   type === removedEventType && (JSON.parse(data) as Removed).reason === 'carried'
 
-/** `first`: the sequence of the first state that can be told. */
+/** `first` is the sequence of the earliest state that can still be rebuilt. */
 const removedBefore = ({ aggregateType, aggregateId, timeMs }: StoredEvent, first: number): GlynError =>
   new GlynError(
     'INVALID_ARGUMENT',
@@ -224,15 +224,15 @@ async function sendAfter(
   }
 }
 
-/** Events that are replayed in one go. */
+/** The number of events per page of a replay. */
 const replayPageEvents = 1000
 const noEvents: EventPage = { events: [], isCut: false }
 
-/** A place in the history of an aggregate: after an event, or at a moment. `--at 3`, `?at=2026-03-01T12:00Z`. */
-type HistoryPlace = { readonly sequence: number } | { readonly timeMs: number }
+/** A point in an aggregate's history, by sequence or by time: `--at 3`, `?at=2026-03-01T12:00Z`. */
+type HistoryPoint = { readonly sequence: number } | { readonly timeMs: number }
 
-/** A sequence, as a number or in digits, or a moment. Throws INVALID_ARGUMENT that names `at`. */
-function parseHistoryPlace(at: unknown): HistoryPlace {
+/** Parses a sequence (a number or digits) or a timestamp. Throws INVALID_ARGUMENT that names `at`. */
+function parseHistoryPoint(at: unknown): HistoryPoint {
   const text = typeof at === 'number' ? String(at) : at
   if (typeof text === 'string' && /^\d{1,15}$/.test(text) && Number(text) > 0)
     return { sequence: Number(text) }

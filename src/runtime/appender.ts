@@ -1,4 +1,5 @@
-// Gathers given events by partition: one request to the leader takes what waited while the one before was under way.
+// Batches external appends by partition. Each request to the leader carries the appends that queued up during the
+// previous request.
 
 import { checkAppend } from '../api/check-append.ts'
 import type { GivenAppend, GivenAppendResult } from '../api/node-api.ts'
@@ -13,11 +14,11 @@ import type { AppendAnswer } from '../partition/given-appends.ts'
 import type { Router } from '../registry/router.ts'
 import type { Append } from '../store/shared-store.ts'
 
-/** Appends in one request to a leader. */
+/** The maximum number of appends in one request. */
 const requestAppendsMax = 256
-/** Bytes of them, but for one that is larger by itself. */
+/** The maximum size of a request. A single larger append is sent alone. */
 const requestBytesMax = 1024 * 1024
-/** What waits on one node, all partitions together. */
+/** The limits of the queue, across all partitions of this node. */
 const waitingMax = 50_000
 const waitingBytesMax = 64 * 1024 * 1024
 
@@ -26,11 +27,11 @@ export interface Appender {
     appends: readonly GivenAppend[],
     options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
   ): Promise<readonly GivenAppendResult[]>
-  /** Appends without an answer. */
+  /** The number of appends that have no result yet. */
   underWay(): number
 }
 
-interface Waiting {
+interface PendingAppend {
   readonly append: Append
   readonly record: Uint8Array
   readonly deadlineMs: number
@@ -42,7 +43,7 @@ interface Waiting {
 
 interface Lane {
   readonly partition: number
-  waiting: Waiting[]
+  waiting: PendingAppend[]
   isSending: boolean
 }
 
@@ -67,7 +68,7 @@ export function createAppender(init: {
     return lane
   }
 
-  function settle(one: Waiting, act: () => void): void {
+  function settle(one: PendingAppend, act: () => void): void {
     if (one.isSettled) return
     one.isSettled = true
     count -= 1
@@ -81,7 +82,7 @@ export function createAppender(init: {
   ): Promise<GivenAppendResult> {
     const { promise, resolve, reject } = Promise.withResolvers<GivenAppendResult>()
     const deadlineMs = clock.now() + timeoutMs
-    const one: Waiting = { append, record, deadlineMs, timeoutMs, resolve, reject, isSettled: false }
+    const one: PendingAppend = { append, record, deadlineMs, timeoutMs, resolve, reject, isSettled: false }
     count += 1
     bytes += record.length
     const giveUp = (): void =>
@@ -94,7 +95,7 @@ export function createAppender(init: {
     signal?.addEventListener('abort', giveUp, { once: true })
     const lane = laneOf(append.partition)
     lane.waiting.push(one)
-    // In the next turn, so that what a caller gives one by one travels together.
+    // Send in the next event loop turn, so that consecutive calls share a request.
     if (!lane.isSending) {
       lane.isSending = true
       clock.soon(() => void sendAll(lane))
@@ -112,10 +113,10 @@ export function createAppender(init: {
     lane.isSending = false
   }
 
-  /** Taken from the lane. */
-  function nextBatch(lane: Lane): readonly Waiting[] {
+  /** Removes the next batch from the lane. */
+  function nextBatch(lane: Lane): readonly PendingAppend[] {
     const open = lane.waiting.filter(isOpen)
-    const batch: Waiting[] = []
+    const batch: PendingAppend[] = []
     let size = 0
     for (const one of open) {
       if (batch.length >= requestAppendsMax || (size > 0 && size + one.record.length > requestBytesMax)) break
@@ -126,8 +127,8 @@ export function createAppender(init: {
     return batch
   }
 
-  /** Settles what has an answer, or no time left. The others are to be tried again. */
-  async function send(partition: number, batch: readonly Waiting[]): Promise<void> {
+  /** Settles the appends that got a result or timed out. The others stay open for a retry. */
+  async function send(partition: number, batch: readonly PendingAppend[]): Promise<void> {
     const timeoutMs = Math.max(1, Math.min(...batch.map(({ deadlineMs }) => deadlineMs)) - clock.now())
     try {
       await router.route({
@@ -136,13 +137,13 @@ export function createAppender(init: {
         async here() {
           const open = batch.filter(isOpen)
           const appends = open.map(({ append }) => append)
-          take(open, open.length === 0 ? [] : await init.here(partition, appends))
+          settleAnswers(open, open.length === 0 ? [] : await init.here(partition, appends))
         },
         async there(peerId, attempt) {
           const open = batch.filter(isOpen)
           const records = open.map(({ record }) => record)
           const request = { peerId, partition, records, timeoutMs: attempt.timeoutMs }
-          take(open, open.length === 0 ? [] : await init.there(request))
+          settleAnswers(open, open.length === 0 ? [] : await init.there(request))
         },
       })
     } catch (error) {
@@ -152,24 +153,26 @@ export function createAppender(init: {
     }
   }
 
-  /** Throws what stood in the way of those that are worth another try: the router knows how long to wait. */
-  function take(asked: readonly Waiting[], answers: readonly AppendAnswer[]): void {
-    let obstacle: GlynError | undefined
-    for (const [place, one] of asked.entries()) {
-      const answer = answers[place]
+  /**
+   * Settles the answered appends. Throws the first retryable error, so that the router backs off and retries the rest.
+   */
+  function settleAnswers(asked: readonly PendingAppend[], answers: readonly AppendAnswer[]): void {
+    let retryableError: GlynError | undefined
+    for (const [index, one] of asked.entries()) {
+      const answer = answers[index]
       invariant(answer !== undefined, 'every append has an answer')
       const { partition } = one.append
       if (answer.type === 'appended') settle(one, () => one.resolve({ ...answer, partition }))
       else if (answer.type !== 'failed') settle(one, () => one.resolve(answer))
       else if (!answer.error.retryable) settle(one, () => one.reject(errorOf(one.append, answer.error)))
-      else obstacle ??= answer.error
+      else retryableError ??= answer.error
     }
-    if (obstacle !== undefined) throw obstacle
+    if (retryableError !== undefined) throw retryableError
   }
 
   return {
-    async append(given, options) {
-      const checked = given.map((one, place) => prepareAppend(one, `append ${place + 1}`, partitionOf))
+    async append(input, options) {
+      const checked = input.map((one, index) => prepareAppend(one, `append ${index + 1}`, partitionOf))
       const more = checked.reduce((sum, { record }) => sum + record.length, 0)
       if (count + checked.length > waitingMax || bytes + more > waitingBytesMax) {
         throw new GlynError(
@@ -184,19 +187,22 @@ export function createAppender(init: {
   }
 }
 
-/** Who sent many finds the one that failed by its details. */
+/** Adds the aggregate and the command id, so that the caller can identify the failed append. */
 function errorOf({ aggregate, commandId }: Append, cause: GlynError): GlynError {
   const details = { ...(cause.details as object | undefined), aggregate, commandId }
   return new GlynError(cause.code, cause.message, { cause, details })
 }
 
-/** Checked. `record`: as it travels, and rests. Throws INVALID_ARGUMENT and MESSAGE_TOO_LARGE that begin with `where`. */
+/**
+ * Validates an append and encodes it as `record`, its wire and storage form. Throws INVALID_ARGUMENT or
+ * MESSAGE_TOO_LARGE, prefixed with `where`.
+ */
 export function prepareAppend(
-  given: GivenAppend,
+  input: GivenAppend,
   where: string,
   partitionOf: (aggregate: AggregateKey) => number,
 ): { readonly append: Append; readonly record: Uint8Array } {
-  const checked = checkAppend(given, where)
+  const checked = checkAppend(input, where)
   const record = encodeAppend(checked)
   if (record.length > limits.entryBytesMax) {
     const text = `${where} has ${record.length} bytes; allowed: ${limits.entryBytesMax}`
@@ -205,4 +211,4 @@ export function prepareAppend(
   return { append: { ...checked, partition: partitionOf(checked.aggregate) }, record }
 }
 
-const isOpen = ({ isSettled }: Waiting): boolean => !isSettled
+const isOpen = ({ isSettled }: PendingAppend): boolean => !isSettled

@@ -1,4 +1,4 @@
-// The names of what `createNode` is given: see `api/check-option-names.ts`.
+// Validates the options of `createNode`. See also `check-option-names.ts`.
 import { existsSync } from 'node:fs'
 import { checkOptionNames, type OptionNames } from '../api/check-option-names.ts'
 import { GlynError } from '../core/errors.ts'
@@ -55,16 +55,16 @@ const timing: OptionNames<NonNullable<NodeOptions['timing']>> = {
   ...{ tickMs: true, electionTicks: true, heartbeatTicks: true },
 }
 
-/** Of a variable that was handed on with its quotes or line end, or that no shell has seen. */
-const notMeant = /^~(?=$|[/\\])|^(["']).*\1$|[\r\n]$/s
+/** Matches a path with leftover quotes, a trailing newline or an unexpanded `~`. */
+const malformedPath = /^~(?=$|[/\\])|^(["']).*\1$|[\r\n]$/s
 
 /**
- * Throws INVALID_ARGUMENT for a misspelt one, and for a data directory that would be a new and empty one beside the one that was meant. Logs which are
- * none.
+ * Throws INVALID_ARGUMENT for a misspelled option, and for a malformed path that would create an empty data directory
+ * next to the intended one. Logs other unknown options.
  */
 export function checkNodeOptions(options: NodeOptions): void {
   const { dataDirectory, compressAfter = 0 } = options
-  if (typeof dataDirectory === 'string' && notMeant.test(dataDirectory) && !existsSync(dataDirectory))
+  if (typeof dataDirectory === 'string' && malformedPath.test(dataDirectory) && !existsSync(dataDirectory))
     throw new GlynError(
       'INVALID_ARGUMENT',
       `dataDirectory is ${JSON.stringify(dataDirectory)}; allowed: a folder, without quotes or a line end around it, and with its whole path in place of ~`,

@@ -1,4 +1,4 @@
-// What nodes ask each other about named consumers: those that lead partitions have the events.
+// Sends requests about named consumers to the partition leaders, which hold the events.
 
 import { checkPositive } from '../api/check-arguments.ts'
 import type { ParkedEvent, ParkedEventSelection } from '../api/consumers-api.ts'
@@ -19,15 +19,15 @@ import type { NodeParts } from './parts/node-parts.ts'
 
 const askMethod = 'consumers.ask'
 const callTimeoutMs = 10_000
-/** One question to a leader whether it has events: it is asked again, in case it leads no more. */
+/** The duration of one long poll. It is then repeated, because leadership may have moved. */
 const waitMsMax = 5000
-/** A leader that cannot be asked, or a partition without one, is asked again after this long. */
-const askAgainMs = 250
+/** The retry delay when a leader is unreachable or a partition has none. */
+const retryDelayMs = 250
 
-/** What a node asks, and what the one that leads answers. */
+/** The requests that a partition leader serves. */
 export interface Questions {
   pull(given: { readonly name: string } & PullOptions): Promise<Pulled | null>
-  /** Until there may be events, or for so long. */
+  /** Waits until events may be available, or until the timeout. */
   wait(given: { readonly name: string; readonly timeoutMs: number }): Promise<void>
   settle(given: {
     readonly name: string
@@ -35,45 +35,45 @@ export interface Questions {
     readonly lease: string
     readonly settlement: Settlement
   }): Promise<void>
-  /** By name. */
+  /** Returns the reports by consumer name. */
   report(given: object): Promise<Readonly<Record<string, ConsumerReport>>>
   parked(given: Owner): Promise<{
     readonly partitions: readonly number[]
     readonly events: readonly ParkedEvent[]
   }>
-  /** What has no file any more: all of it, or what became of this one. */
+  /** Lists, drops or hands over the state of handlers and processes whose files were deleted. */
   leftBehind(given: LeftBehindOrder): Promise<LeftBehindAnswer>
   handleParked(
     given: Owner & { readonly action: ParkedAction; readonly selection: ParkedEventSelection },
   ): Promise<{ readonly partitions: readonly number[]; readonly handled: number }>
 }
 
-/** Who has parked events. */
+/** The reader that owns parked events. */
 export interface Owner {
   readonly name: string
-  /** Left out: a consumer. 0.3.0 knows no others, and must not be asked for them. */
+  /** Omitted for consumers. Release 0.3.0 knows no other kind and must not receive one. */
   readonly kind?: 'handler' | 'process'
 }
-type Given<Type extends keyof Questions> = Parameters<Questions[Type]>[0]
+type RequestBody<Type extends keyof Questions> = Parameters<Questions[Type]>[0]
 export type Answer<Type extends keyof Questions> = Awaited<ReturnType<Questions[Type]>>
 
 export interface ConsumerLeaders {
-  /** What this node answers, for the partitions that it leads. */
+  /** Serves requests for the partitions that this node leads. */
   readonly here: Questions
   ask<Type extends keyof Questions>(
     peerId: string,
     type: Type,
-    options: { readonly timeoutMs: number; readonly given: Given<Type> },
+    options: { readonly timeoutMs: number; readonly given: RequestBody<Type> },
   ): Promise<Answer<Type>>
-  /** Asks the leaders until each partition was answered for. Throws UNAVAILABLE, and names those that were not. */
+  /** Asks the leaders until every partition is covered. Throws UNAVAILABLE with the missing partitions. */
   askAll<Type extends 'parked' | 'handleParked' | 'leftBehind'>(
     type: Type,
-    given: Given<Type>,
+    given: RequestBody<Type>,
     options: ReadOptions,
   ): Promise<readonly Answer<Type>[]>
-  /** In another order each time; where it is not sure who leads, every member that can be reached. */
+  /** The leaders in rotating order, or all reachable members if leadership is uncertain. */
   peers(): readonly string[]
-  /** Until some leader may have events, or another one leads. */
+  /** Waits until a leader may have events, or until leadership changes. */
   waitForAny(name: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<void>
 }
 
@@ -88,11 +88,11 @@ export function createConsumerLeaders(init: {
 }): ConsumerLeaders {
   const { self, rpc, clock, parts, list, closed } = init
   const { reactions, table, engine } = parts
-  /** Leaders that are asked whether they have events: whoever waits here for the same consumer waits together. */
+  /** The running long polls. Local callers that wait for the same consumer share them. */
   const waits = new Map<string, Promise<void>>()
-  const leaderNews = new Set<() => void>()
+  const leaderListeners = new Set<() => void>()
   table.onChange(() => {
-    for (const tell of [...leaderNews]) tell()
+    for (const notify of [...leaderListeners]) notify()
   })
 
   const here: Questions = {
@@ -140,7 +140,7 @@ export function createConsumerLeaders(init: {
   async function ask<Type extends keyof Questions>(
     peerId: string,
     type: Type,
-    { timeoutMs, given }: { readonly timeoutMs: number; readonly given: Given<Type> },
+    { timeoutMs, given }: { readonly timeoutMs: number; readonly given: RequestBody<Type> },
   ): Promise<Answer<Type>> {
     if (peerId === self) return (await here[type](given as never)) as Answer<Type>
     try {
@@ -149,8 +149,8 @@ export function createConsumerLeaders(init: {
       )
     } catch (error) {
       if (!isUnknownMethod(error)) throw error
-      const { lease } = given as unknown as Partial<Given<'settle'>>
-      // Where that one leads now, nobody has a lease.
+      const { lease } = given as unknown as Partial<RequestBody<'settle'>>
+      // No lease can exist in a partition that an earlier release now leads.
       if (lease !== undefined) throw leaseEnded(lease)
       throw new GlynError(
         'UNAVAILABLE',
@@ -159,7 +159,7 @@ export function createConsumerLeaders(init: {
     }
   }
 
-  /** Those that lead, in another order each time; where that is not sure, every member that can be reached. */
+  /** Returns the leaders in rotating order, or all reachable members if leadership is uncertain. */
   function leaders(): { readonly peers: readonly string[]; readonly isSure: boolean } {
     const members = [...parts.state().nodes.values()]
       .filter(({ peerId, state }) => state !== 'removed' && parts.memberContacts.isThere(peerId))
@@ -179,7 +179,7 @@ export function createConsumerLeaders(init: {
     const asked = ask(peerId, 'wait', { given, timeoutMs: waitMsMax + callTimeoutMs })
       .then(
         () => undefined,
-        () => pause(clock, askAgainMs, closed),
+        () => pause(clock, retryDelayMs, closed),
       )
       .finally(() => waits.delete(key))
     waits.set(key, asked)
@@ -190,21 +190,21 @@ export function createConsumerLeaders(init: {
     const { peers, isSure } = leaders()
     const over = new AbortController()
     const end = (): void => over.abort()
-    leaderNews.add(end)
+    leaderListeners.add(end)
     signal?.addEventListener('abort', end)
     closed.addEventListener('abort', end)
     if (signal?.aborted === true || closed.aborted) end()
-    const longestMs = isSure ? timeoutMs : Math.min(timeoutMs, askAgainMs)
+    const longestMs = isSure ? timeoutMs : Math.min(timeoutMs, retryDelayMs)
     await Promise.race([pause(clock, longestMs, over.signal), ...peers.map(peerId => waitFor(name, peerId))])
     end()
-    leaderNews.delete(end)
+    leaderListeners.delete(end)
     signal?.removeEventListener('abort', end)
     closed.removeEventListener('abort', end)
   }
 
   async function askAll<Type extends 'parked' | 'handleParked' | 'leftBehind'>(
     type: Type,
-    given: Given<Type>,
+    given: RequestBody<Type>,
     { timeoutMs = callTimeoutMs, signal }: ReadOptions,
   ): Promise<readonly Answer<Type>[]> {
     const untilMs = clock.now() + checkPositive('timeoutMs', timeoutMs)
@@ -219,21 +219,21 @@ export function createConsumerLeaders(init: {
           found.push(one)
           for (const partition of one.partitions) missing.delete(partition)
         } catch (error) {
-          if (!hasCode(error, ...passing)) throw error
-          // A question that the deadline cut off says less than the one before it.
+          if (!hasCode(error, ...transientCodes)) throw error
+          // Keep the earlier error: it says more than a request that the deadline cut short.
           if (failure === undefined || clock.now() < untilMs) failure = error
         }
       }
       if (missing.size === 0) return found
       signal?.throwIfAborted()
-      // A last question without time for an answer would only hide why.
-      if (clock.now() + askAgainMs >= untilMs)
+      // A final attempt with too little time would only hide the real cause.
+      if (clock.now() + retryDelayMs >= untilMs)
         throw noLeader(
           'name' in given ? `${given.kind ?? 'consumer'} ${given.name}` : 'what was left behind',
           failure,
           `, for partition ${[...missing].join(', ')}`,
         )
-      await pause(clock, askAgainMs, signal)
+      await pause(clock, retryDelayMs, signal)
     }
   }
 
@@ -243,8 +243,8 @@ export function createConsumerLeaders(init: {
 const isUnknownMethod = (error: unknown): boolean =>
   hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith(`rpc method is "${askMethod}"`)
 
-/** Another attempt may help. */
-const passing = [
+/** Errors that a retry may resolve. */
+const transientCodes = [
   'UNAVAILABLE',
   'TIMEOUT',
   'PEER_UNREACHABLE',

@@ -1,4 +1,4 @@
-// The list of named consumers is an aggregate: read from the replica of this node, or asked for.
+// The list of named consumers is an aggregate. It is read from the local replica, or else loaded from its leader.
 import { checkPositive } from '../api/check-arguments.ts'
 import { createCommandId } from '../api/command-id.ts'
 import type { ReadOptions } from '../api/node-api.ts'
@@ -19,16 +19,16 @@ import type { AggregateApi } from './aggregate-api.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
 const callTimeoutMs = 10_000
-/** Where this node has no replica of the list, it is asked for no more often than this. */
+/** How long a node without a replica caches the list. */
 const listAgeMsMax = 1000
 const eventsPerRead = 1000
 
 export interface ConsumerList {
-  /** As this node knows it: it may lack what was changed a moment ago. None where nobody can be asked. */
+  /** Returns the local view, which may be slightly stale. It is empty if the list could never be read. */
   known(): Promise<Consumers>
-  /** With all that was changed before. */
+  /** Loads the list with all earlier changes. */
   load(options: ReadOptions): Promise<Consumers>
-  /** Throws ENTITY_NOT_FOUND that names those there are. */
+  /** Throws ENTITY_NOT_FOUND with the names of the existing consumers. */
   find(name: string): Promise<StoredConsumer>
   change(command: { readonly type: string; readonly data: unknown }, options: ReadOptions): Promise<void>
 }
@@ -38,7 +38,7 @@ export interface ConsumerListInit {
   readonly log: Log
   readonly parts: NodeParts
   readonly store: Pick<LocalStore, 'readAggregate'>
-  /** The events rest in a store that all nodes share. */
+  /** True if the events are in a shared store. */
   readonly isShared: boolean
   readonly partitions: number
   readonly aggregates: Pick<AggregateApi, 'loadAggregate'>
@@ -53,7 +53,7 @@ export function createConsumerList(init: ConsumerListInit): ConsumerList {
   let read = { sequence: 0, consumers: noConsumers }
   let loaded = { atMs: Number.NEGATIVE_INFINITY, consumers: noConsumers }
 
-  function readHere(): Consumers {
+  function readLocal(): Consumers {
     const throughIndex = parts.engine.status(partition)?.commitIndex ?? 0
     for (;;) {
       const range = { partition, fromSequence: read.sequence + 1, throughIndex, limit: eventsPerRead }
@@ -83,7 +83,7 @@ export function createConsumerList(init: ConsumerListInit): ConsumerList {
 
   return {
     async known() {
-      if (!init.isShared && parts.isLocal(partition)) return readHere()
+      if (!init.isShared && parts.isLocal(partition)) return readLocal()
       if (clock.now() - loaded.atMs < listAgeMsMax) return loaded.consumers
       try {
         return await load({ timeoutMs: listAgeMsMax })
@@ -96,7 +96,7 @@ export function createConsumerList(init: ConsumerListInit): ConsumerList {
     async find(name) {
       const known = (await this.known()).byName
       if (Object.hasOwn(known, name) && known[name] !== undefined) return known[name]
-      // It may have been created a moment ago.
+      // The consumer may have just been created.
       const { byName } = await load({})
       if (Object.hasOwn(byName, name) && byName[name] !== undefined) return byName[name]
       const allowed = Object.keys(byName).sort()

@@ -1,5 +1,5 @@
-// Named consumers, as any node answers for them: whoever asks it gets events of whichever partition has some, from the node that leads
-// it. The list of consumers is an aggregate, and each node knows it.
+// Implements `node.consumers`. Any node serves a pull by fetching events from the leader of a partition that has some.
+// The list of consumers is an aggregate that every node can read.
 import { checkPositive } from '../api/check-arguments.ts'
 import type { ConsumerStatus, ConsumersApi, NewConsumer, PulledEvents } from '../api/consumers-api.ts'
 import type { NodeApi, ReadOptions } from '../api/node-api.ts'
@@ -50,7 +50,7 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
         signal?.throwIfAborted()
         if (closed.aborted) throw new GlynError('SHUTTING_DOWN', 'this node is stopping')
         try {
-          // Longer than the caller waits only where he waits for next to nothing.
+          // This exceeds the caller's timeout only if that timeout is very short.
           const askMs = Math.min(callTimeoutMs, Math.max(answerMsMin, untilMs - clock.now()))
           const pulled = await leaders.ask(peerId, 'pull', {
             given: { name, max, leaseMs },
@@ -60,7 +60,7 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
           if (pulled === null) continue
           const { lease, attempt, rows } = pulled
           if (signal?.aborted !== true) return { lease, leaseMs, attempt, events: rows.map(toExactEnvelope) }
-          // Nobody is there any more to take them.
+          // The caller has gone, so release the lease.
           await settle(name, lease, { settlement: { type: 'nack' } })
         } catch (error) {
           if (hasCode(error, 'ENTITY_NOT_FOUND') || signal?.aborted === true) throw error
@@ -110,7 +110,7 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
         }),
       ),
     )
-    // To ask for its name would begin an order that a restore has ended.
+    // Asking for the order's name would start a new order after a restore has ended the old one.
     const isOrdered = all.some(one => one.order !== undefined) && parts.state().settings?.cuts !== undefined
     const order = isOrdered ? await parts.order?.name() : ''
     return all
@@ -131,7 +131,7 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
     return found
   }
 
-  /** Earlier releases would hand out again what it has had. */
+  /** Rejects a backfill while earlier releases are running, because they would redeliver processed events. */
   function checkBackfill(name: string, change: { readonly from: unknown; readonly filter: unknown }): void {
     if (change.from !== undefined || change.filter === undefined)
       throw invalid('backfill', true, 'only with a filter, and without from')
@@ -142,22 +142,24 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
       )
   }
 
-  /** Its place is in what it has missed: from there on, it would get once more what it had. */
-  function checkFilled(
+  /** Rejects a reset during a backfill, because continuing from that position would redeliver processed events. */
+  function checkBackfillDone(
     { name, readings = [], ...known }: Omit<StoredConsumer, 'maxAttempts'>,
-    place: string,
+    position: string,
   ): void {
-    const places = parseToken(place)
+    const positions = parseToken(position)
     const through = known.backfill === undefined ? '' : (readings.at(-1)?.through ?? '')
-    if ([...parseToken(through)].some(([partition, index]) => (places.get(partition) ?? 0) < index))
+    if ([...parseToken(through)].some(([partition, index]) => (positions.get(partition) ?? 0) < index))
       throw new GlynError(
         'INVALID_ARGUMENT',
         `consumer ${name} is still getting what it has missed: let it come to the end of that first, or say with from where it begins`,
       )
   }
 
-  /** For one that goes on from there with another filter, and forgets what it has parked. */
-  async function placeOf(name: string): Promise<string> {
+  /**
+   * Returns the position from which a consumer continues with a new filter. Such a reset would discard parked events.
+   */
+  async function currentTokenOf(name: string): Promise<string> {
     const { token, parked, unknown } = await statusOf(name)
     if (parked > 0)
       throw new GlynError(
@@ -169,7 +171,7 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
     throw new GlynError('UNAVAILABLE', `consumer ${name}: nobody says how far it is: ${where}`)
   }
 
-  /** Turns the order on. Throws where there is none, and while a member does not know it. */
+  /** Enables the global order. Throws if it is unavailable, or while a member does not support it. */
   async function checkOrder({ order, from }: WantedConsumer): Promise<void> {
     if (order === undefined) return
     if (parts.order === undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
@@ -178,7 +180,7 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
 
   async function store(
     name: string,
-    { from, filter, maxAttempts, order, ...before }: WantedConsumer & ReadBefore,
+    { from, filter, maxAttempts, order, ...before }: WantedConsumer & ReadHistory,
     { replaces, ...options }: ReadOptions & { readonly replaces: boolean },
   ): Promise<void> {
     const isToken = from !== 'start' && from !== 'now' && !isTime(from)
@@ -197,12 +199,12 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
       checkReactionName('consumer', name)
       const wanted = checkNew(given, { partitions, nowMs: clock.wallTime() })
       const known = (await list.load(options)).byName
-      // Programs create theirs at each start, also after a restore has ended the order of its first place.
+      // Clients create their consumer at every start, even after a restore has ended the order of its start position.
       if (!Object.hasOwn(known, name)) {
         await checkOrder(wanted)
         await store(name, wanted, { ...options, replaces: false })
       }
-      // Somebody else may have been a moment earlier.
+      // Another client may have created the consumer first.
       const differing = differenceOf(await list.find(name), wanted)
       if (differing === null) return await statusOf(name)
       throw new GlynError(
@@ -215,7 +217,7 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
       if (from === undefined && filter === undefined)
         throw invalid('from', undefined, `${allowedFrom}; or only a filter, to go on where it is`)
       const { maxAttempts, ...known } = await list.find(name)
-      const place = from ?? (await placeOf(name))
+      const position = from ?? (await currentTokenOf(name))
       if (backfill !== undefined && known.order !== undefined)
         throw invalid(
           'backfill',
@@ -223,14 +225,14 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
           'only without an order: earlier events would come after later ones',
         )
       if (backfill !== undefined) checkBackfill(name, { from, filter })
-      if (from === undefined) checkFilled(known, place)
-      const begin = backfill === undefined ? place : 'start'
+      if (from === undefined) checkBackfillDone(known, position)
+      const begin = backfill === undefined ? position : 'start'
       const inOrder = known.order === undefined ? {} : { order: known.order }
       const wanted = { from: begin, filter: filter ?? known.filter, ...inOrder, maxAttempts }
       const checked = checkNew(wanted, { partitions, nowMs: clock.wallTime() })
       await checkOrder(checked)
-      const before: ReadBefore = {
-        ...(from === undefined ? { readings: readingsThrough(known, place) } : {}),
+      const before: ReadHistory = {
+        ...(from === undefined ? { readings: readingsThrough(known, position) } : {}),
         ...(backfill === undefined ? {} : { backfill }),
       }
       await store(name, { ...checked, ...before }, { ...options, replaces: true })
@@ -264,9 +266,9 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
 }
 
 type WantedConsumer = Required<Omit<NewConsumer, 'order'>> & Pick<NewConsumer, 'order'>
-type ReadBefore = Pick<StoredConsumer, 'readings' | 'backfill'>
+type ReadHistory = Pick<StoredConsumer, 'readings' | 'backfill'>
 
-// What callers say.
+// Input validation.
 
 const allowedFrom = 'start, now, a token, or a time as 2026-12-24T18:00:00Z'
 
@@ -305,7 +307,7 @@ function checkToken(from: string, partitions: number): void {
     const beyond = [...parseToken(from).keys()].find(partition => partition < 1 || partition > partitions)
     if (beyond === undefined) return
   } catch {
-    // Said below, with what else is allowed.
+    // The error below lists all allowed forms.
   }
   throw invalid('from', from, allowedFrom)
 }
@@ -315,7 +317,7 @@ function checkBound(field: keyof typeof bounds, value: number): number {
   throw invalid(field, value, `1 to ${bounds[field]}`)
 }
 
-/** In words; null when it is the same. */
+/** Describes how the definitions differ. Returns null if they are equal. */
 function differenceOf(known: StoredConsumer, wanted: WantedConsumer): string | null {
   const fields = ['from', 'filter', 'order', 'maxAttempts'] as const
   const sorted = (value: unknown): string =>
@@ -343,19 +345,20 @@ function toStatus(
   const sum = (count: (report: ConsumerReport) => number): number =>
     reports.reduce((total, report) => total + count(report), 0)
   const silentMs = Math.min(...reports.map(report => report.silentMs))
-  const places = new Map<number, number>()
-  // Who has just led a partition may answer for it, too: the earlier place is none too late.
+  const positions = new Map<number, number>()
+  // A former leader may report the same partition. The earlier position is the safe one.
   for (const report of reports)
     for (const [at, partition] of report.partitions.entries()) {
-      const place = report.places?.[at]
-      if (place === null) continue
+      const position = report.places?.[at]
+      if (position === null) continue
       known.add(partition)
-      if (place !== undefined) places.set(partition, Math.min(place, places.get(partition) ?? place))
+      if (position !== undefined)
+        positions.set(partition, Math.min(position, positions.get(partition) ?? position))
     }
   return {
     ...consumer,
-    ...(partitions.every(partition => places.has(partition))
-      ? { token: `${formatToken(places)}${order}` }
+    ...(partitions.every(partition => positions.has(partition))
+      ? { token: `${formatToken(positions)}${order}` }
       : {}),
     state: reports.some(({ isRetrying }) => isRetrying) ? 'retrying' : 'running',
     lag: sum(({ lag }) => lag),

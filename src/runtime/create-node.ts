@@ -1,5 +1,5 @@
-// The way in for programs. The mesh and the stores are loaded with the first node, not before: whatever imports the library
-// for its definitions alone, above all the thread of each query and handler, has none of them.
+// The entry point of the library. The mesh and the stores are loaded lazily with the first node, so that code that only
+// imports definitions, such as query and handler threads, does not load them.
 import { join, resolve } from 'node:path'
 import { controlSocketName } from '../api/control-socket.ts'
 import type { GlynNode } from '../api/glyn-node.ts'
@@ -12,8 +12,9 @@ import { checkNodeOptions } from './check-node-options.ts'
 import type { NodeOptions } from './node-options.ts'
 
 /**
- * Starts a node. Resolves when it belongs to a cluster and takes commands. Throws GlynError: INVALID_ARGUMENT,
- * INSECURE_LISTEN, ALREADY_RUNNING, IDENTITY_MISMATCH, CLUSTER_MISMATCH, MEMBER_REMOVED, INVALID_CONFIGURATION under fake timers, and those of the store.
+ * Starts a node. Resolves when the node belongs to a cluster and accepts commands. Throws GlynError: INVALID_ARGUMENT,
+ * INSECURE_LISTEN, ALREADY_RUNNING, IDENTITY_MISMATCH, CLUSTER_MISMATCH, MEMBER_REMOVED, INVALID_CONFIGURATION under
+ * fake timers, and the store's errors.
  */
 export async function createNode(options: NodeOptions): Promise<GlynNode> {
   assertNodeVersion()
@@ -30,8 +31,8 @@ async function startAndServe(options: NodeOptions): Promise<GlynNode> {
 
   const { serveNode } = await import('../server/serve-node.ts')
   const { log = silentLog, dataDirectory, onFatal, onLeft } = options
-  /** The node has closed itself. */
-  const end = (): void => {
+  /** Closes the server after the node has closed itself. */
+  const closeServer = (): void => {
     served?.close().catch((error: unknown) => {
       log.warn({ error: String(error) }, 'node: its HTTP server could not be closed')
     })
@@ -60,11 +61,11 @@ async function startAndServe(options: NodeOptions): Promise<GlynNode> {
           options.onProgress?.(text)
         },
         onFatal(error) {
-          end()
+          closeServer()
           onFatal?.(error)
         },
         onLeft() {
-          end()
+          closeServer()
           onLeft?.()
         },
       }),

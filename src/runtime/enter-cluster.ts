@@ -1,4 +1,4 @@
-// How a node comes to its cluster: it forms one, joins one, or waits until its own copy of the state has come.
+// Brings a starting node into its cluster: the node forms or joins one, and waits for its copy of the cluster state.
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { PromiseRecord } from '../cluster/forming.ts'
 import { removedError } from '../cluster/removed-peers.ts'
@@ -17,10 +17,10 @@ import { pause } from '../time/waiting.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
-/** A leader for every partition is waited for this long at start; commands wait for themselves after that. */
+/** How long startup waits for every partition to have a leader. After that, each command does its own waiting. */
 const settleTimeoutMs = 10_000
 
-/** What of a node's options matters here. */
+/** The node options that affect forming and joining. */
 export type EntryOptions = Pick<
   CompleteNodeOptions,
   | 'topic'
@@ -34,7 +34,7 @@ export type EntryOptions = Pick<
   | 'onProgress'
   | 'signal'
 > & {
-  /** Left out: events rest on the nodes. */
+  /** Omitted if the nodes store the events. */
   readonly storeMode?: 'shared' | undefined
   readonly expect?: number | undefined
 }
@@ -69,11 +69,11 @@ export async function formCluster(
   return settings
 }
 
-/** Whether a node without a cluster waits for others, or forms one by itself at once. */
+/** Whether a node without a cluster waits for other nodes instead of forming one immediately. */
 export const waitsForOthers = ({ bootstrap, expect, role }: EntryOptions): boolean =>
   bootstrap.length > 0 || (expect !== undefined && role === 'full')
 
-/** Undefined: none is there, and this node is the one to form it for all that wait. */
+/** Returns undefined if no cluster exists and this node must form it for all waiting nodes. */
 export async function joinCluster(
   parts: NodeParts,
   options: EntryOptions,
@@ -104,7 +104,9 @@ export async function joinCluster(
   return found.settings
 }
 
-/** Waits until this node has its own copy of the cluster state, and finishes a forming that a crash interrupted. */
+/**
+ * Waits until this node has its own copy of the cluster state. Completes cluster formation if a crash interrupted it.
+ */
 export async function settle(
   parts: NodeParts,
   settings: ClusterSettings,
@@ -127,7 +129,8 @@ export async function settle(
     if (isListed()) break
     isForming = true
     await parts.controller.submit({ type: 'form', settings }, { timeoutMs: settleTimeoutMs })
-    // Nobody is here who would have to understand it. The node itself comes last: once it is listed, a crash ends the forming.
+    // No other member exists that would have to support this level. The node is registered last, because formation is
+    // not resumed once the node is listed.
     const level = (options.release ?? thisRelease).needed
     if (level > parts.state().level)
       await parts.controller.submit({ type: 'raise-level', level }, { timeoutMs: settleTimeoutMs })
@@ -154,7 +157,7 @@ export async function settle(
     )
 }
 
-/** True when the condition came true in time. Throws the signal's reason. */
+/** Returns true if the condition became true in time. Throws the signal's reason. */
 export async function waitUntil(
   condition: () => boolean,
   options: { readonly clock: Clock; readonly timeoutMs: number; readonly signal?: AbortSignal },

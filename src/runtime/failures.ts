@@ -1,5 +1,5 @@
-// What fails anywhere in the cluster, and what people do about it. Each node knows its own read models, and the partitions that it leads:
-// whoever is asked asks all others. Lists of refused commands belong to the whole cluster.
+// Lists, retries, parks and drops failed events across the cluster. Each node knows only its read models and the
+// partitions that it leads, so the receiving node asks all members. The lists of refused commands are cluster-wide.
 import { checkPositive, checkSelection } from '../api/check-arguments.ts'
 import { type DeadLetter, deadLettersHandled, deadLettersIn } from '../api/dead-letters.ts'
 import type {
@@ -27,22 +27,22 @@ import type { NodeParts } from './parts/node-parts.ts'
 const listTimeoutMs = 2000
 const handleTimeoutMs = 60_000
 const listedDefault = 100
-/** Events that are looked at for what waits behind one: a number that nobody has to wait for. */
+/** The number of events scanned to count blocked aggregates. It is small enough to keep the call fast. */
 const behindEventsMax = 2000
 const pageEvents = 500
-/** A page may have no such event: of a long history a part is looked through. */
+/** A page may contain no matching event, so the number of pages is limited too. */
 const behindPagesMax = 100
 
 type Action = 'retry' | 'park' | 'drop'
-/** Of one node. */
+/** A failure as one node sees it. */
 type OwnFailure = Omit<Failure, 'nodes'>
 type Handled = Omit<FailureOutcome, 'silent' | 'nodes'>
 interface OwnFailures extends Omit<FailuresOf, 'failures'> {
   readonly failures: readonly OwnFailure[]
 }
 
-/** What one can be chosen by. */
-type Named = Pick<FailingEvent, 'event' | 'aggregate'> & { readonly entry?: string }
+/** The fields by which a failure can be selected. */
+type Selectable = Pick<FailingEvent, 'event' | 'aggregate'> & { readonly entry?: string }
 
 const nothing: Handled = { handled: 0, dropped: 0, failed: [] }
 
@@ -57,11 +57,11 @@ export function createFailuresApi(init: {
   >
   readonly queries: Pick<QueryHost, 'status' | 'failing' | 'urge' | 'reads'>
   readonly consumerList: Pick<ConsumerList, 'known'>
-  /** Those that answer for this node, or for the whole cluster. */
+  /** The APIs that serve this node or the whole cluster. */
   readonly node: Pick<NodeApi, 'handlers' | 'processes' | 'consumers'> & {
     readonly queries: Pick<NodeApi['queries'], 'parked' | 'retryParked' | 'dropParked'>
   }
-  /** Refused commands, by process; null where nobody says. */
+  /** The number of refused commands per process, or null if it is unknown. */
   readonly refusedCounts: () => Promise<ReadonlyMap<string, number | null>>
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
@@ -79,35 +79,41 @@ export function createFailuresApi(init: {
   const listAll = askMembers(members, 'failures.list', ({ limit }: { readonly limit: number }) =>
     ownFailures(limit),
   )
-  const handleAll = askMembers(members, 'failures.handle', ({ action, selection, timeoutMs }: Order) =>
-    handleHere(action, selection, timeoutMs),
+  const handleAll = askMembers(
+    members,
+    'failures.handle',
+    ({ action, selection, timeoutMs }: HandleRequest) => handleLocally(action, selection, timeoutMs),
   )
 
-  interface Order {
+  interface HandleRequest {
     readonly action: Action
     readonly selection: FailureSelection
     readonly timeoutMs: number
   }
 
-  /** How many aggregates have events after this one, up to what is committed. */
-  async function behindOf(
-    place: { readonly partition: number; readonly index: number },
+  /** Counts the aggregates that have committed events after this position. */
+  async function countBlocked(
+    position: { readonly partition: number; readonly index: number },
     filter: EventFilter | undefined,
   ): Promise<Failure['behind']> {
-    const { partition } = place
+    const { partition } = position
     const waiting = new Map<string, Set<string>>()
     const head = feed.heads().get(partition) ?? 0
     const wanted = filter === undefined ? {} : { filter: toStoredFilter(filter, upcaster.renamed) }
-    let looked = 0
-    let afterIndex = place.index
-    for (let pages = 0; afterIndex < head && looked < behindEventsMax && pages < behindPagesMax; pages += 1) {
+    let scanned = 0
+    let afterIndex = position.index
+    for (
+      let pages = 0;
+      afterIndex < head && scanned < behindEventsMax && pages < behindPagesMax;
+      pages += 1
+    ) {
       const range = { afterIndex, limit: pageEvents, ...wanted }
       const page = await feed.read(partition, range, { signal: init.closed })
       for (const { aggregateType, aggregateId } of page.events) {
         const ids = waiting.get(aggregateType) ?? new Set()
         waiting.set(aggregateType, ids.add(aggregateId))
       }
-      looked += page.events.length
+      scanned += page.events.length
       if (page.throughIndex <= afterIndex) break
       afterIndex = page.throughIndex
       await nextTurn(clock)
@@ -135,7 +141,10 @@ export function createFailuresApi(init: {
     return await Promise.all(found)
   }
 
-  /** None of a query that does not load: its status says why, and the others are told all the same. */
+  /**
+   * Returns nothing for a query that fails to load. Its status gives the reason, and the other queries are still
+   * listed.
+   */
   async function parkedIn(name: string, limit: number): Promise<readonly DeadLetter[]> {
     try {
       return deadLettersIn(await node.queries.parked(name, { limit }))
@@ -145,7 +154,7 @@ export function createFailuresApi(init: {
     }
   }
 
-  /** The entry at which a query fails: its partition stands right before it. */
+  /** Finds the event that a query fails on, which is the first one after its checkpoint. */
   async function firstAfter(
     partition: number,
     after: number,
@@ -174,10 +183,10 @@ export function createFailuresApi(init: {
     what: row.type,
     state: 'failing',
     ...{ message: why.message, stack: why.stack, time: why.time, attempts: why.attempts },
-    behind: await behindOf(row, filter),
+    behind: await countBlocked(row, filter),
   })
 
-  /** `owners`: by partition that this node leads. */
+  /** `owners` is keyed by the partitions that this node leads. */
   async function failuresOfOwner(
     { kind, name }: Pick<FailuresOf, 'kind' | 'name'>,
     {
@@ -195,11 +204,11 @@ export function createFailuresApi(init: {
         owner.failing().map(async ({ index, event, type, stopsAll, ...rest }) => ({
           ...rest,
           ...{ entry: event, event, what: type, state: 'failing' as const },
-          behind: stopsAll ? await behindOf({ partition, index }, filter) : [],
+          behind: stopsAll ? await countBlocked({ partition, index }, filter) : [],
         })),
       ),
     )
-    // What a process has put aside is on its list.
+    // The parked events of a process are on its list of refused commands.
     const lists = kind === 'process' ? [] : [...owners.values()].map(owner => owner.parked())
     const parked = deadLettersIn((await Promise.all(lists)).flat()).map(asFailure)
     return {
@@ -224,7 +233,7 @@ export function createFailuresApi(init: {
     return all.flat().filter(({ total }) => total > 0)
   }
 
-  /** Of the lists that belong to the whole cluster. */
+  /** Returns the failures on the cluster-wide lists. */
   async function refused(limit: number): Promise<readonly OwnFailures[]> {
     const counts = [...(await init.refusedCounts())].filter(([, count]) => count !== 0)
     const lists = counts.map(async ([name]): Promise<OwnFailures> => {
@@ -234,16 +243,16 @@ export function createFailuresApi(init: {
     return await Promise.all(lists)
   }
 
-  /** Those of one node. What it does not have is nothing. */
-  async function handleHere(
+  /** Handles the failures of this node. A selection that matches nothing here is not an error. */
+  async function handleLocally(
     action: Action,
     selection: FailureSelection,
     timeoutMs: number,
   ): Promise<Handled> {
     const { kind, name } = selection
-    const isChosen = ({ event, aggregate, entry = event }: Named): boolean =>
+    const isChosen = ({ event, aggregate, entry = event }: Selectable): boolean =>
       'all' in selection || [event, aggregate.id, entry].includes(selection.of)
-    const urged = action === 'drop' ? 0 : await urgeHere(action, { kind, name, isChosen })
+    const urged = action === 'drop' ? 0 : await handleFailingLocally(action, { kind, name, isChosen })
     if (kind !== 'query' || action === 'park') return { ...nothing, handled: urged }
     try {
       const chosen = 'all' in selection ? { all: true as const } : { of: selection.of }
@@ -254,19 +263,19 @@ export function createFailuresApi(init: {
       )
       return { handled: urged + retried, dropped, failed: failed.map(bare) }
     } catch (error) {
-      // Another node may have it.
+      // Another node may have the entry.
       if (hasCode(error, 'ENTITY_NOT_FOUND', 'UNKNOWN_QUERY')) return { ...nothing, handled: urged }
       throw error
     }
   }
 
-  async function urgeHere(
+  async function handleFailingLocally(
     action: 'retry' | 'park',
     {
       kind,
       name,
       isChosen,
-    }: Pick<FailuresOf, 'kind' | 'name'> & { readonly isChosen: (one: Named) => boolean },
+    }: Pick<FailuresOf, 'kind' | 'name'> & { readonly isChosen: (one: Selectable) => boolean },
   ): Promise<number> {
     if (kind === 'query') {
       const filter = queries.reads().find(one => one.name === name)?.filter
@@ -297,7 +306,7 @@ export function createFailuresApi(init: {
     return isHere ? reactions.owners(kind, name) : new Map()
   }
 
-  /** Of dead letters that any node finds. */
+  /** Handles the dead letters that are reachable from any node. */
   async function handleEverywhere(
     action: 'retry' | 'drop',
     selection: FailureSelection,
@@ -323,10 +332,10 @@ export function createFailuresApi(init: {
 
   async function handle(
     action: Action,
-    given: FailureSelection,
+    input: FailureSelection,
     { timeoutMs = handleTimeoutMs, signal }: ReadOptions = {},
   ): Promise<FailureOutcome> {
-    const selection = checkFailures(given)
+    const selection = checkFailures(input)
     checkPositive('timeoutMs', timeoutMs)
     const options = { timeoutMs, ...(signal === undefined ? {} : { signal }) }
     const { answers, silent } = await handleAll(timeoutMs, { action, selection, timeoutMs })
@@ -334,7 +343,7 @@ export function createFailuresApi(init: {
     if (action !== 'park') found.push(await handleEverywhere(action, selection, options))
     const handled = found.reduce((sum, one) => sum + one.handled, 0)
     const dropped = found.reduce((sum, one) => sum + one.dropped, 0)
-    // The same entry of a query may fail again on each node.
+    // The same entry of a query may fail again on several nodes.
     const failed = [...new Map(found.flatMap(one => one.failed).map(one => [one.entry, one])).values()]
     const nodes = answers.flatMap(({ name, answer }) => (answer !== null && isAny(answer) ? [name] : []))
     if (!found.some(isAny) && 'of' in selection) {
@@ -378,9 +387,9 @@ const bare = ({
 
 const kinds: readonly FailureKind[] = ['query', 'handler', 'process', 'consumer']
 
-/** Throws INVALID_ARGUMENT that names what is wrong. */
-function checkFailures(given: FailureSelection): FailureSelection {
-  const { kind, name, ...chosen } = given ?? {}
+/** Validates a selection. Throws INVALID_ARGUMENT. */
+function checkFailures(input: FailureSelection): FailureSelection {
+  const { kind, name, ...chosen } = input ?? {}
   if (!kinds.includes(kind))
     throw new GlynError('INVALID_ARGUMENT', `kind is ${JSON.stringify(kind)}; allowed: ${kinds.join(', ')}`)
   if (typeof name !== 'string' || name === '')
@@ -388,7 +397,10 @@ function checkFailures(given: FailureSelection): FailureSelection {
   return { kind, name, ...checkSelection(chosen, 'an entry, or the id of an aggregate') }
 }
 
-/** The same entry of a query may fail on several nodes. Of partitions, and of the cluster, only one node tells. */
+/**
+ * Merges the members' lists. A query's entry may fail on several nodes, whereas other failures are reported by one node
+ * only.
+ */
 export function mergeOwners(
   answers: readonly { readonly node: string | null; readonly owners: readonly OwnFailures[] }[],
   limit: number,
@@ -415,7 +427,7 @@ export function mergeOwners(
   })
 }
 
-/** What stops others comes first, what follows by itself last. */
+/** Failures that block other events sort first, and those that resolve automatically sort last. */
 const urgency = { failing: 0, failed: 1, refused: 1, retrying: 2, held: 2 } as const
 
 const byUrgency = (a: Failure, b: Failure): number =>

@@ -1,5 +1,5 @@
-// Committed events of all partitions, batch by batch: each partition in order, each event once. A reader of the past has batches of
-// its own; one that has come to the end shares those of the live tail.
+// Streams the committed events of all partitions in batches, each event once and each partition in order. A reader that
+// is catching up reads its own batches. Once caught up, it shares those of the live tail.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
@@ -26,58 +26,56 @@ import { createOrderedPages, type OrderedPages, type OrderSource, type ReadEvent
 import type { Copies, Copy } from './removal/copies.ts'
 import type { ExportCheck } from './removal/overlap.ts'
 
-/** Events read at a time from one partition: what takes half a millisecond with all that is made of them. */
+/** The page size per partition. Processing a page takes about half a millisecond. */
 const pageEvents = 50
-/** A partition whose replicas cannot be read is asked again after this long. */
+/** The retry delay for a partition whose replicas cannot be read. */
 const retryMs = 500
-/** One that has an end gives up when nothing went on for so long for want of a key, or of the archive. */
-const lackMsMax = 10_000
+/** A bounded reader fails after stalling this long on a missing key or an unavailable archive. */
+const stallMsMax = 10_000
 
 export interface FollowInit {
-  /** `start`, `now`, a token, or a place within an entry, as batches name it. */
+  /** `start`, `now`, a position token, or a position within an entry as batches report it. */
   readonly from: string
   /**
-   * `now`: ends when everything is told that was committed, as far as this node knew, when it was called. A token: told are just
-   * the events up to it, so that of two subscriptions one begins where the other ends.
+   * With `now`, the feed ends after the events that this node knew to be committed at the time of the call. With a
+   * token, it ends exactly there, so that another subscription can continue from that token.
    */
   readonly until?: 'now' | (string & {}) | undefined
   readonly filter?: SubscriptionFilter | undefined
-  /** Under which names events were written that have another one now. */
+  /** The former names of renamed event types. */
   readonly renamed?: RenamedTypes
-  /** Holds a filter for each reader while it reads. */
+  /** Holds the filter of each active reader. */
   readonly followed?: Set<SubscriptionFilter> | undefined
-  /** Holds each reader that ends somewhere, as an export does, while it reads. */
+  /** Tracks each active bounded reader, such as an export. */
   readonly copies?: Pick<Copies, 'begin' | 'end'> | undefined
-  /** Makes such a reader fail if a deletion beyond `heads` has left it with part of an aggregate. */
+  /** Makes a bounded reader fail if a deletion beyond `heads` has left it with part of an aggregate. */
   readonly checkExport?: ((heads: Positions) => ExportCheck) | undefined
   readonly signal?: AbortSignal | undefined
-  /** The node stops: the iteration ends with SHUTTING_DOWN, because there may be more. */
+  /** Aborted when the node stops. The iteration then throws SHUTTING_DOWN, because more events may exist. */
   readonly closed?: AbortSignal
   readonly partitions: readonly number[]
-  /** Left out: no type is grouped. */
+  /** If omitted, no type is grouped. */
   readonly partitionOf?: (aggregate: AggregateKey) => number
   readonly clock: Clock
   /** Shared with other readers of this node. */
   readonly turns?: Turns
-  /** Without one, the reader reads the end of the log by itself, too. */
+  /** If omitted, the reader also reads the end of the log on its own. */
   readonly tail?: LiveTail
-  /** All partitions come in their one order. Left out: each is in order by itself. */
+  /** Delivers events in the global order. If omitted, only each partition is ordered. */
   readonly inOrder?: OrderSource | undefined
-  /** All members read packed tokens, … */
+  /** Whether all members can read packed tokens. */
   readonly isPacked?: () => boolean
-  /** … and places between the parts of an event. */
+  /** Whether all members can read positions between the parts of an event. */
   readonly hasParts?: () => boolean
 }
 
-/** Each batch moves the place on, also one that is empty because the filter left nothing of it. */
+/** Every batch advances the position, even if the filter has left it empty. */
 export interface FollowedFeed extends AsyncGenerator<FeedBatch, void, undefined> {
-  /** The token that it begins at. `now` is the moment of the call, whenever somebody begins to read. */
+  /** The starting token. `now` refers to the time of the call, not to the start of the iteration. */
   readonly start: string
 }
 
-/**
- * Ends, without an error, when the signal is aborted. Slow readers are waited for: nothing is read ahead of them but one page.
- */
+/** Ends without an error when the signal is aborted. Slow readers get backpressure: at most one page is read ahead. */
 export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
   const { from, filter, renamed, signal, closed, clock } = init
   const { turns = createTurns(clock), isPacked = () => false, hasParts = () => false } = init
@@ -85,26 +83,26 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
     filter,
     init.partitionOf ?? (key => partitionOf(key, init.partitions.length)),
   )
-  // The events of one aggregate have one order.
+  // The events of a single aggregate are already totally ordered.
   const order = followed === undefined ? init.inOrder : undefined
   const tail = order === undefined ? init.tail : order.tail
   const chosen = (batch: FeedBatch): FeedBatch => {
     const own = followed === undefined ? batch : batch.ofAggregate(followed)
     return filter === undefined ? own : own.select(filter, renamed)
   }
-  /** Of the partitions that are read. */
+  /** Restricts positions to the partitions that are read. */
   const own = (positions: Positions): Positions =>
     followed === undefined
       ? positions
       : new Map([[followed.partition, positions.get(followed.partition) ?? 0]])
-  // Of the present, and not of the moment when somebody begins to iterate.
+  // Capture the heads now, not when the iteration starts.
   const heads = own(new Map(feed.heads()))
-  /** The reader wants no more. */
+  /** Aborted when the reader stops iterating. */
   const left = new AbortController()
   const isAborted = (): boolean => signal?.aborted === true || left.signal.aborted
 
   async function* iterate(): AsyncGenerator<FeedBatch, void, undefined> {
-    // Not AbortSignal.any: Node keeps such a signal, with all that listens to it, until it is aborted.
+    // Avoid AbortSignal.any: Node retains such a signal and its listeners until it is aborted.
     const ending = new AbortController()
     const { signal: ended } = ending
     const end = (): void => ending.abort()
@@ -113,7 +111,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
     if (sources.some(({ aborted }) => aborted)) end()
     const waker = createWaker(ended, clock)
     let stopAdvance = feed.onAdvance(waker.wake)
-    /** How far everything is handed out. Not changed in place: batches keep it. */
+    /** The positions delivered so far. The map is never mutated, because batches refer to it. */
     let positions: Positions = new Map()
     let loss: Truncation | undefined
     const stopWatching = feed.onTruncated?.(truncation => {
@@ -125,16 +123,16 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
     let copy: Copy | undefined
     let ordered: OrderedPages | undefined
     let seat: TailSeat | undefined
-    /** Of the batch of the tail that comes next; null: what comes next is in the store. */
+    /** The number of the next tail batch, or null if the next events come from the store. */
     let number: number | null = null
     try {
       if (filter !== undefined) checkEventFilter(filter)
       init.followed?.add(reading)
       let stored = filter && toStoredFilter(filter, renamed ?? new Map())
-      const place = from === 'start' || from === 'now' ? undefined : parsePlace(from)
-      const open = new Map(place?.open)
+      const resumeAt = from === 'start' || from === 'now' ? undefined : parsePlace(from)
+      const open = new Map(resumeAt?.open)
       checkPartitions(from, open, init.partitions)
-      positions = own(startingPositions(heads, { ...init, from: place?.token ?? from }))
+      positions = own(startingPositions(heads, { ...init, from: resumeAt?.token ?? from }))
       for (const partition of open.keys()) if (!heads.has(partition)) open.delete(partition)
       const until = endingPositions(heads, init)
       const ends = until && own(until)
@@ -142,32 +140,32 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       if (copy !== undefined) await init.copies?.begin(copy, ended)
       const exportCheck = copy && init.checkExport?.(heads)
       let isFarBehind = false
-      let lacking: unknown
+      let stallError: unknown
       const onFailure = (error: unknown): void => {
-        if (hasCode(error, 'KEY_UNAVAILABLE') || isArchiveFailure(error)) lacking = error
+        if (hasCode(error, 'KEY_UNAVAILABLE') || isArchiveFailure(error)) stallError = error
       }
-      const giveWay = async (): Promise<void> => {
+      const yieldTurn = async (): Promise<void> => {
         while (turns.isOver() && !isAborted()) await turns.next()
       }
       ordered =
         order === undefined
           ? undefined
           : createOrderedPages(order, {
-              ...{ from: place?.token ?? '', signal: ended, giveWay, onFailure },
+              ...{ from: resumeAt?.token ?? '', signal: ended, giveWay: yieldTurn, onFailure },
               read: (partition, range) =>
                 feed.read(partition, { ...range, filter: stored }, { signal: ended }),
             })
-      let lackingSince: number | undefined
+      let stalledSince: number | undefined
 
-      /** What each partition has behind its place, through its goal. */
+      /** Reads one page of each partition, after its position and up to its goal. */
       async function* readPartitions(goal: Positions | undefined): AsyncGenerator<ReadEvents> {
         for (const [partition, head] of own(feed.heads())) {
           const afterIndex = positions.get(partition) ?? 0
-          if (head < afterIndex) await checkPlace(feed, partition, afterIndex)
-          /** Nothing after it is told; a page may hold more than was there when the head was asked for. */
+          if (head < afterIndex) await checkPositionExists(feed, partition, afterIndex)
+          /** The last index to deliver. A page may extend beyond the head that was read earlier. */
           const endIndex = goal === undefined ? Number.POSITIVE_INFINITY : (goal.get(partition) ?? 0)
           if (Math.min(head, endIndex) <= afterIndex) continue
-          await giveWay()
+          await yieldTurn()
           const range = { partition, afterIndex, limit: pageEvents, filter: stored, signal: ended }
           const page = await readPage(feed, range, onFailure)
           if (isAborted()) return
@@ -206,7 +204,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
         const goal = ends ?? tailEnd?.positions
         let hasRead = false
         isFarBehind = false
-        lacking = undefined
+        stallError = undefined
         for await (const page of ordered?.pages(positions, goal) ?? readPartitions(goal)) {
           const before = positions
           positions = page.after
@@ -215,7 +213,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
           const rows = page.events.filter(row => !isSeen(row, open.get(row.partition)))
           for (const [partition, { index }] of open)
             if (index <= (positions.get(partition) ?? 0)) open.delete(partition)
-          // A store that finds events by their sequences need not look for the place.
+          // With a sequence, a store that indexes by sequence need not search for the position.
           const last = followed && rows.findLast(row => isEventOf(followed, row))
           if (last !== undefined) stored = { ...stored, fromSequence: last.sequence + 1 }
           const batch = createFeedBatch({
@@ -228,7 +226,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
             hasParts: hasParts(),
           })
           yield chosen(batch)
-          // The reader may have left a part of it.
+          // The reader may have consumed only part of the batch.
           closed?.throwIfAborted()
         }
         if (isAborted()) return
@@ -239,10 +237,10 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
           })
           return
         }
-        if (hasRead || lacking === undefined) lackingSince = undefined
-        else lackingSince ??= clock.now()
-        if (ends !== null && lackingSince !== undefined && clock.now() - lackingSince >= lackMsMax)
-          throw lacking
+        if (hasRead || stallError === undefined) stalledSince = undefined
+        else stalledSince ??= clock.now()
+        if (ends !== null && stalledSince !== undefined && clock.now() - stalledSince >= stallMsMax)
+          throw stallError
         if (tailEnd !== undefined && open.size === 0 && isSame(positions, own(tailEnd.positions))) {
           number = tailEnd.next
           stopAdvance()
@@ -268,7 +266,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
   const leave = batches.return.bind(batches)
   return Object.assign(batches, {
     start: from === 'start' ? '' : from === 'now' ? formatToken(heads) : (from.split('+')[0] ?? ''),
-    /** By itself a generator that waits would hear of it with the next event. */
+    /** Without the abort, a waiting generator would notice the return only at the next event. */
     return() {
       left.abort()
       return leave()
@@ -276,19 +274,19 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
   })
 }
 
-/** Undefined: events of more than one are wanted. */
+/** Returns undefined unless the filter selects exactly one aggregate. */
 function followedAggregate(
   filter: SubscriptionFilter | undefined,
-  placeOf: (aggregate: AggregateKey) => number,
+  partitionFor: (aggregate: AggregateKey) => number,
 ): FollowedAggregate | undefined {
   const { aggregateTypes, aggregateId: id, fromSequence = 1 } = filter ?? {}
-  // What is wrong with a filter is told to whoever reads.
+  // An invalid filter is reported when the iteration starts.
   const type = aggregateTypes?.[0]
   if (type === undefined || id === undefined) return undefined
-  return { type, id, fromSequence, partition: placeOf({ type, id }) }
+  return { type, id, fromSequence, partition: partitionFor({ type, id }) }
 }
 
-/** Before the place where its entry was cut. */
+/** Whether the event precedes the resume position within its entry. */
 const isSeen = ({ index, offset, part = 1 }: StoredEvent, cut: PlaceInEntry | undefined): boolean =>
   index === cut?.index && (offset < cut.seen || (offset === cut.seen && part <= cut.parts))
 
@@ -304,7 +302,7 @@ function startingPositions(
   return parseKnownToken(options.from, options.partitions)
 }
 
-/** Null: it goes on for ever. */
+/** Returns null for an unbounded feed. */
 function endingPositions(
   heads: Positions,
   options: { readonly until?: string | undefined; readonly partitions: readonly number[] },
@@ -341,8 +339,10 @@ function truncatedError(truncation: Truncation): GlynError {
   )
 }
 
-/** A token can be ahead of what this node knows. Throws HISTORY_TRUNCATED when a shared store, asked now, does not come to it. */
-async function checkPlace(feed: Feed, partition: number, index: number): Promise<void> {
+/**
+ * A token can be ahead of this node. Throws HISTORY_TRUNCATED if it is also ahead of a freshly queried shared store.
+ */
+async function checkPositionExists(feed: Feed, partition: number, index: number): Promise<void> {
   const found = await feed.refresh?.().catch((error: unknown) => {
     if (!hasCode(error, 'UNAVAILABLE')) throw error
   })

@@ -1,12 +1,12 @@
-// Any store, distributed: `glynStore(config, innerStore, queries)` gives a store that a node runs on, and that is an event
-// store itself. What is appended to it goes to the leader, is published, and is seen by queries.
+// `glynStore(config, innerStore, queries)` makes any store distributed. A node runs on the result, which is itself an
+// event store: appends go to the leader, are published and reach the queries.
 import { GlynError } from '../core/errors.ts'
 import { checkName } from '../core/names.ts'
 import type { AnyQuery, AnyQueryFunction } from '../query/define-query.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { InnerStore } from './inner-store.ts'
 
-/** Where what is appended is published, and among whom. */
+/** The topic and the scope in which appended events are published. */
 export interface GlynConfig {
   /** The gossipsub topic that events are published on. */
   readonly topic: string
@@ -17,8 +17,9 @@ export interface GlynConfig {
 type GivenQuery = AnyQuery | AnyQueryFunction
 
 /**
- * An event store. While a node runs on it (`createNode({ store })`) its methods go through that node; before and after, they
- * throw NODE_NOT_RUNNING. `open` checks what it is given against the cluster of the node; `close` closes nothing, the node does.
+ * An event store whose methods go through the node that runs on it (`createNode({ store })`). Without a running node
+ * they throw NODE_NOT_RUNNING. `open` checks its binding against the node's cluster. `close` does nothing, because the
+ * node closes the inner store.
  */
 export interface GlynStore extends SharedStore {
   readonly kind: 'glyn'
@@ -33,7 +34,7 @@ export type StoreOfNode = Omit<SharedStore, 'location' | 'close'>
 
 const nodes = new WeakMap<GlynStore, StoreOfNode>()
 
-/** Wraps any store. One node runs on it at a time. Throws INVALID_ARGUMENT for a topic or a scope that cannot be. */
+/** Wraps any store. One node runs on it at a time. Throws INVALID_ARGUMENT for an invalid topic or scope. */
 export function glynStore(
   config: GlynConfig,
   inner: InnerStore,
@@ -78,7 +79,7 @@ export function glynStore(
 export const isGlynStore = (value: unknown): value is GlynStore =>
   typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'glyn'
 
-/** Throws ALREADY_RUNNING when another node runs on it. Returns how the node lets go of it. */
+/** Returns a function that detaches the node. Throws ALREADY_RUNNING if another node runs on the store. */
 export function attachNode(store: GlynStore, node: StoreOfNode): () => void {
   if (nodes.has(store)) {
     throw new GlynError('ALREADY_RUNNING', 'another node runs on this glynStore; make one for each node')

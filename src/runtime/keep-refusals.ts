@@ -1,5 +1,5 @@
-// Why commands were refused is asked after a restart, too: the newest reasons rest among the settings of the node, and are written when they
-// have changed, every few seconds.
+// Persists the latest reasons for refused commands in the node's settings, so that they survive a restart. Changes are
+// written every few seconds.
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { AggregateHost } from '../partition/aggregate-host.ts'
@@ -26,9 +26,9 @@ export function keepRefusals(init: {
     const text = refusals.toKeep()
     if (text === null) return
     store.write({ partitions: [], snapshots: [], settings: { [setting]: text } }).catch((error: unknown) => {
-      // A store that fails ends the node; one that has too much to do takes it the next time.
-      const said = `why commands were refused could not be written down: ${String(error)}`
-      seldom(log, clock, said).warn({}, said)
+      // A failed store stops the node anyway, and an overloaded one accepts the next write.
+      const message = `why commands were refused could not be written down: ${String(error)}`
+      seldom(log, clock, message).warn({}, message)
     })
   }
 

@@ -1,22 +1,22 @@
-// How far the partitions are, as their leaders say. Before that, `now` would be the beginning wherever this node has no replica, or one that
-// has just begun, and a query that has seen nothing would have seen everything.
+// Fetches the head of each partition from its leader at startup. Without that, `now` would mean the beginning wherever
+// this node has no replica or a new one, and an empty query would seem caught up.
 import type { Clock } from '../core/clock.ts'
 import { isGlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { pause, within } from '../time/waiting.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
-/** A start waits no longer for a partition without a majority. */
+/** The longest time that startup waits for a partition without a quorum. */
 const waitMsMax = 3000
-const againMs = 1000
+const retryDelayMs = 1000
 
 export interface LearnedHeads {
-  /** Of so many partitions no leader has said how far they are. They are asked until they do. */
+  /** The number of partitions whose head is still unknown. Their leaders are asked until they answer. */
   unknown(): number
   stop(): void
 }
 
-/** Resolves when all have answered, or after three seconds. Throws what asking again would not cure. */
+/** Resolves when all leaders have answered, or after three seconds. Throws errors that are not retryable. */
 export async function learnHeads(
   parts: Pick<NodeParts, 'dataPartitions' | 'feed' | 'logCopy'>,
   {
@@ -39,7 +39,7 @@ export async function learnHeads(
       } catch (error) {
         if (!isGlynError(error) || !error.retryable) throw error
         log.debug({ partition, error: String(error) }, 'node: how far a partition is, is not known yet')
-        await pause(clock, againMs, ending.signal)
+        await pause(clock, retryDelayMs, ending.signal)
       }
     }
   }

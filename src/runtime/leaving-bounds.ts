@@ -1,5 +1,6 @@
-// How far old events of a partition may leave this node for the archive: another voter keeps them, and all members, with their queries, handlers,
-// processes and consumers, are past them. So only a rebuild, a new replica and an aggregate that has rested need the archive.
+// Computes how far a partition's old events may be offloaded to the archive. Another voter must keep them, and all
+// replicas, queries, handlers, processes and consumers must be past them. Then only rebuilds, new replicas and
+// passivated aggregates need the archive.
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import type { LeavingBound } from '../backup/archive/leave-blocks.ts'
 import { type ClusterNode, checkMember, members } from '../cluster/cluster-state.ts'
@@ -17,18 +18,18 @@ import type { NodeParts } from './parts/node-parts.ts'
 
 const method = 'history.copy'
 const askTimeoutMs = 5000
-/** Where consumers are is asked once for many partitions. */
+/** How long consumer positions are cached, so that one request serves many partitions. */
 const listedMsMax = 1000
-/** Consensus may ask for the last entries at any moment, also where nothing has happened for years. */
+/** Raft may need the newest entries at any time, even in a partition that has been idle for years. */
 const newestEntriesDefault = 4096
 
-/** What a member says of a partition. */
-interface Copy {
-  /** It has all events up to here, and keeps them. 0: it leaves some to the archive, or is no voter. */
+/** A member's report on a partition. */
+interface ReplicaReport {
+  /** The member keeps all events up to this index. It is 0 if the member offloads events or is not a voter. */
   readonly keepsThrough: number
-  /** Its replica and its queries. */
+  /** The positions of the member's replica and queries. */
   readonly readers: readonly LastReader[]
-  /** Of handlers and processes. Only the leader knows. */
+  /** The slowest handler or process. Only the leader knows it. */
   readonly lastReader: LastReader | null
 }
 
@@ -44,7 +45,7 @@ export function oldEventsOfNode(
   return undefined
 }
 
-/** Answers others, and says how far old events of a partition may leave this node. */
+/** Serves this node's reports, and returns a function that computes the offload bound of a partition. */
 export function createLeavingBounds(init: {
   readonly self: string
   readonly rpc: Rpc
@@ -54,19 +55,19 @@ export function createLeavingBounds(init: {
   readonly clock: Clock
   readonly consumers: () => Promise<readonly ConsumerStatus[]>
   readonly isConnected: (peerId: string) => boolean
-  /** This node leaves old events to the archive. */
+  /** True if this node offloads old events. */
   readonly leaves: boolean
-  /** Nobody else needs to have them. */
+  /** True if no other voter has to keep the events. */
   readonly isArchiveEnough: boolean
   readonly newestEntries?: number | undefined
 }): (partition: number) => Promise<LeavingBound> {
   const { self, rpc, parts, store, queries, newestEntries = newestEntriesDefault } = init
   const { engine, reactions } = parts
 
-  function copyHere(partition: number): Copy {
+  function localReport(partition: number): ReplicaReport {
     const status = engine.status(partition)
     const isVoter = status?.configuration.voters.map(peerIdOf).includes(self) === true
-    // One that is about to hand its replica on deletes it then.
+    // A node that is about to hand over its replica will delete it.
     const isWanted = parts.state().wanted.get(partition)?.voters.map(peerIdOf).includes(self) === true
     const keeps =
       isVoter &&
@@ -90,16 +91,16 @@ export function createLeavingBounds(init: {
 
   rpc.serve(method, (from, body) => {
     checkMember(parts.state(), from)
-    return encodeJson(copyHere(decodeJson<{ readonly partition: number }>(body).partition))
+    return encodeJson(localReport(decodeJson<{ readonly partition: number }>(body).partition))
   })
 
-  /** A text says why there is no answer. */
-  async function ask(peerId: string, partition: number): Promise<Copy | string> {
-    if (peerId === self) return copyHere(partition)
+  /** Returns the reason as a string if the member does not answer. */
+  async function ask(peerId: string, partition: number): Promise<ReplicaReport | string> {
+    if (peerId === self) return localReport(partition)
     if (!init.isConnected(peerId)) return 'it is not connected'
     try {
       const answer = await rpc.request(peerId, method, encodeJson({ partition }), { timeoutMs: askTimeoutMs })
-      return decodeJson<Copy>(answer)
+      return decodeJson<ReplicaReport>(answer)
     } catch (error) {
       if (!isGlynError(error)) throw error
       return error.message
@@ -128,7 +129,7 @@ export function createLeavingBounds(init: {
         copy: await ask(peerId, partition),
       })),
     )
-    const copies: (Copy & { readonly node: string })[] = []
+    const copies: (ReplicaReport & { readonly node: string })[] = []
     for (const { node, copy } of answers) {
       if (typeof copy === 'string') return nothing(`node ${node} does not say how far it has read: ${copy}`)
       copies.push({ ...copy, node })
@@ -143,7 +144,7 @@ export function createLeavingBounds(init: {
       return nothing(
         `the leader of partition ${partition} does not say yet how far handlers and processes are`,
       )
-    // Nobody looks in the archive for the word that events are removed.
+    // Tombstones are never looked up in the archive, so they must be processed first.
     const marked = await parts.removalMarks.look(partition)
     let last: LastReader = { name: null, position: Math.min(kept, marked, committed - newestEntries) }
     const readers = copies.flatMap(({ node, readers }) =>

@@ -1,4 +1,5 @@
-// What handlers and processes have left whose files are gone, as any node answers for it: the leaders of all partitions are asked.
+// Manages the state left behind by handlers and processes whose files were deleted. Any node serves it by asking all
+// partition leaders.
 import { createCommandId } from '../api/command-id.ts'
 import type { LeftBehind, LeftBehindApi } from '../api/left-behind-api.ts'
 import type { ReadOptions } from '../api/node-api.ts'
@@ -21,7 +22,7 @@ export function createLeftBehindApi({
   readonly leaders: Pick<ConsumerLeaders, 'askAll'>
   readonly parts: Pick<NodeParts, 'router' | 'host' | 'remote' | 'partitionOf'>
   readonly aggregates: Pick<AggregateApi, 'loadAggregate'>
-  /** False while older members do not know of any of this. */
+  /** False while older members do not support this feature. */
   readonly canPark: () => boolean
   /** Defaults to random ids. */
   readonly createCommandId?: () => string
@@ -44,7 +45,7 @@ export function createLeftBehindApi({
     })
   }
 
-  /** Before anything is changed on any partition. */
+  /** Validates the target before any partition is changed. */
   async function find(kind: LeftBehind['kind'], name: string, options: ReadOptions): Promise<LeftBehind> {
     const all = await ask({ action: 'list' }, options)
     const found = all.find(one => one.kind === kind && one.name === name)

@@ -1,5 +1,4 @@
-// What a running node offers of the log as a whole: to follow it, to say how far it is, and to copy it. All of it ends when
-// the node closes.
+// Implements the node API for the whole log: subscriptions, heads and backups. All of them end when the node closes.
 import type { NodeApi } from '../api/node-api.ts'
 import { readHeads, writeBackup } from '../backup/write-backup.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
@@ -39,9 +38,9 @@ export function createLogApi(init: {
   >
   readonly clock: Clock
   readonly settings: ClusterSettings
-  /** The location of a shared store; null when the events rest on the nodes. */
+  /** The location of the shared store, or null if the nodes store the events. */
   readonly elsewhere: string | null
-  /** Filters of the subscriptions that are read. */
+  /** The filters of the active subscriptions. */
   readonly followed: Set<SubscriptionFilter>
   readonly copies?: Copies
   /** Aborted when the node closes. */
@@ -51,7 +50,7 @@ export function createLogApi(init: {
   const untilClosed = (signal: AbortSignal | undefined): AbortSignal =>
     signal === undefined ? closed : AbortSignal.any([closed, signal])
 
-  /** What all readers of this node share. */
+  /** All readers of this node share one time budget. */
   const turns = createTurns(clock, () => parts.host.pendingCount() > 0)
   const isPacked = (): boolean => parts.state().level >= packedLevel
   const hasParts = (): boolean => parts.state().level >= partsLevel
@@ -65,7 +64,7 @@ export function createLogApi(init: {
       renamed: parts.upcaster.renamed,
       tail: createLiveTail({ feed, clock, turns, isPacked, hasParts }),
     },
-    /** For those who want all in one order. */
+    /** The tail for subscriptions in the global order. */
     ordered: parts.order && createLiveTail({ feed, clock, turns, isPacked, hasParts, order: parts.order }),
   })
   const opened = openingFeed(parts.feed, parts.erasure.cipher)

@@ -1,4 +1,4 @@
-// Opened by query workers, each on its own thread: the events that rest on this node's disk, read-only.
+// Gives a query's worker thread read-only access to the events on this node's disk.
 import { dirname } from 'node:path'
 import { isForReaders } from '../core/system-types.ts'
 import type { LogFileReader } from '../query/query.ts'
@@ -11,7 +11,7 @@ export function openLogReader(path: string): LogFileReader {
   const reader = openSqliteLogReader(path)
   const directory = dirname(path)
   let keys: SqliteKeyReader | undefined
-  /** The files of keys come with the first key. */
+  /** Opens the key files lazily, because they are created with the first key. */
   const lookUp = {
     find(id: string) {
       if (keys === undefined && hasKeyFiles(directory)) keys = openSqliteKeyReader(directory)
@@ -25,7 +25,7 @@ export function openLogReader(path: string): LogFileReader {
         const page = reader.readPartition(partition, { ...range, afterIndex })
         const { throughIndex } = page
         const events = page.events.filter(isForReaders).map(row => openRow(lookUp, row))
-        // What is only ours is read past, while there is more.
+        // Skip pages that contain only internal events.
         if (events.length > 0 || throughIndex >= range.throughIndex || throughIndex <= afterIndex)
           return { events, throughIndex }
         afterIndex = throughIndex

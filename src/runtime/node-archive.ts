@@ -17,7 +17,7 @@ import type { NodeParts } from './parts/node-parts.ts'
 
 const firstMs = 1000
 
-/** Whether it can be reached does not matter yet. Throws INVALID_ARGUMENT for what can be none. */
+/** Opens the archive without checking that it is reachable. Throws INVALID_ARGUMENT for an invalid location. */
 export async function openArchive(
   location: string | undefined,
   shared: Pick<SharedStore, 'location'> | undefined,
@@ -31,7 +31,7 @@ export async function openArchive(
   )
 }
 
-/** Throws INVALID_ARGUMENT where no old events could ever leave this node, and somebody believes that they do. */
+/** Throws INVALID_ARGUMENT if offloading is configured in a way that could never offload an event. */
 export function checkKeepLocal(
   { keepLocalMs, archiveAlone = false, archive, compressAfter, dataDirectory }: CompleteNodeOptions,
   shared: Pick<SharedStore, 'location'> | undefined,
@@ -67,9 +67,12 @@ export function checkKeepLocal(
     )
 }
 
-/** Throws INVALID_ARGUMENT for a node that could not read a part of its own history: it would lead partitions whose old aggregates it cannot load. */
+/**
+ * Throws INVALID_ARGUMENT if the node has offloaded events but no archive. It would lead partitions whose old
+ * aggregates it cannot load.
+ */
 export function checkNothingLeft(store: LocalStore, settings: ClusterSettings | undefined): void {
-  const partitions = Array.from({ length: settings?.partitions ?? 0 }, (_, place) => place + 1)
+  const partitions = Array.from({ length: settings?.partitions ?? 0 }, (_, index) => index + 1)
   if (partitions.every(partition => store.archivable?.lastArchived(partition) === undefined)) return
   const location = readSeenArchive(store) ?? '<its place>'
   throw new GlynError(

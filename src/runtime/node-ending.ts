@@ -1,27 +1,27 @@
-// How a node ends: its caller closes it, its cluster has removed it, or something failed that must not fail. In each case what
-// it opened is closed in the reverse order.
+// Shuts a node down when it is closed, removed from its cluster or hit by a fatal error. Resources are closed in
+// reverse order of opening.
 import type { GlynError } from '../core/errors.ts'
 import { closeInReverse } from '../platform/close-in-reverse.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
 
 export interface NodeEnding {
-  /** Ends the waits of a start: the caller has given up, or something fatal has happened. */
+  /** Aborts startup when the caller cancels it or a fatal error occurs. */
   readonly signal: AbortSignal
-  /** From the end of the start until it closes in good order, or because it was removed. */
+  /** True from the end of startup until a graceful close or a removal. */
   isServing(): boolean
-  /** Something was opened. It is closed after everything that was opened later. */
+  /** Registers a resource. It is closed after all resources that were registered later. */
   onClose(close: () => Promise<void> | void): void
-  /** The disk or an invariant failed: acknowledge nothing more, say why, and end. */
+  /** Handles a disk failure or a broken invariant: stops acknowledging, logs the cause and closes the node. */
   fail(error: Error): void
-  /** This node does not belong to the cluster any more. While it starts, that ends the start. */
+  /** Handles the node's removal from the cluster. During startup, this aborts the start. */
   removed(error: GlynError, options: { readonly hasLeft: boolean }): void
-  /** The start is over: from now on a close begins with `finish`. Throws what has ended the start meanwhile. */
+  /** Marks startup as complete. From now on, `close` runs `finish` first. Throws if startup was aborted meanwhile. */
   started(finish: () => Promise<void>): void
-  /** The start has failed. */
+  /** Releases all resources after a failed start. */
   giveUp(): Promise<void>
   /** Idempotent. */
   close(): Promise<void>
-  /** Resolves when a close that is under way has ended; at once when there is none. */
+  /** Resolves when a running close has finished, or immediately if there is none. */
   whenClosed(): Promise<void>
 }
 
@@ -38,17 +38,17 @@ export function createNodeEnding({
   let isStopping = false
   let closing: Promise<void> | undefined
 
-  /** Resolves when nothing is open any more, whoever began to close. */
+  /** Resolves when everything is closed, even if another caller began closing. */
   const closeAll = (): Promise<void> => {
     closed = closed.catch(() => {}).then(() => closeInReverse(closers))
     return closed
   }
 
-  const complain = (error: unknown): void =>
+  const logCloseError = (error: unknown): void =>
     log.error({ error: String(error) }, 'node: not everything could be closed')
 
   async function close(): Promise<void> {
-    // Something fatal has ended all that could be handed over or finished.
+    // After a fatal error, there is nothing left to hand over or finish.
     if (failed.signal.aborted) return await closeAll()
     isStopping = true
     log.info({}, 'node: stopping')
@@ -68,7 +68,7 @@ export function createNodeEnding({
       )
       failed.abort(error)
       void closeAll()
-        .catch(complain)
+        .catch(logCloseError)
         .then(() => onFatal?.(error))
     },
     removed(error, { hasLeft }) {
@@ -79,15 +79,15 @@ export function createNodeEnding({
       if (hasLeft) log.info({}, 'node: left the cluster; stopping')
       else log.error({ error: error.message }, 'node: removed from the cluster; stopping')
       isStopping = true
-      // There is nobody to hand anything over to: the others do not listen to this node any more.
+      // No handover is possible, because the other members now ignore this node.
       closing ??= closeAll()
-      void closing.catch(complain).then(() => (hasLeft ? onLeft?.() : onFatal?.(error)))
+      void closing.catch(logCloseError).then(() => (hasLeft ? onLeft?.() : onFatal?.(error)))
     },
     started(last) {
       failed.signal.throwIfAborted()
       finish = last
     },
-    giveUp: () => closeAll().catch(complain),
+    giveUp: () => closeAll().catch(logCloseError),
     close() {
       closing ??= close()
       return closing

@@ -1,4 +1,4 @@
-// What it takes to start a node. `createNode(options)` reads nothing else: no environment, no files but these folders.
+// The options of `createNode`. It reads no environment variables, and no files outside the configured folders.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import type { AnyQuery, AnyQueryFunction } from '../query/define-query.ts'
@@ -8,153 +8,180 @@ import type { TlsFiles } from '../server/tls-files.ts'
 import type { GlynStore } from './glyn-store.ts'
 import type { InnerStore } from './inner-store.ts'
 
-/** What `createNode` takes. `topic` and `dataDirectory` have to be given. */
+/** The options of `createNode`. `topic` and `dataDirectory` are required unless the store supplies them. */
 export interface NodeOptions {
-  /** The gossipsub topic that committed events are published on. May be left out where a `glynStore` says it. */
+  /** The gossipsub topic that committed events are published on. Optional if a `glynStore` supplies it. */
   readonly topic?: string
   /** The namespace of the registry: nodes of two scopes never see each other. */
   readonly scope?: string
   /**
-   * Where identity, history and read models rest; null keeps everything in memory. May be left out where `sqliteStore` or
-   * `memoryStore` says it. With a shared store it holds the node's identity, votes and read models, and no events.
+   * The directory for the identity, the history and the read models. Null keeps everything in memory. Optional if
+   * `sqliteStore` or `memoryStore` supplies it. With a shared store, it holds the node's identity, votes and read
+   * models, but no events.
    */
   readonly dataDirectory?: string | null
   /**
-   * Where events rest: `sqliteStore({ path })` or `memoryStore()`, replicated by the nodes themselves; a shared store
-   * (`postgresStore`, or your own), which all nodes of the cluster reach and which the node opens and closes; or one of
-   * these in a `glynStore`. When left out: SQLite in the data directory.
+   * Where events are stored. Defaults to SQLite in the data directory.
+   * - `sqliteStore({ path })` or `memoryStore()`: the nodes replicate the events.
+   * - A shared store (`postgresStore` or your own): all nodes connect to it. The node opens and closes it.
+   * - Any of these, wrapped in a `glynStore`.
    */
   readonly store?: InnerStore | GlynStore
   /** The folder with `aggregates/`, `queries/`, `handlers/` and `processes/`; null loads no files. */
   readonly configDirectory?: string | null
   /**
-   * For development, as `glyn-node dev`: files of aggregates, handlers and processes count as soon as they change, as those of queries
-   * always do. Left out: the node goes on with the code that it started with, and its log says which files have changed.
+   * Reloads aggregate, handler and process files when they change, as `glyn-node dev` does. Query files are always
+   * reloaded. If omitted, the node keeps its original code and logs which files have changed.
    */
   readonly reload?: boolean
-  /** Multiaddrs. Beyond loopback only with `secret`: throws INSECURE_LISTEN. */
+  /** The multiaddrs to listen on. Addresses beyond loopback throw INSECURE_LISTEN unless `secret` is set. */
   readonly listen?: readonly string[]
-  /** Multiaddrs to tell others instead of those listened on. */
+  /** The multiaddrs to advertise instead of the listen addresses. */
   readonly announce?: readonly string[]
   /**
-   * Where members are, to join through: `node-1:4001`, or multiaddrs with or without `/p2p/…`. A name may stand for several hosts.
-   * Empty forms a cluster, or comes back to the own one.
+   * The addresses of members to join through: `node-1:4001`, or multiaddrs with or without `/p2p/…`. A name may resolve
+   * to several hosts. If empty, the node forms a cluster or rejoins its own.
    */
   readonly bootstrap?: readonly string[]
   /**
-   * So many empty nodes form one cluster when all of them are there. One that meets a member joins instead; on a node that belongs to
-   * a cluster this means nothing.
+   * The number of empty nodes that form a cluster together once all are present. A node that finds an existing member
+   * joins it instead. Ignored if the node already belongs to a cluster.
    */
   readonly expect?: number
   /** Data partitions, 1 to `limits.partitionsMax`. Fixed when the cluster forms. */
   readonly partitions?: number
-  /** Voters per partition at most, odd, 1 to `limits.replicasMax`. Of a new cluster: later `changeSettings` changes it. */
+  /**
+   * The maximum number of voters per partition: odd, 1 to `limits.replicasMax`. Applies to a new cluster. Use
+   * `changeSettings` later.
+   */
   readonly replicas?: number
   /**
-   * After a member has been missing for so long, its replicas go to others, where there are enough; they come back with it. 0: never.
-   * Ten minutes when left out. Of a new cluster, as `replicas`.
+   * How long a member may be down before its replicas move to other nodes, if there are enough. They move back when it
+   * returns. Defaults to ten minutes, and 0 disables it. Applies to a new cluster, like `replicas`.
    */
   readonly replaceAfterMs?: number
   /**
-   * Old events are compressed, to a quarter of their size or less, while more than so many of the newest stay as they are. Left out: all
-   * stay. Each node decides for itself; once some are compressed, releases before 0.4 cannot open the data directory.
+   * Keeps at least this many of the newest events uncompressed, and compresses older ones to a quarter of their size or
+   * less. If omitted, nothing is compressed. The setting is per node. Releases before 0.4 cannot open a data directory
+   * with compressed events.
    */
   readonly compressAfter?: number
   /**
-   * A place outside of the cluster that the history is copied to all the time, some ten seconds behind: `file:///mnt/archive`, or
-   * `s3://bucket/prefix`, which needs the package `@aws-sdk/client-s3`. The same for
-   * all members. `glyn-node restore` makes a new cluster from it, as it was at any moment.
+   * A location outside the cluster to which the history is copied continuously, with a lag of about ten seconds:
+   * `file:///mnt/archive`, or `s3://bucket/prefix`, which needs the package `@aws-sdk/client-s3`. Use the same value on
+   * all members. `glyn-node restore` creates a new cluster from it, at any point in time.
    */
   readonly archive?: string
-  /** Another place than the archive, for the newest copy of the keys of encrypted data; older copies are deleted. The same for all members. */
+  /**
+   * A location, separate from the archive, for the newest copy of the encryption keys. Older copies are deleted. Use
+   * the same value on all members.
+   */
   readonly keysTo?: string
   /**
-   * Compressed events that are older rest in the archive only, and no longer on this node; whoever reads them gets them from there. They leave
-   * when this node has read them back there, everybody has handled them, and another voter keeps them. Needs `archive` and `compressAfter`.
-   * Left out: all stay. Each node decides for itself; once some have left, it starts only with an archive.
+   * Offloads compressed events older than this to the archive, from which readers then fetch them. The local copy is
+   * deleted only when this node has verified the archived copy, all readers have processed the events, and another
+   * voter keeps them.
+   *
+   * Needs `archive` and `compressAfter`. If omitted, all events stay local. The setting is per node. A node that has
+   * offloaded events starts only with an archive.
    */
   readonly keepLocalMs?: number
-  /** With `keepLocalMs`: no other voter has to keep old events. The archive may then have the only copy. */
+  /** With `keepLocalMs`, offloads events even if no other voter keeps them. The archive may then hold the only copy. */
   readonly archiveAlone?: boolean
-  /** What fails at once with this node, such as a room or a data centre: voters of a partition are in different ones where possible. */
+  /**
+   * The node's failure domain, such as a room or a data centre. The voters of a partition are spread across zones where
+   * possible.
+   */
   readonly zone?: string
   /** `query` holds no replicas and answers queries only. */
   readonly role?: 'full' | 'query'
-  /** For people; the end of the peer id when left out. */
+  /** A human-readable name. Defaults to the end of the peer id. */
   readonly name?: string
   /** The bytes of the swarm key file: only nodes with the same secret can connect. */
   readonly secret?: Uint8Array
-  /** The one that will replace it. The node also connects to nodes that have only that one. */
+  /** The secret that will replace `secret`. The node also connects to nodes that have only this one. */
   readonly nextSecret?: Uint8Array
   /**
-   * True: the commands of `glyn-node` reach this node through `control.sock` in its data directory. A path puts the socket elsewhere.
-   * Left out: there is none.
+   * If true, `glyn-node` commands reach this node through `control.sock` in its data directory. A string sets the
+   * socket's path. If omitted, there is no control socket.
    */
   readonly control?: boolean | string
-  /** The HTTP API over TCP, with the dashboard at `/`. Beyond loopback only with a token: throws INSECURE_LISTEN. */
+  /**
+   * Serves the HTTP API over TCP, with the dashboard at `/`. A host beyond loopback throws INSECURE_LISTEN unless a
+   * token is set.
+   */
   readonly http?: HttpOptions
-  /** The largest answer of a query that is given, as JSON, in MiB. Default 512, the memory of its thread. */
+  /** The maximum size of a query result as JSON, in MiB. Defaults to 512, the memory limit of the query's thread. */
   readonly answerMbMax?: number
   /**
-   * True: nothing else runs in this process. After some seconds without work the node then releases memory, which holds up the process for
-   * about a tenth of a second. `glyn-node start` does so.
+   * Set this if nothing else runs in the OS process, as `glyn-node start` does. The node then releases memory after a
+   * few idle seconds, which pauses the process for about 100 ms.
    */
   readonly ownProcess?: boolean
   /** Finds nodes on the local network by multicast DNS. */
   readonly mdns?: boolean
   readonly log?: Log
-  /** Beside those of the config directory. */
+  /** Aggregates in addition to those of the config directory. */
   readonly aggregates?: readonly AnyAggregate[]
-  /** Beside those of the config directory. */
+  /** Queries in addition to those of the config directory. */
   readonly queries?: readonly (AnyQuery | AnyQueryFunction)[]
-  /** Beside those of the config directory. They run on the main thread: one that loops holds up the node. */
+  /**
+   * Handlers in addition to those of the config directory. They run on the main thread, so an endless loop blocks the
+   * node.
+   */
   readonly handlers?: readonly (AnyHandler | AnyHandlerFunction)[]
-  /** Beside those of the config directory. */
+  /** Process managers in addition to those of the config directory. */
   readonly processes?: readonly AnyProcess[]
-  /** Raft's pace. `electionTicks` is the lower bound of the election timeout. */
+  /** Raft's timing. `electionTicks` is the lower bound of the election timeout. */
   readonly timing?: {
     readonly tickMs: number
     readonly electionTicks: number
     readonly heartbeatTicks: number
   }
   /**
-   * Of a server of your own in front of the node: when its TLS certificate ends, which `status` and an alert tell two weeks before. For
-   * `http` the node knows it.
+   * Returns the expiry date of the TLS certificate of your own server in front of the node. `status` and an alert warn
+   * two weeks ahead. Not needed with `http`.
    */
   readonly certificateEnds?: () => Date | null
-  /** Told while the node is not ready yet: `joining via /ip4/…`. One line for people. */
+  /** Receives human-readable progress lines during startup, such as `joining via /ip4/…`. */
   readonly onProgress?: (text: string) => void
-  /** The store failed, an invariant broke, or the node was removed (MEMBER_REMOVED): the node has closed itself and acknowledges nothing more. */
+  /**
+   * Called if the store fails, an invariant breaks or the node is removed (MEMBER_REMOVED). The node has closed itself
+   * and acknowledges nothing more.
+   */
   readonly onFatal?: (error: Error) => void
-  /** This node has left the cluster, as `leave` asked for, maybe before a restart, and has closed itself. */
+  /** Called when the node has left the cluster and closed itself. The `leave` request may predate a restart. */
   readonly onLeft?: () => void
-  /** Gives up starting; the promise rejects with the signal's reason and everything opened is closed. */
+  /** Cancels startup. The promise rejects with the signal's reason, and all resources are closed. */
   readonly signal?: AbortSignal
 }
 
-/** Where a node answers HTTP. */
+/** The settings of a node's HTTP server. */
 export interface HttpOptions {
-  /** `127.0.0.1` when left out. */
+  /** Defaults to `127.0.0.1`. */
   readonly host?: string
-  /** 0 takes a free one; `node.http` says which. */
+  /** Port 0 picks a free port, which `node.http` reports. */
   readonly port: number
   /** Callers send it as `authorization: Bearer <token>`. */
   readonly token?: string
   /** PEM files for TLS: `{ cert, key, clientCa? }`. They are read again when they change. */
   readonly tls?: TlsFiles
-  /** Where browsers open this node behind a proxy: `https://glyn.example.org`. */
+  /** The origins under which browsers reach this node through a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
-  /** A line in the log for each call, but not for health checks. */
+  /** Logs every request except health checks. */
   readonly accessLog?: boolean
-  /** A connection without a call is kept so long. Default 72 000. A load balancer in front must let go of it earlier. */
+  /**
+   * How long an idle connection stays open. Defaults to 72,000 ms. A load balancer in front must use a shorter idle
+   * timeout.
+   */
   readonly keepAliveMs?: number
 }
 
-/** The options with everything decided that may be left out. */
+/** The node options with defaults applied. */
 export type CompleteNodeOptions = NodeOptions &
   Required<Pick<NodeOptions, keyof typeof nodeDefaults | 'topic' | 'dataDirectory'>>
 
-/** What is taken when an option is left out: one node on loopback, with the usual number of partitions. */
+/** The default options: one node on loopback with 32 partitions. */
 export const nodeDefaults = {
   scope: 'default',
   configDirectory: null,

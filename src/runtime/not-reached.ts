@@ -1,5 +1,5 @@
-// What `forget` cannot reach: where the data of a subject may still be when all keys are destroyed. Each member looks at its own
-// queries, handlers and processes, because only it knows what is parked there, or stands still.
+// Lists where a subject's data may remain after `forget` has destroyed its keys. Each member inspects its own queries,
+// handlers and processes, because only it knows which are stalled or have parked events.
 
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import { type ClusterState, checkMember } from '../cluster/cluster-state.ts'
@@ -20,28 +20,31 @@ import type { LocalStore } from '../store/store.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
 const notReachedMethod = 'subject.not-reached'
-/** Who does not answer by then is named with that. */
+/** A member that does not answer within this time is reported as unknown. */
 const askTimeoutMs = 5000
-/** All that a query parks. */
+/** The maximum number of entries that a query parks. */
 const parkedMax = 10_000
 
 interface Sources {
-  /** Those that the subject has keys for. */
+  /** The aggregates for which the subject has keys. */
   readonly aggregates: readonly AggregateKey[]
-  /** Those of them that are deleted or have ended. The leader of each says it. */
+  /** Returns those that are deleted or have ended, according to their leaders. */
   readonly ended: (aggregates: readonly AggregateKey[]) => Promise<readonly AggregateKey[]>
   readonly queries: Pick<QueryHost, 'status' | 'ask' | 'reads' | 'unclaimedReadModels'>
   readonly reactions: Pick<Reactions, 'reads'>
   readonly consumers: () => Promise<readonly Pick<ConsumerStatus, 'name' | 'filter'>[]>
-  /** Of whom, by the lists that hold reasons about these aggregates as they are. */
+  /** Returns the readers that have stored unencrypted failure reasons about these aggregates. */
   readonly plainReasons: (aggregates: ReadonlySet<string>) => readonly string[]
 }
 
-/** Of every node: nothing in it knows where these are. */
-const everywhere =
+/** Every node reports these copies, because no node can locate them. */
+const untrackedCopies =
   'logs, traces, error texts in `status` (until the node is restarted), exports (also unfinished ones, *.part), copies of the key files that you made, and what was sent to other systems: delete them yourself'
 
-/** Which of them are deleted or have ended, and so get no word that a subject is forgotten. Only those that this node leads, and can load. */
+/**
+ * Returns the aggregates that are deleted or have ended, and therefore get no event when a subject is forgotten. Covers
+ * only those that this node leads and can load.
+ */
 export async function endedHere(
   { engine, host, partitionOf }: Pick<NodeParts, 'engine' | 'host' | 'partitionOf'>,
   store: Pick<LocalStore, 'eventKinds'>,
@@ -54,7 +57,7 @@ export async function endedHere(
     try {
       return (await host.load(partition, aggregate)).hasEnded === true ? [aggregate] : []
     } catch (error) {
-      // It must not cost the rest of the list.
+      // One aggregate that fails to load must not fail the whole list.
       if (!isGlynError(error)) throw error
       return []
     }
@@ -62,7 +65,7 @@ export async function endedHere(
   return (await Promise.all(found)).flat()
 }
 
-/** Of one node, a line each. Empty for a subject that nothing was encrypted for. */
+/** Returns one line per remaining copy on this node. The list is empty if nothing was encrypted for the subject. */
 export async function notReachedHere({
   aggregates,
   ended,
@@ -75,12 +78,12 @@ export async function notReachedHere({
   const types = new Set(aggregates.map(({ type }) => type))
   const reads = ({ aggregateTypes }: EventFilter): boolean =>
     aggregateTypes === undefined || aggregateTypes.some(type => types.has(type))
-  const hears = ({ eventTypes }: EventFilter): boolean =>
+  const receivesForgotten = ({ eventTypes }: EventFilter): boolean =>
     eventTypes === undefined || eventTypes.includes(forgottenEventType)
   const keys = new Set(aggregates.map(nameOf))
   const states = new Map(queries.status().map(status => [status.name, status]))
   const lines: string[] = []
-  const told: string[] = []
+  const notified: string[] = []
 
   for (const { name, form, filter } of queries.reads()) {
     const status = states.get(name)
@@ -89,7 +92,7 @@ export async function notReachedHere({
       lines.push(`query ${name} is a function: what it wrote anywhere is for it to delete, or for you`)
       continue
     }
-    if (!hears(filter)) {
+    if (!receivesForgotten(filter)) {
       lines.push(
         `the read model of query ${name} keeps what it has: the filter leaves ${forgottenEventType} out. Add that to its eventTypes, and delete on it`,
       )
@@ -106,16 +109,16 @@ export async function notReachedHere({
       lines.push(
         `query ${name} has parked entries of ${aggregate}, and keeps what it has of it until you decide: glyn-node queries retry ${name} ${aggregate}, or drop`,
       )
-    if (parked.length === 0) told.push(name)
+    if (parked.length === 0) notified.push(name)
   }
-  if (told.length > 0)
+  if (notified.length > 0)
     lines.push(
-      `read models of ${told.join(', ')}: each gets ${forgottenEventType}, and its handle deletes what it has. Check that this is everything`,
+      `read models of ${notified.join(', ')}: each gets ${forgottenEventType}, and its handle deletes what it has. Check that this is everything`,
     )
-  const untold = (await ended(aggregates)).map(nameOf)
-  if (untold.length > 0)
+  const notNotified = (await ended(aggregates)).map(nameOf)
+  if (notNotified.length > 0)
     lines.push(
-      `deleted or ended, and so without ${forgottenEventType}: ${untold.join(', ')}. On every node, readers keep what they have not deleted on ${removedEventType}: rebuild such queries, and tell other systems yourself`,
+      `deleted or ended, and so without ${forgottenEventType}: ${notNotified.join(', ')}. On every node, readers keep what they have not deleted on ${removedEventType}: rebuild such queries, and tell other systems yourself`,
     )
   for (const path of queries.unclaimedReadModels())
     lines.push(
@@ -129,19 +132,19 @@ export async function notReachedHere({
       )
     else
       lines.push(
-        `handler ${name}: what it sent elsewhere${hears(filter) ? '' : `; it is not told, because its filter leaves ${forgottenEventType} out`}`,
+        `handler ${name}: what it sent elsewhere${receivesForgotten(filter) ? '' : `; it is not told, because its filter leaves ${forgottenEventType} out`}`,
       )
   }
   for (const { name, filter } of await consumers())
     if (reads(filter))
       lines.push(
-        `consumer ${name}: what its programs keep${hears(filter) ? '' : `; they are not told, because its filter leaves ${forgottenEventType} out`}`,
+        `consumer ${name}: what its programs keep${receivesForgotten(filter) ? '' : `; they are not told, because its filter leaves ${forgottenEventType} out`}`,
       )
-  for (const whose of plainReasons(keys))
+  for (const owner of plainReasons(keys))
     lines.push(
-      `${whose}: an earlier release stored why it failed as it was told, and that stays in the log and in backups`,
+      `${owner}: an earlier release stored why it failed as it was told, and that stays in the log and in backups`,
     )
-  return [...lines, everywhere]
+  return [...lines, untrackedCopies]
 
   async function parkedOf(name: string): Promise<readonly string[]> {
     const options = { kind: 'parked', timeoutMs: askTimeoutMs, signal: undefined } as const
@@ -152,13 +155,13 @@ export async function notReachedHere({
 
 const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
-/** Asks every member that is connected. Those that are not are named by the report already. */
+/** Asks every connected member. The report already names the disconnected ones. */
 export function createNotReached(init: {
   readonly self: string
   readonly rpc: Rpc
   readonly state: () => ClusterState
   readonly isConnected: (peerId: string) => boolean
-  /** By the reference that stands for the subject. */
+  /** Lists the local copies, given the subject's reference. */
   readonly here: (reference: string) => Promise<string[]>
 }): (reference: string) => Promise<readonly NotReached[]> {
   const { self, rpc, state } = init

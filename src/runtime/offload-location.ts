@@ -23,7 +23,7 @@ const checkMsMax = 15_000
 export interface OffloadLocation {
   /** The archive that holds the offloaded events. */
   location(): string
-  /** Why the configured archive is not accepted in its place. Null: it is the same one, or a copy. */
+  /** Why the configured archive is rejected, or null if it is the same archive or a copy. */
   problem(): string | null
   /** Examines the configured archive again while there is a problem. */
   recheck(): Promise<void>

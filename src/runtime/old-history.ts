@@ -19,26 +19,26 @@ import { type OffloadLocation, trackOffloadLocation } from './offload-location.t
 import type { NodeParts } from './parts/node-parts.ts'
 import { connectVerificationMembers } from './verification-members.ts'
 
-/** For a slow line: an object has up to 32 MB. */
+/** Allows for a slow connection, because an object can have 32 MB. */
 const callMsMax = 120_000
-/** Between two rounds in which events leave: as long as they are to be kept, within these bounds. */
-const leaveEveryMs = { min: 1000, max: 3_600_000 }
-const firstLeaveMs = 60_000
+/** The interval between offload rounds is the local retention time, clamped to these bounds. */
+const offloadIntervalMs = { min: 1000, max: 3_600_000 }
+const firstOffloadMs = 60_000
 /** The first pause after offloading has met damage, which the writer usually repairs by then. */
 const afterDamageMs = 10_000
 const recheckLocationMs = 60_000
 
-/** What this node reads in the archive. */
+/** This node's read access to the archive. */
 export interface OldHistory {
   readonly reading: ReturnType<typeof takeTurns>
-  /** Why old events cannot be read; null when they can, or nobody has tried. */
+  /** Why offloaded events cannot be read. Null if they can, or if no read was attempted. */
   readonly problem: () => string | null
   readonly offloaded: OffloadLocation
   /** Sets the listener for damage that a fetch meets. */
-  readonly onDamage: (listener: (place: Place) => void) => void
+  readonly onDamage: (listener: (damaged: Place) => void) => void
 }
 
-/** To be called before anything reads the store. */
+/** Must be called before anything reads the store. */
 export function connectOldHistory(init: {
   readonly archive: ObjectStore
   readonly clock: Clock
@@ -51,7 +51,7 @@ export function connectOldHistory(init: {
   const reading = takeTurns(archive, { clock, msMax: callMsMax })
   const { archivable } = store
   const offloaded = trackOffloadLocation({ ...init, archive: reading })
-  let damageListener: (place: Place) => void = () => {}
+  let damageListener: (damaged: Place) => void = () => {}
   const onDamage: OldHistory['onDamage'] = listener => {
     damageListener = listener
   }
@@ -61,7 +61,7 @@ export function connectOldHistory(init: {
     archive: reading,
     blocks: archivable,
     offloadedTo: offloaded.location,
-    onDamage: place => damageListener(place),
+    onDamage: damaged => damageListener(damaged),
   })
   archivable.fetchWith(fetch)
   return { reading, problem, offloaded, onDamage }
@@ -105,14 +105,14 @@ export function startOldHistory(
     goOnFrom: init.archiver.goOnFrom,
     onRepaired: init.archiver.recheck,
     paceMs: init.pace.checkEveryMs,
-    members: connectVerificationMembers({ ...init, onSuspect: place => check.suspect(place) }),
+    members: connectVerificationMembers({ ...init, onSuspect: damaged => check.suspect(damaged) }),
   })
   onDamage(check.suspect)
   init.archiver.onDamage(check.suspect)
   const stopRechecking = repeat(clock, recheckLocationMs, offloaded.recheck)
   closed.addEventListener('abort', stopRechecking, { once: true })
 
-  const leaving =
+  const offloader =
     keepLocalMs === undefined || archivable === undefined
       ? undefined
       : createLeaving({
@@ -124,13 +124,16 @@ export function startOldHistory(
           partitions: () => parts.dataPartitions().filter(parts.isLocal),
           onDamage: check.suspect,
         })
-  if (leaving !== undefined && keepLocalMs !== undefined)
-    void keepOffloading(leaving, Math.min(leaveEveryMs.max, Math.max(leaveEveryMs.min, keepLocalMs)))
+  if (offloader !== undefined && keepLocalMs !== undefined)
+    void keepOffloading(
+      offloader,
+      Math.min(offloadIntervalMs.max, Math.max(offloadIntervalMs.min, keepLocalMs)),
+    )
 
   async function keepOffloading({ work, state }: Leaving, everyMs: number): Promise<void> {
     const backoff = { backoffMsMin: afterDamageMs, backoffMsMax: everyMs }
     let failures = 0
-    await pause(clock, Math.min(everyMs, firstLeaveMs), closed)
+    await pause(clock, Math.min(everyMs, firstOffloadMs), closed)
     while (!closed.aborted) {
       // All offloaded events of a node must be in one archive.
       if (offloaded.problem() === null) await work()
@@ -142,7 +145,7 @@ export function startOldHistory(
   function state(): ArchiveState {
     const last = parts.dataPartitions().map(partition => archivable?.lastArchived(partition)?.lastIndex ?? 0)
     const entries = last.reduce((sum, index) => sum + index, 0)
-    const { heldUpBy = null, damage = null } = leaving?.state() ?? {}
+    const { heldUpBy = null, damage = null } = offloader?.state() ?? {}
     const left = {
       entries,
       heldUpBy,
@@ -157,7 +160,7 @@ export function startOldHistory(
       ...(confirmed === null ? {} : { completeUntil: null }),
       damage: confirmed ?? damage,
       verifiedAt: completedMs === null ? null : new Date(completedMs).toISOString(),
-      ...(leaving === undefined && entries === 0 ? {} : { left }),
+      ...(offloader === undefined && entries === 0 ? {} : { left }),
     }
   }
   return Object.assign(state, { repair: check.repair })

@@ -1,4 +1,4 @@
-// What a subscription to the one order of all events reads next, from wherever it begins: see `core/event-order.ts`.
+// Reads pages for a subscription in the global order, from any starting position. See `event-order.ts` in the core.
 import { GlynError } from '../core/errors.ts'
 import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -9,28 +9,33 @@ import type { EventPage } from '../store/event-page.ts'
 import { createOrderedReader } from '../store/ordered-reader.ts'
 import type { EventOrder } from './parts/event-order.ts'
 
-/** Events read at a time: a page has turns of many partitions. */
+/** The page size. A page interleaves many partitions. */
 const pageEvents = 100
 
 export interface OrderSource extends Pick<EventOrder, 'name' | 'readCuts' | 'findPassed'> {
-  /** Data were forgotten: what was read before is not shown any more. Returns how to stop listening. */
+  /**
+   * Notifies the listener when a subject is forgotten, so that it discards its read-ahead. Returns an unsubscribe
+   * function.
+   */
   readonly onForgotten?: (listener: () => void) => () => void
-  /** Of this order. */
+  /** The live tail of this order. */
   readonly tail?: LiveTail
 }
 
-/** Events that were read, and where the reader stands behind them. */
+/** A page of events and the reader's positions after it. */
 export interface ReadEvents {
   readonly events: readonly StoredEvent[]
   readonly after: Positions
-  /** The order that the places are of: see `orderOf`. */
+  /** The order that the positions belong to. See `orderOf`. */
   readonly order: string
 }
 
 export interface OrderedPages {
-  /** What there is behind these places now. It ends no later than at the first place that has everything through `end` before it. */
-  pages(places: Positions, end: Positions | undefined): AsyncGenerator<ReadEvents, void, undefined>
-  /** The reader is at a place of the order, and can share what comes with others. */
+  /**
+   * Yields the pages now available after these positions. Stops at the latest at the first position that covers `end`.
+   */
+  pages(positions: Positions, end: Positions | undefined): AsyncGenerator<ReadEvents, void, undefined>
+  /** Whether the reader's position lies on the global order, so that it can share the live tail. */
   isInOrder(): boolean
   close(): void
 }
@@ -38,7 +43,7 @@ export interface OrderedPages {
 export function createOrderedPages(
   order: OrderSource,
   init: {
-    /** The token that it begins at. Empty for the start. */
+    /** The starting token. It is empty for the start of the log. */
     readonly from: string
     readonly signal: AbortSignal
     readonly read: (
@@ -46,7 +51,7 @@ export function createOrderedPages(
       range: { readonly afterIndex: number; readonly limit: number },
     ) => Promise<EventPage>
     readonly giveWay: () => Promise<void>
-    /** Something cannot be read now, and is tried again. */
+    /** Called when a read fails and will be retried. */
     readonly onFailure: (error: unknown) => void
   },
 ): OrderedPages {
@@ -57,23 +62,23 @@ export function createOrderedPages(
   })
   const stopListening = order.onForgotten?.(reader.forget)
   const options = { signal, onFailure }
-  /** Where the reader is. */
+  /** The reader's current positions. */
   let at: Positions | undefined
 
-  /** Undefined: it has to wait. */
-  async function begin(places: Positions, name: string): Promise<Positions | undefined> {
+  /** Returns undefined if the reader has to wait. */
+  async function begin(positions: Positions, name: string): Promise<Positions | undefined> {
     checkPlace(from, name)
-    const passed = await unlessPassing(() => order.findPassed(places, { signal }), options)
-    if (passed !== undefined) reader.move(places, passed)
-    return passed === undefined ? undefined : places
+    const passed = await unlessPassing(() => order.findPassed(positions, { signal }), options)
+    if (passed !== undefined) reader.move(positions, passed)
+    return passed === undefined ? undefined : positions
   }
 
   return {
-    async *pages(places, end) {
-      // What keeps the order from beginning may last for an hour: whoever wants it is told.
+    async *pages(positions, end) {
+      // The order may be unable to start for an hour, so the error goes to the subscriber.
       const name = await order.name()
-      if (at === undefined) at = await begin(places, name)
-      else if (at !== places) reader.move(places)
+      if (at === undefined) at = await begin(positions, name)
+      else if (at !== positions) reader.move(positions)
       if (at === undefined) return
       for (;;) {
         await init.giveWay()
@@ -88,11 +93,11 @@ export function createOrderedPages(
   }
 }
 
-/** Throws INVALID_ARGUMENT for a token that is a place of another order than the one with this name. */
+/** Throws INVALID_ARGUMENT if the token belongs to an order other than the named one. */
 export function checkPlace(token: string, name: string): void {
-  const given = orderOf(token)
-  if (given === '' || given === name) return
-  const plain = token.slice(0, -given.length)
+  const tokenOrder = orderOf(token)
+  if (tokenOrder === '' || tokenOrder === name) return
+  const plain = token.slice(0, -tokenOrder.length)
   throw new GlynError(
     'INVALID_ARGUMENT',
     `the place ${token} is of an order of events that has ended: the cluster was restored or recovered since. Begin with start; or, if all ` +

@@ -1,4 +1,4 @@
-// Parked events of consumers, handlers and processes, as any node answers for them: the leaders of all partitions are asked.
+// Manages the parked events of consumers, handlers and processes. Any node serves it by asking all partition leaders.
 import { checkSelection } from '../api/check-arguments.ts'
 import type { ParkedEventOutcome, ParkedEventSelection, ParkedEventsApi } from '../api/consumers-api.ts'
 import type { ReadOptions } from '../api/node-api.ts'
@@ -6,7 +6,10 @@ import { GlynError } from '../core/errors.ts'
 import type { ParkedAction } from '../reaction/parked-events.ts'
 import type { ConsumerLeaders, Owner } from './consumer-leaders.ts'
 
-/** `kind`: left out for consumers. `canPark`: false while older members do not know of others, and none has parked anything. */
+/**
+ * `kind` is omitted for consumers. `canPark` is false while older members support only consumers; no other reader has
+ * parked events then.
+ */
 export function createParkedEventsApi(
   leaders: Pick<ConsumerLeaders, 'askAll'>,
   { kind, canPark = () => true }: Pick<Owner, 'kind'> & { readonly canPark?: () => boolean } = {},
@@ -33,7 +36,7 @@ export function createParkedEventsApi(
   return {
     async parked(name, options = {}) {
       const found = canPark() ? await leaders.askAll('parked', ownerOf(name), options) : []
-      // While another node begins to lead, both may answer.
+      // During a leadership change, both leaders may report the same event.
       const byEvent = new Map(found.flatMap(({ events }) => events.map(one => [one.event, one])))
       return [...byEvent.values()].sort((a, b) => (a.time < b.time ? -1 : 1))
     },

@@ -1,5 +1,4 @@
-// Reasons why something failed that rest in the log of this node as somebody said them. Earlier releases kept them so, and the log never changes:
-// who forgets a subject is told.
+// Finds failure reasons that earlier releases stored unencrypted. The log is immutable, so `forget` reports them.
 import type { AggregateKey } from '../core/command.ts'
 import { reasonNotKept } from '../core/outcome.ts'
 import { partitionOf } from '../core/partition-of.ts'
@@ -12,7 +11,7 @@ import {
 import { type RefusedCommand, refusedType } from '../reaction/refused-commands.ts'
 import type { LocalStore } from '../store/store.ts'
 
-/** Read at a time. */
+/** The page size for reads. */
 const pageMax = 1000
 
 interface Reason {
@@ -20,7 +19,7 @@ interface Reason {
   readonly message: string
 }
 
-/** `about`: `type/id` of aggregates. Returns whose reasons they are, in words. */
+/** Returns the readers that stored such reasons. `about` holds aggregates as `type/id`. */
 export function findPlainReasons(
   store: Pick<LocalStore, 'aggregates' | 'readAggregate'>,
   about: ReadonlySet<string>,

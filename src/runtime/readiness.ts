@@ -1,6 +1,6 @@
-// Whether callers should come to this node: what `/readyz` says. Supervisors replace machines by it, one when the last is ready, and
-// proxies choose by it where calls go. So it must not say yes before this node holds what it was given to hold, nor while another node
-// could do what this one cannot.
+// Decides what `/readyz` reports. Orchestrators use it to pace rolling replacements, and proxies use it to route
+// requests. A node must not be ready before it holds its assigned replicas, or while another node could serve requests
+// that it cannot.
 import type { Readiness } from '../api/node-api.ts'
 import { members, replicaIdOfNode } from '../cluster/cluster-state.ts'
 import { awaitedReplicas } from '../cluster/wanted-placement.ts'
@@ -13,8 +13,8 @@ import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
-const lookMs = 250
-/** An election lasts a second or two, and is no reason to send callers away. */
+const pollIntervalMs = 250
+/** An election takes a second or two, and should not make the node unready. */
 const leaderlessMsMax = 3000
 
 export interface ReadinessWatch {
@@ -39,14 +39,14 @@ export function watchReadiness(init: {
     | 'memberContacts'
   >
   readonly queries: () => readonly QueryStatus[]
-  /** Partitions of which this node does not know how far they are: it cannot say that a query has caught up. */
+  /** The number of partitions with an unknown head. Until it is 0, no query counts as caught up. */
   readonly unknownHeads: () => number
   readonly isServing: () => boolean
-  /** The store that all nodes share cannot be reached, or takes nothing. */
+  /** Whether the shared store is unreachable or rejects writes. */
   readonly isStoreAway: () => boolean
 }): ReadinessWatch {
   const { clock, log, store, parts } = init
-  /** Once it was, its replicas may move and its queries fall behind: the others are no better off. */
+  /** Once ready, the node stays ready while replicas move or queries lag, because other nodes would do no better. */
   let wasReady = isReadyBefore(store)
   let lastServedAt = clock.now()
   let known = { revision: -1, areMostServed: false }
@@ -55,7 +55,7 @@ export function watchReadiness(init: {
   const isServed = (partition: number): boolean =>
     parts.table.leaderOf(partition).leader !== null && parts.missingOf(partition)?.hasMajority !== false
 
-  function look(): void {
+  function poll(): void {
     const revision = parts.revision()
     if (revision !== known.revision) {
       const partitions = parts.dataPartitions()
@@ -72,15 +72,15 @@ export function watchReadiness(init: {
   function reason(): string | null {
     if (parts.failure() !== undefined || !init.isServing()) return 'it is stopping'
     if (parts.membership.refusal() !== null) return 'its cluster was begun beside an older one, by mistake'
-    // The others may have a way to it that this one lacks; and who asks them all shall not hear that all is well.
+    // Other nodes may still reach the store. If none does, monitoring must not see them as healthy.
     if (init.isStoreAway()) return 'it cannot write to the store that holds the events'
     if (clock.now() - lastServedAt >= leaderlessMsMax)
       return 'it reaches no majority of the replicas of most partitions'
-    return wasReady ? null : (awaitedHere() ?? behindHere())
+    return wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())
   }
 
-  // Supervisors ask without a token: they learn no names.
-  function awaitedHere(): string | null {
+  // The endpoint needs no access token, so the reasons contain no names.
+  function missingReplicasReason(): string | null {
     const awaited = awaitedReplicas(
       parts.state(),
       parts.engine.id,
@@ -93,7 +93,7 @@ export function watchReadiness(init: {
       : `it is new, and ${awaited.length} of its replicas are still on their way`
   }
 
-  /** Its partitions have a replica less: they would not survive that the next machine is taken away. */
+  /** The lost node's partitions are short of a replica, and would not survive the replacement of the next machine. */
   function hasLostNamesake(): boolean {
     const { nodes, wanted } = parts.state()
     const name = nodes.get(peerIdOf(parts.engine.id))?.name
@@ -105,8 +105,11 @@ export function watchReadiness(init: {
     )
   }
 
-  /** One that failed, or was paused, may never get there. One that is built anew has a read model that answers. */
-  function behindHere(): string | null {
+  /**
+   * Ignores failed and paused queries, which may never catch up, and rebuilding ones, whose old read model still
+   * answers.
+   */
+  function laggingQueriesReason(): string | null {
     const unknown = init.unknownHeads()
     if (unknown > 0) return `it is new, and has not heard how far ${unknown} of the partitions are`
     const behind = init.queries().filter(({ state }) => state === 'loading' || state === 'catching-up')
@@ -115,8 +118,8 @@ export function watchReadiness(init: {
       : `it is new, and ${behind.length} of its queries have not caught up yet`
   }
 
-  look()
-  stop = repeat(clock, lookMs, look)
+  poll()
+  stop = repeat(clock, pollIntervalMs, poll)
   return {
     readiness() {
       const why = reason()

@@ -1,5 +1,4 @@
-// Commands of processes that were refused, and events that processes failed at: whoever is asked finds them, has them sent or told again, or
-// drops them.
+// Lists, retries and drops the dead letters of process managers: refused commands, and events that a process failed on.
 
 import { checkPositive, checkSelection } from '../api/check-arguments.ts'
 import { createCommandId } from '../api/command-id.ts'
@@ -35,7 +34,7 @@ import { readEvent } from './parts/read-event.ts'
 const listTimeoutMs = 10_000
 /** A thousand commands may have to be sent. */
 const handleTimeoutMs = 60_000
-/** `status` waits no longer for a list that no replica of this node holds. */
+/** How long `status` waits for a list of which this node has no replica. */
 const countTimeoutMs = 1000
 const eventsPerRead = 1000
 
@@ -45,7 +44,9 @@ interface ProcessesInit {
   readonly clock: Clock
   readonly partitions: number
   readonly aggregates: Pick<AggregateApi, 'loadAggregate' | 'loadEvents'>
-  /** Whether aggregates of this type have a `subject`: reasons may speak of people, and are not listed. */
+  /**
+   * Whether this aggregate type has a `subject`. Its reasons may contain personal data and are not stored in the list.
+   */
   readonly isPersonal: (type: string) => boolean
   /** Defaults to random ids. */
   readonly createCommandId?: () => string
@@ -53,7 +54,7 @@ interface ProcessesInit {
 
 export function createProcessesApi(
   init: ProcessesInit & {
-    /** Events that `correlate` threw at, where they wait. */
+    /** The parked events for which `correlate` threw. */
     readonly unclear: ParkedEventsApi
   },
 ): ProcessesApi {
@@ -61,7 +62,7 @@ export function createProcessesApi(
   const { router, host, remote, reactions, partitionOf } = init.parts
   const parts = { router, host: () => host, remote, partitionOf }
 
-  /** Its first name, under which everything is stored. */
+  /** Returns the original name of the process, under which its data is stored. */
   const storedName = (name: string): string =>
     reactions.processNames().find(each => each.name === name)?.formerly ?? name
 
@@ -89,7 +90,7 @@ export function createProcessesApi(
   const reasonOf = ({ aggregate }: RefusedCommand, message: string): string =>
     init.isPersonal(aggregate.type) ? reasonNotKept : message
 
-  /** The step that an entry names, and the command of it; or the step in which the instance has put an event aside. */
+  /** Finds the step that an entry refers to, with the command that it sent or the event that it parked. */
   async function findStep(name: string, { entry, instance }: RefusedCommand, options: Deadline) {
     const [sequence = 0, ordinal = 0] = entry.split('/', 1).join().split('.').map(Number)
     const range = { fromSequence: sequence, limit: 1 }
@@ -104,25 +105,25 @@ export function createProcessesApi(
     return { step, one, aside: waits?.type === 'event' ? waits : undefined }
   }
 
-  /** Undefined when it is accepted. */
-  async function sendAgain(
+  /** Returns undefined if the command is accepted. */
+  async function retry(
     name: string,
     refused: RefusedCommand,
     options: Deadline,
   ): Promise<RefusedCommand | undefined> {
     const { entry, instance, attempt } = refused
-    const { step, one, aside } = await findStep(name, refused, options)
+    const { step, one, aside: parked } = await findStep(name, refused, options)
     const commandId = outputAgainId(entry, name, attempt)
     const envelopes =
       one === undefined
-        ? await eventAgain({ process: name, instance, step: step.sequence }, aside, options)
+        ? await redeliveryCommands({ process: name, instance, step: step.sequence }, parked, options)
         : [{ ...one, commandId, metadata: step.metadata, keepsOutcome: true }]
     const time = new Date(clock.wallTime()).toISOString()
     let outcome: Outcome | undefined
     try {
       for (const envelope of envelopes) outcome = await sendCommand(parts, envelope, options())
     } catch (error) {
-      // It has no outcome yet, and keeps its id and its place.
+      // The command has no outcome yet, so it keeps its id and its position in the list.
       if (!hasCode(error, ...targetFaults)) throw error
       return { ...refused, code: error.code, message: reasonOf(refused, error.message), time }
     }
@@ -138,14 +139,14 @@ export function createProcessesApi(
     return again
   }
 
-  /** One that is not there any more, or whose data are forgotten, is told to nobody. */
-  async function eventAgain(
+  /** Returns the commands that redeliver a parked event. A removed or forgotten event is skipped. */
+  async function redeliveryCommands(
     waiting: PutAside,
-    aside: EventPlace | undefined,
+    parked: EventPlace | undefined,
     options: Deadline,
   ): Promise<readonly CommandEnvelope[]> {
-    if (aside === undefined) return [passOver(waiting)]
-    const found = await readEvent(init.parts, aside, options())
+    if (parked === undefined) return [passOver(waiting)]
+    const found = await readEvent(init.parts, parked, options())
     const { filter = {} } =
       reactions.reads().find(one => one.kind === 'process' && one.formerly === waiting.process) ?? {}
     const { renamed } = init.parts.upcaster
@@ -154,7 +155,7 @@ export function createProcessesApi(
     return tellAgain(waiting, found.filter(isWanted))
   }
 
-  /** What waits behind an event that its instance failed at is told. */
+  /** Dropping a parked event releases the events that wait behind it. */
   async function drop(name: string, refused: RefusedCommand, options: Deadline): Promise<undefined> {
     const { step, one } = await findStep(name, refused, options)
     const waiting = { process: name, instance: refused.instance, step: step.sequence }
@@ -168,7 +169,7 @@ export function createProcessesApi(
     { timeoutMs = handleTimeoutMs, signal }: ParkedOptions,
     action: ParkedAction,
   ): Promise<Omit<RefusedOutcome, 'sent' | 'dropped'> & { readonly settled: number }> {
-    const act = action === 'retry' ? sendAgain : drop
+    const act = action === 'retry' ? retry : drop
     const untilMs = clock.now() + checkPositive('timeoutMs', timeoutMs)
     const options: Deadline = () => ({ timeoutMs: Math.max(1, Math.ceil(untilMs - clock.now())), signal })
     const listed = await load(name, definedSignal(options()))
@@ -178,7 +179,7 @@ export function createProcessesApi(
     for (const command of chosen) {
       const again =
         command.instance === ''
-          ? await handleUnclear(stored, command, { action, options })
+          ? await handleUncorrelated(stored, command, { action, options })
           : await act(stored, command, options)
       if (again !== undefined) refused.push(again)
     }
@@ -198,8 +199,11 @@ export function createProcessesApi(
     },
   }
 
-  /** One that belongs to no instance waits in its partition, whose leader takes it off the list when it is done. */
-  async function handleUnclear(
+  /**
+   * An uncorrelated event is parked in its partition. That partition's leader removes it from the list once it is
+   * processed.
+   */
+  async function handleUncorrelated(
     name: string,
     refused: RefusedCommand,
     { action, options }: { readonly action: ParkedAction; readonly options: Deadline },
@@ -217,7 +221,7 @@ export function createProcessesApi(
   }
 }
 
-/** What is left of the time of a call. */
+/** Returns the remaining time of a call. */
 type Deadline = () => { readonly timeoutMs: number; readonly signal: AbortSignal | undefined }
 
 const definedSignal = ({ timeoutMs, signal }: ReturnType<Deadline>): ParkedOptions =>
@@ -238,15 +242,18 @@ function choose(
   throw new GlynError('ENTITY_NOT_FOUND', `process ${name} has no refused command ${JSON.stringify(of)}`)
 }
 
-/** How many commands are listed, by process: null where this node holds no replica of the list and nobody answers in time. */
+/**
+ * Counts the refused commands per process. A count is null if this node has no replica of the list and its leader does
+ * not answer in time.
+ */
 export function createRefusedCounts(
   init: Omit<ProcessesInit, 'clock'> & { readonly isShared: boolean },
 ): () => Promise<ReadonlyMap<string, number | null>> {
   const { parts, store, partitions, aggregates } = init
-  /** What was read so far of the lists whose log rests here. */
+  /** Caches the lists that were read from local replicas. */
   const read = new Map<string, { readonly sequence: number; readonly commands: RefusedCommands }>()
 
-  function countHere(name: string, partition: number): number {
+  function countLocal(name: string, partition: number): number {
     const key = refusedKey(name)
     const throughIndex = parts.engine.status(partition)?.commitIndex ?? 0
     let { sequence, commands } = read.get(name) ?? { sequence: 0, commands: {} }
@@ -264,13 +271,13 @@ export function createRefusedCounts(
     return Object.keys(commands).length
   }
 
-  async function countElsewhere(name: string): Promise<number | null> {
+  async function countRemote(name: string): Promise<number | null> {
     try {
       const options = { timeoutMs: countTimeoutMs }
       const { state } = await aggregates.loadAggregate(refusedAggregate.type, name, options)
       return Object.keys(state as RefusedCommands).length
     } catch {
-      // Why it cannot be asked is told by `status` itself: of the partition, of its leader.
+      // `status` reports the cause separately, for the partition or its leader.
       return null
     }
   }
@@ -279,7 +286,7 @@ export function createRefusedCounts(
     const counts = parts.reactions.processNames().map(async ({ name, formerly }) => {
       const partition = partitionOf(refusedKey(formerly), partitions)
       const isHere = !init.isShared && parts.isLocal(partition)
-      return [name, isHere ? countHere(formerly, partition) : await countElsewhere(formerly)] as const
+      return [name, isHere ? countLocal(formerly, partition) : await countRemote(formerly)] as const
     })
     return new Map(await Promise.all(counts))
   }

@@ -1,4 +1,4 @@
-// What a node on a shared store does beside the others when it starts: it waits for the store, and is bound to it.
+// The extra startup steps of a node on a shared store: it waits for the store and binds to it.
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { Clock } from '../core/clock.ts'
@@ -14,35 +14,35 @@ import type { CompleteNodeOptions } from './node-options.ts'
 import { createStoreGate, type StoreGate } from './store-gate.ts'
 
 export interface SharedStart {
-  /** Undefined: events rest on the nodes. */
+  /** Undefined if the nodes store the events. */
   readonly gate: StoreGate | undefined
   /** Part of the settings of the cluster. */
   readonly mode: 'shared' | undefined
   /**
-   * Waits until the store can be used. Without a cluster id this node is about to form one. Throws UNAVAILABLE after a minute,
-   * and CLUSTER_MISMATCH for the store of others.
+   * Waits until the store is usable. The cluster id is omitted if this node is about to form a cluster. Throws
+   * UNAVAILABLE after a minute, and CLUSTER_MISMATCH if the store belongs to another cluster.
    */
   connect(
     settings: Pick<ClusterSettings, 'scope' | 'partitions'> & Partial<Pick<ClusterSettings, 'clusterId'>>,
   ): Promise<void>
   /**
-   * The id for a new cluster, which the store belongs to from now on. Throws CLUSTER_MISMATCH when another one was faster,
-   * UNAVAILABLE after a minute.
+   * Claims the store for a new cluster and returns the cluster's id. Throws CLUSTER_MISMATCH if another cluster claimed
+   * it first, and UNAVAILABLE after a minute.
    */
   claim(): Promise<string>
   /**
-   * Waits until this node knows how far the store is: before that, `now` would be the beginning. Throws UNAVAILABLE after
-   * a minute. At once where events rest on the nodes.
+   * Waits until this node knows the store's heads, without which `now` would mean the beginning. Throws UNAVAILABLE
+   * after a minute. Returns immediately if the nodes store the events.
    */
   knowHeads(feed: Pick<SharedFeed, 'refresh'> | undefined): Promise<void>
 }
 
 const headsMsMax = 60_000
-const askAgainMs = 200
+const retryDelayMs = 200
 
 export function startShared(init: {
   readonly shared: SharedStore | undefined
-  /** What this node remembers. */
+  /** This node's local store. */
   readonly store: LocalStore
   readonly clock: Clock
   readonly log: Log
@@ -62,9 +62,9 @@ export function startShared(init: {
     }
   }
   const gate = createStoreGate({ store: shared, clock })
-  /** The store belongs to it already, when this node connects: it formed that cluster, or was cut off while it did. */
+  /** The cluster that already owns the store, because this node formed it or was interrupted while forming it. */
   let resumed: string | undefined
-  const tell = (text: string): void => {
+  const reportProgress = (text: string): void => {
     if (onProgress === undefined) log.warn({}, `node: ${text}`)
     else onProgress(text)
   }
@@ -78,7 +78,7 @@ export function startShared(init: {
         { scope, partitions },
         {
           signal,
-          onProgress: tell,
+          onProgress: reportProgress,
           check(found) {
             check(found)
             resumed = found ?? undefined
@@ -87,10 +87,15 @@ export function startShared(init: {
       )
     },
     async claim() {
-      // Only the store on which an earlier start was cut off may have its id: two stores of one id could not be told apart.
+      // Reuse an id only for the store of the interrupted start. Two stores with the same id would be
+      // indistinguishable.
       const clusterId = resumed ?? init.createClusterId()
       if (resumed === undefined) await rememberForming(store, clusterId)
-      await gate.claim(clusterId, { signal, onProgress: tell, check: checkUnclaimed(shared, clusterId) })
+      await gate.claim(clusterId, {
+        signal,
+        onProgress: reportProgress,
+        check: checkUnclaimed(shared, clusterId),
+      })
       return clusterId
     },
     async knowHeads(feed) {
@@ -102,15 +107,17 @@ export function startShared(init: {
           return
         } catch (error) {
           if (!hasCode(error, 'UNAVAILABLE') || clock.now() >= deadline) throw error
-          if (attempt === 1) tell(`waiting for the store: ${error.message}`)
+          if (attempt === 1) reportProgress(`waiting for the store: ${error.message}`)
         }
-        await pause(clock, askAgainMs, signal)
+        await pause(clock, retryDelayMs, signal)
       }
     },
   }
 }
 
-/** A cluster has its events in one place: its nodes, or a shared store. Throws CLUSTER_MISMATCH. */
+/**
+ * A cluster stores its events either on its nodes or in a shared store. Throws CLUSTER_MISMATCH if this node differs.
+ */
 export function checkStoreMode(
   options: Pick<CompleteNodeOptions, 'dataDirectory'>,
   settings: ClusterSettings | undefined,
@@ -128,9 +135,9 @@ export function checkStoreMode(
 }
 
 /**
- * What only the nodes' own stores can do. The keys of subjects are kept by the replicas of a partition: rather no node than one that
- * stores in plain text what was to rest encrypted. And a leader that was deposed can still write to a shared store: what its aggregates
- * claim could get a second holder. Throws INVALID_CONFIGURATION.
+ * Throws INVALID_CONFIGURATION for features that need node-local stores. Subject keys live on a partition's replicas,
+ * and refusing to start is better than storing personal data unencrypted. A deposed leader can still write to a shared
+ * store, so a unique value could get a second holder.
  */
 export function checkShareable(
   bindings: ReadonlyMap<string, AggregateBinding>,
@@ -164,11 +171,11 @@ export function checkShareable(
   )
 }
 
-// Whose history a shared store holds: nodes of one cluster must have one store, or they answer from two histories.
+// All nodes of a cluster must use the same shared store, or they would serve two different histories.
 
 type Located = Pick<SharedStore, 'location'>
 
-/** For a node that joins or comes back: only the node that forms a cluster claims a store. Throws CLUSTER_MISMATCH. */
+/** The check for a joining or restarting node, which never claims a store. Throws CLUSTER_MISMATCH. */
 function checkBelongs({ location }: Located, clusterId: string): (found: string | null) => void {
   return found => {
     if (found === clusterId) return
@@ -182,8 +189,8 @@ function checkBelongs({ location }: Located, clusterId: string): (found: string 
 }
 
 /**
- * For a node that forms a cluster: the store must belong to none. `forming` is the cluster of an earlier start of this node
- * that was cut off. Throws CLUSTER_MISMATCH.
+ * The check for a node that forms a cluster: the store must be unclaimed. `forming` is the cluster id of an earlier,
+ * interrupted start. Throws CLUSTER_MISMATCH.
  */
 function checkUnclaimed({ location }: Located, forming: string | undefined): (found: string | null) => void {
   return found => {

@@ -1,4 +1,4 @@
-// Listens: refuses what would be open to strangers, and comes back to the port that others know.
+// Starts the mesh. It refuses to listen publicly without a secret, and reuses the port that other members know.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { createLibp2pMesh } from '../mesh/libp2p/libp2p-mesh.ts'
@@ -15,7 +15,7 @@ export async function startMesh(init: {
 }): Promise<Mesh> {
   const { options, directory } = init
   for (const address of options.listen) parseListenAddress(address)
-  refuseOpenDoors(options)
+  checkListenIsSecure(options)
   const remembered = rememberedListen(directory.store, options.listen)
   if (remembered !== undefined) {
     try {
@@ -56,8 +56,8 @@ async function listenOn(listen: readonly string[], init: Parameters<typeof start
   return mesh
 }
 
-/** Guarantee G7: without a secret, whoever reaches the port could join, publish and read. */
-function refuseOpenDoors({ listen, secret, nextSecret }: CompleteNodeOptions): void {
+/** Guarantee G7: without a secret, anyone who can reach the port could join, publish and read. */
+function checkListenIsSecure({ listen, secret, nextSecret }: CompleteNodeOptions): void {
   if (secret === undefined && nextSecret !== undefined)
     throw new GlynError(
       'INVALID_CONFIGURATION',
@@ -74,11 +74,17 @@ function refuseOpenDoors({ listen, secret, nextSecret }: CompleteNodeOptions): v
   )
 }
 
-/** The wish with the port that was picked in place of 0; undefined when there is nothing to remember. */
-function withPorts(wish: readonly string[], addresses: readonly string[]): readonly string[] | undefined {
-  const [only] = wish
+/**
+ * Returns the requested addresses with port 0 replaced by the assigned port, or undefined if there is nothing to
+ * remember.
+ */
+function withPorts(
+  requested: readonly string[],
+  addresses: readonly string[],
+): readonly string[] | undefined {
+  const [only] = requested
   const port = /\/tcp\/(\d+)/.exec(addresses[0] ?? '')?.[1]
-  if (wish.length !== 1 || only === undefined || port === undefined || !/\/tcp\/0$/.test(only))
+  if (requested.length !== 1 || only === undefined || port === undefined || !/\/tcp\/0$/.test(only))
     return undefined
   return [only.replace(/\/tcp\/0$/, `/tcp/${port}`)]
 }

@@ -1,4 +1,4 @@
-// Where the events of a node rest: on its own disk, in its memory, or in a store that all nodes reach.
+// Resolves where a node stores events: on its disk, in memory or in a shared store.
 import { GlynError } from '../core/errors.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import { type GlynStore, isGlynStore } from './glyn-store.ts'
@@ -7,27 +7,27 @@ import { type CompleteNodeOptions, type NodeOptions, nodeDefaults } from './node
 
 export interface ChosenStore {
   readonly options: CompleteNodeOptions
-  /** Undefined: the events rest on the node. */
+  /** Undefined if the node stores the events. */
   readonly shared: SharedStore | undefined
-  /** Told of the node when it runs. */
+  /** The `glynStore` to which the running node attaches. */
   readonly wrapper: GlynStore | undefined
 }
 
-/** Decides everything that may be left out. Throws INVALID_ARGUMENT for what does not go together. */
-export function chooseStore(given: NodeOptions): ChosenStore {
-  const wrapper = isGlynStore(given.store) ? given.store : undefined
-  const inner = isGlynStore(given.store) ? given.store.inner : given.store
-  const topic = agreed('topic', given.topic, wrapper?.topic)
-  const scope = agreed('scope', given.scope, wrapper?.scope) ?? nodeDefaults.scope
+/** Applies the defaults. Throws INVALID_ARGUMENT for conflicting options. */
+export function chooseStore(input: NodeOptions): ChosenStore {
+  const wrapper = isGlynStore(input.store) ? input.store : undefined
+  const inner = isGlynStore(input.store) ? input.store.inner : input.store
+  const topic = reconcile('topic', input.topic, wrapper?.topic)
+  const scope = reconcile('scope', input.scope, wrapper?.scope) ?? nodeDefaults.scope
   if (topic === undefined) throw missing('topic', 'a name, here or in glynStore')
   const local = inner !== undefined && isLocalChoice(inner) ? inner : undefined
   const shared = inner === undefined || isLocalChoice(inner) ? undefined : checkShared(inner)
   const dataDirectory =
-    local === undefined ? given.dataDirectory : agreed('dataDirectory', given.dataDirectory, local.path)
+    local === undefined ? input.dataDirectory : reconcile('dataDirectory', input.dataDirectory, local.path)
   if (dataDirectory === undefined) throw missing('dataDirectory', 'a folder, or null: everything in memory')
-  const queries = [...(wrapper?.queries ?? []), ...(given.queries ?? [])]
+  const queries = [...(wrapper?.queries ?? []), ...(input.queries ?? [])]
   return {
-    options: { ...nodeDefaults, ...given, topic, scope, dataDirectory, queries },
+    options: { ...nodeDefaults, ...input, topic, scope, dataDirectory, queries },
     shared,
     wrapper,
   }
@@ -63,12 +63,12 @@ function checkShared(store: SharedStore): SharedStore {
   )
 }
 
-function agreed<T>(field: string, given: T | undefined, wrapped: T | undefined): T | undefined {
-  if (given === undefined) return wrapped
-  if (wrapped === undefined || given === wrapped) return given
+function reconcile<T>(field: string, input: T | undefined, wrapped: T | undefined): T | undefined {
+  if (input === undefined) return wrapped
+  if (wrapped === undefined || input === wrapped) return input
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${field} is ${JSON.stringify(given)}; allowed: what the store says, ${JSON.stringify(wrapped)}, or left out`,
+    `${field} is ${JSON.stringify(input)}; allowed: what the store says, ${JSON.stringify(wrapped)}, or left out`,
   )
 }
 

@@ -1,15 +1,15 @@
-// Stands before a shared store: nothing passes before it is connected, every call has a deadline, and what is wrong is told.
+// Guards a shared store: it rejects calls until the store is connected, gives each call a deadline and tracks failures.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { SharedStore, StoreBinding } from '../store/shared-store.ts'
 import { backoffMs, pause, withHardDeadline } from '../time/waiting.ts'
 
-/** A call that takes longer has failed. It may have been written all the same. */
+/** A slower call counts as failed, although its write may have succeeded. */
 const callMsMax = 10_000
-/** A start waits so long for a store that cannot be reached. */
+/** How long startup waits for an unreachable store. */
 const connectMsMax = 60_000
 const backoff = { backoffMsMin: 200, backoffMsMax: 2000 }
-/** A failure that is followed by no success for so long is a problem. */
+/** A failure is reported once no call has succeeded for this long. */
 const troubleMs = 2000
 
 type Work = 'reading' | 'writing'
@@ -20,22 +20,22 @@ interface Waiting {
 }
 
 export interface StoreGate {
-  /** What the parts of the node use. Throws UNAVAILABLE before it is connected. */
+  /** The guarded store. It throws UNAVAILABLE until it is connected. */
   readonly store: SharedStore
   /**
-   * Waits for the store, and lets `check` judge which cluster it belongs to before anything passes. Throws UNAVAILABLE after
-   * a minute, CLUSTER_MISMATCH, what `check` throws, and what else the store throws.
+   * Waits for the store, and passes its cluster id to `check` before allowing calls. Throws UNAVAILABLE after a minute,
+   * CLUSTER_MISMATCH, and the errors of `check` and the store.
    */
   connect(
     binding: StoreBinding,
     options: Waiting & { readonly check: (cluster: string | null) => void },
   ): Promise<void>
-  /** Claims the store for a cluster, and lets `check` judge the outcome. Waits and throws as `connect`. */
+  /** Claims the store for a cluster and passes the resulting owner to `check`. Waits and throws like `connect`. */
   claim(
     cluster: string,
     options: Waiting & { readonly check: (cluster: string | null) => void },
   ): Promise<void>
-  /** That the store cannot be reached, in words; null when all is well. */
+  /** Describes why the store is unusable, or returns null. */
   problem(): string | null
 }
 
@@ -47,13 +47,17 @@ export function createStoreGate(init: {
   const { store, clock } = init
   const { location } = store
   let isConnected = false
-  /** Apart, because a database can answer reads for hours while no commit ends. */
+  /**
+   * Reads and writes are tracked separately, because a database can serve reads for hours while no commit completes.
+   */
   const failing: Record<Work, { readonly sinceMs: number; readonly message: string } | undefined> = {
     reading: undefined,
     writing: undefined,
   }
 
-  /** With a signal for the deadline and for the caller's own. A store that ignores it is not waited for either. */
+  /**
+   * Runs a call under the deadline and the caller's signal. It returns on time even if the store ignores the signal.
+   */
   async function call<T>(
     work: (signal: AbortSignal) => Promise<T>,
     {
@@ -72,12 +76,12 @@ export function createStoreGate(init: {
     } catch (error) {
       caller?.throwIfAborted()
       const known = knownError(error)
-      if (known.code === 'UNAVAILABLE') note(kind, known)
+      if (known.code === 'UNAVAILABLE') recordFailure(kind, known)
       throw known
     }
   }
 
-  function note(kind: Work, { message }: GlynError): void {
+  function recordFailure(kind: Work, { message }: GlynError): void {
     failing[kind] = { sinceMs: failing[kind]?.sinceMs ?? clock.now(), message }
   }
 
@@ -96,8 +100,8 @@ export function createStoreGate(init: {
     return Promise.reject(new GlynError('UNAVAILABLE', `store ${location} is not connected yet`))
   }
 
-  /** Again and again while the store cannot be reached. The work must be one that may be repeated. */
-  async function persist<T>(work: () => Promise<T>, { signal, onProgress }: Waiting): Promise<T> {
+  /** Retries while the store is unreachable. The work must be idempotent. */
+  async function retryUntilReachable<T>(work: () => Promise<T>, { signal, onProgress }: Waiting): Promise<T> {
     const connectMs = init.connectMs ?? connectMsMax
     const deadline = clock.now() + connectMs
     for (let attempt = 1; ; attempt += 1) {
@@ -133,7 +137,7 @@ export function createStoreGate(init: {
       sequences: aggregates => open(() => store.sequences(aggregates)),
       readCommand: (aggregate, commandId) => open(() => store.readCommand(aggregate, commandId)),
       readLog: (partition, range) => open(() => store.readLog(partition, range)),
-      // Asked each second: a store that knows better says here that it takes nothing.
+      // This is polled every second, and a store may use it to report that it rejects writes.
       heads: () => open(() => store.heads(), { kind: 'writing' }),
       latestSnapshot: aggregate => open(() => store.latestSnapshot(aggregate)),
       writeSnapshots: snapshots => open(() => store.writeSnapshots(snapshots)),
@@ -146,11 +150,11 @@ export function createStoreGate(init: {
         await store.open(binding)
         return await store.cluster()
       }
-      check(await persist(work, waiting))
+      check(await retryUntilReachable(work, waiting))
       isConnected = true
     },
     async claim(cluster, { check, ...waiting }) {
-      check(await persist(() => store.cluster(cluster), waiting))
+      check(await retryUntilReachable(() => store.cluster(cluster), waiting))
     },
     problem() {
       const known = failing.writing ?? failing.reading

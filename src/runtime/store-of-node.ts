@@ -1,4 +1,4 @@
-// A running node as an event store: what is appended goes to the leaders, what is read is what they have.
+// Exposes a running node as an event store. Appends go to the leaders, and reads return what the leaders have.
 
 import type { NodeApi } from '../api/node-api.ts'
 import { readHeads } from '../backup/write-backup.ts'
@@ -24,7 +24,7 @@ import type { LogCopy } from './parts/log-copy.ts'
 const timeoutMs = 10_000
 
 export interface StoreOfNodeInit {
-  /** The cluster of the node has claimed the store already, whoever else would. */
+  /** The node's cluster, which already owns the store regardless of later claims. */
   readonly clusterId: string
   readonly scope: string
   readonly partitions: number
@@ -47,10 +47,10 @@ function bindingCheck({ scope, partitions }: StoreOfNodeInit): StoreOfNode['open
 }
 
 function checkPartitions(appends: readonly Append[], partitionOf: StoreOfNodeInit['partitionOf']): void {
-  for (const [place, { partition, aggregate }] of appends.entries()) {
+  for (const [index, { partition, aggregate }] of appends.entries()) {
     const named = partitionOf(aggregate)
     if (partition === named) continue
-    const text = `append ${place}: partition is ${partition}; allowed: ${named}, the one that the hash of the aggregate names`
+    const text = `append ${index}: partition is ${partition}; allowed: ${named}, the one that the hash of the aggregate names`
     throw new GlynError('INVALID_ARGUMENT', text)
   }
 }
@@ -61,7 +61,7 @@ const throughLeaders =
     signal?.throwIfAborted()
     const options = { timeoutMs, ...(signal === undefined ? {} : { signal }) }
     const results = await init.append(appends, options).catch((error: unknown) => {
-      // The caller is told its own reason, as every store does.
+      // Like every store, reject with the caller's own abort reason.
       signal?.throwIfAborted()
       throw error
     })
@@ -70,7 +70,7 @@ const throughLeaders =
     )
   }
 
-/** The store of all nodes is asked itself; only appends go to the leaders, so that they need not find out. */
+/** Reads go directly to the shared store. Appends go through the leaders, so that their state stays current. */
 export function sharedStoreOfNode(
   init: StoreOfNodeInit & { readonly store: SharedStore; readonly feed: SharedFeed },
 ): StoreOfNode {
@@ -82,8 +82,9 @@ export function sharedStoreOfNode(
     async append(appends, { isAtomic = false, signal } = {}) {
       checkPartitions(appends, partitionOf)
       if (!isAtomic) return await append(appends, signal)
-      const checked = appends.map((one, place) => prepareAppend(one, `append ${place}`, partitionOf).append)
-      // Nobody leads all of them: the store itself makes one of many. Leaders find out by the sequence, all others by asking.
+      const checked = appends.map((one, index) => prepareAppend(one, `append ${index}`, partitionOf).append)
+      // No node leads all these aggregates, so the store provides the atomicity. Leaders notice the write by its
+      // sequence, and other nodes by polling.
       const results = await store.append(checked, { isAtomic, ...(signal === undefined ? {} : { signal }) })
       feed.refresh().catch(() => {})
       return results
@@ -101,19 +102,19 @@ export function sharedStoreOfNode(
 }
 
 /**
- * Over stores of single nodes: reads of aggregates ask the leaders. Indexes are those of the replicated log, which has
- * entries without events, too. What is counted, listed, or a snapshot, is what this node holds.
+ * The store API over replicated local stores. Aggregate reads go to the leaders. Indexes refer to the replicated log,
+ * which also has entries without events. Counts, lists and snapshots cover only this node's data.
  */
 export function replicatedStoreOfNode(
   init: StoreOfNodeInit & {
     readonly store: LocalStore
-    /** Whose events are opened. */
+    /** A feed of decrypted events. */
     readonly feed: Feed
     readonly logCopy: LogCopy
     readonly engine: RaftEngine
     readonly clock: Clock
     readonly cipher: Pick<SubjectCipher, 'openState'>
-    /** Its states may be about subjects. */
+    /** Whether the states of this type may contain personal data. */
     readonly hasSubjects: (type: string) => boolean
   },
 ): StoreOfNode {
@@ -133,12 +134,12 @@ export function replicatedStoreOfNode(
         }),
       )
     } catch (error) {
-      // No events, and no code: for a store that is an empty stream.
+      // To a store, a type without events and without code is an empty stream.
       if (hasCode(error, 'UNKNOWN_AGGREGATE_TYPE')) return []
       throw error
     }
   }
-  /** Of users. What glyn-node stores for itself is passed over. */
+  /** Lists the users' aggregates, without internal ones. */
   const listed = (type?: string): ReturnType<LocalStore['aggregates']> =>
     store
       .aggregates({ ...(type === undefined ? {} : { type }), commitIndexOf, limit: Number.MAX_SAFE_INTEGER })
@@ -192,14 +193,14 @@ export function replicatedStoreOfNode(
           } else if (isAsked) {
             return []
           } else {
-            // What another node has acknowledged just now, this one may not have heard of.
+            // This node may not have received what another node has just acknowledged.
             head = await logCopy.head(partition, signal)
             isAsked = true
           }
         }
       }),
     async heads() {
-      const all = Array.from({ length: partitions }, (_, place) => place + 1)
+      const all = Array.from({ length: partitions }, (_, index) => index + 1)
       const heads = await withDeadline(clock, timeoutMs, signal => readHeads(logCopy, all, signal))
       return new Map([...heads].filter(([, index]) => index > 0))
     },
@@ -213,21 +214,21 @@ export function replicatedStoreOfNode(
     async writeSnapshots(snapshots) {
       for (const snapshot of snapshots) {
         const { aggregate, sequence } = snapshot
-        // Nobody says here with which keys it was made, and in the clear it would outlive them.
+        // The keys behind this snapshot are unknown, and an unencrypted snapshot would outlive them.
         if (init.hasSubjects(aggregate.type)) continue
         const partition = partitionOf(aggregate)
         const range = { partition, fromSequence: sequence, limit: 1 }
         const [last] = await readElsewhere(store, () =>
           store.readAggregate(aggregate, { ...range, throughIndex: commitIndexOf(partition) }),
         )
-        // Of what this node does not hold it keeps none.
+        // Keep a snapshot only if this node holds its last event.
         if (last?.sequence === sequence) engine.writeSnapshot({ ...snapshot, partition, index: last.index })
       }
     },
     async aggregates({ type, after, limit }) {
       const all = listed(type)
-      const place = after === undefined ? 0 : all.findIndex(key => isAfter(key, after))
-      return place === -1 ? [] : all.slice(place, place + limit)
+      const index = after === undefined ? 0 : all.findIndex(key => isAfter(key, after))
+      return index === -1 ? [] : all.slice(index, index + limit)
     },
     async statistics() {
       const all = listed()
@@ -236,7 +237,7 @@ export function replicatedStoreOfNode(
   }
 }
 
-/** Resolves when the feed knows more than now. */
+/** Resolves when the feed advances. */
 function advance(feed: Feed, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (settle: () => void) => (): void => {

@@ -1,4 +1,5 @@
-// Answers `subscribers`: asks every member which queries it runs. Who does not answer in time is named, and unknown.
+// Implements `subscribers` by asking every member which queries it runs. A member that does not answer in time is
+// listed as unknown.
 import type { NodeSubscribers } from '../api/node-api.ts'
 import { type ClusterState, checkMember } from '../cluster/cluster-state.ts'
 import { GlynError, hasCode } from '../core/errors.ts'

@@ -1,4 +1,4 @@
-// The events of a feed one by one, for programs: an async iterable that says where it is.
+// Exposes a feed as an async iterable of single events that reports its position.
 import type { EventEnvelope } from '../core/event.ts'
 import { parsePlace } from '../core/event-cursor.ts'
 import { formatToken, parseToken } from '../core/token.ts'
@@ -8,7 +8,7 @@ import { createTurns } from '../pubsub/turns.ts'
 import { copyEnvelope } from '../store/event-envelope.ts'
 import { type FollowInit, followFeed } from './follow-feed.ts'
 
-/** `token`: as `Subscription` has it. */
+/** `token` behaves as in `Subscription`. */
 export type FeedSubscription = AsyncGenerator<EventEnvelope, void, undefined> & {
   token(): string
   batches(): AsyncIterable<FeedBatch>
@@ -17,24 +17,24 @@ export type FeedSubscription = AsyncGenerator<EventEnvelope, void, undefined> & 
 type Answer = IteratorResult<EventEnvelope, void>
 
 /**
- * `followFeed`, event by event. Written out, because a thousand async generators cost more than the events that they hand out:
- * what is there already is answered at once.
+ * Iterates over `followFeed` event by event. The iterator is written by hand, because a thousand async generators cost
+ * more than the events that they deliver. Buffered events are returned immediately.
  */
 export function subscribeToFeed(feed: Feed, init: FollowInit): FeedSubscription {
   const { signal, closed, turns = createTurns(init.clock) } = init
   const batches = followFeed(feed, { ...init, turns })
   let batch: FeedBatch | undefined
-  /** Events of the batch that were handed out. */
+  /** The number of events delivered from the batch. */
   let count = 0
-  /** The batch is done, also with what the filter kept out after its last event. */
+  /** True once the batch is consumed, including filtered events after its last delivered one. */
   let isPassed = false
-  let isLeft = false
-  /** The answer that others wait behind. */
+  let isClosed = false
+  /** The pending `next` call that later calls queue behind. */
   let last: Promise<Answer> | undefined
 
   function take(): Answer | undefined {
     const event = batch?.events[count]
-    if (event === undefined || isLeft || signal?.aborted === true || closed?.aborted === true)
+    if (event === undefined || isClosed || signal?.aborted === true || closed?.aborted === true)
       return undefined
     count += 1
     return { value: batch?.isShared === true ? copyEnvelope(event) : event, done: false }
@@ -67,12 +67,12 @@ export function subscribeToFeed(feed: Feed, init: FollowInit): FeedSubscription 
       return waiting
     },
     async return() {
-      isLeft = true
+      isClosed = true
       await batches.return()
       return { value: undefined, done: true }
     },
     async throw(error) {
-      isLeft = true
+      isClosed = true
       await batches.throw(error)
       return { value: undefined, done: true }
     },
@@ -84,9 +84,9 @@ export function subscribeToFeed(feed: Feed, init: FollowInit): FeedSubscription 
     token() {
       if (batch === undefined) return batches.start
       if (isPassed) return `${formatToken(batch.after)}${batch.order}`
-      const place = batch.places[count - 1]
-      // Without the entry that it may be in the middle of.
-      const whole = place === undefined ? batch.before : parseToken(parsePlace(place).token)
+      const position = batch.places[count - 1]
+      // Exclude an entry that is only partly delivered.
+      const whole = position === undefined ? batch.before : parseToken(parsePlace(position).token)
       return `${formatToken(whole)}${batch.order}`
     },
   }

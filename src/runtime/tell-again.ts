@@ -1,12 +1,12 @@
-// Whoever corrects the code of a process wants to go on with it: when a node has the code anew, the events at which the process failed are
-// told once more. Those at which it fails again stay on the list.
+// Retries the events that a process failed on when a node loads its code again, since the code may have been fixed.
+// Events that fail again stay on the list.
 import type { ProcessesApi } from '../api/processes-api.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { retryDelayMs } from '../reaction/reaction.ts'
 import { pause } from '../time/waiting.ts'
 
-/** The cluster may be starting. They take some minutes. */
+/** The cluster may still be starting. All attempts together take a few minutes. */
 const attemptsMax = 15
 
 /** Never rejects. */
@@ -21,11 +21,12 @@ export async function tellAgain(
   },
 ): Promise<void> {
   const { processes, clock, log, signal } = init
-  let told = 0
+  let retried = 0
   for (let attempt = 1; !signal.aborted; attempt += 1) {
     try {
       for (const { entry, event } of await processes.refused(name, { signal }))
-        if (event !== undefined) told += (await processes.retryRefused(name, { of: entry }, { signal })).sent
+        if (event !== undefined)
+          retried += (await processes.retryRefused(name, { of: entry }, { signal })).sent
       break
     } catch (error) {
       if (signal.aborted) return
@@ -38,6 +39,9 @@ export async function tellAgain(
       await pause(clock, retryDelayMs(attempt), signal)
     }
   }
-  if (told > 0)
-    log.info({ process: name, told }, `process ${name}: told again of ${told} events that it had failed at`)
+  if (retried > 0)
+    log.info(
+      { process: name, told: retried },
+      `process ${name}: told again of ${retried} events that it had failed at`,
+    )
 }

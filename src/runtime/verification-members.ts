@@ -21,8 +21,8 @@ export function connectVerificationMembers(init: {
   readonly parts: Pick<NodeParts, 'rpc' | 'state' | 'controller'>
   readonly store: LocalStore
   readonly log: Log
-  /** Called on the writer with each place that another member reports. */
-  readonly onSuspect: (place: Place) => void
+  /** Called on the writer for each damaged object that another member reports. */
+  readonly onSuspect: (suspect: Place) => void
 }): VerificationMembers {
   const { parts, store, log } = init
   const { rpc } = parts
@@ -49,7 +49,7 @@ export function connectVerificationMembers(init: {
   rpc.serve(damageMethod, (from, body) => {
     checkMember(parts.state(), from)
     if (!parts.controller.isLeader()) return encodeJson(false)
-    for (const place of decodeJson<readonly Place[]>(body).slice(0, knownPlacesMax)) init.onSuspect(place)
+    for (const suspect of decodeJson<readonly Place[]>(body).slice(0, knownPlacesMax)) init.onSuspect(suspect)
     return encodeJson(true)
   })
 
@@ -64,9 +64,9 @@ export function connectVerificationMembers(init: {
       for (const peerId of followers()) void ask(peerId, saveMethod, progress)
       await rememberVerification(store, progress)
     },
-    async report(places) {
+    async report(suspects) {
       const writer = parts.controller.leader()
-      return writer !== null && (await ask<boolean>(writer, damageMethod, places)) === true
+      return writer !== null && (await ask<boolean>(writer, damageMethod, suspects)) === true
     },
   }
 }

@@ -1,6 +1,6 @@
-// The files of aggregates, handlers and processes of a running node. Mostly it goes on with the code that it started with, and
-// says when a file is another by now. With `reload` it takes what lies there, and tells what of the history does not fit it.
-// Queries have a watch of their own: they always are what lies there.
+// Watches the aggregate, handler and process files of a running node. By default, the node keeps its original code and
+// logs changed files. With `reload`, it loads the new code and reports history that no longer replays. Queries have
+// their own watcher and are always reloaded.
 import { existsSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import type { Clock } from '../core/clock.ts'
@@ -17,10 +17,10 @@ import type { LocalStore } from '../store/store.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 
-/** What a folder was read as: its plugins, and all files that they consist of. */
+/** The plugins of a folder, with all their source files. */
 type Files = readonly Pick<CodePart, 'file' | 'hash'>[]
 
-/** Aggregates of a type that are replayed with new code, and read at a time. */
+/** The maximum number of aggregates per type that are replayed with new code, and the page size. */
 const replayedMax = 10_000
 const pageAggregates = 500
 
@@ -30,9 +30,9 @@ export interface CodeWatchInit {
   readonly clock: Clock
   readonly parts: NodeParts
   readonly store: LocalStore
-  /** All parts of the node look into this map: what is put there counts from then on. */
+  /** All parts of the node share this map, so changes take effect immediately. */
   readonly bindings: Map<string, AggregateBinding>
-  /** As they were loaded when the node started. */
+  /** The files as loaded at startup. */
   readonly loaded: {
     readonly aggregates: Files
     readonly processes: Files
@@ -40,25 +40,25 @@ export interface CodeWatchInit {
   }
   /** Throws for aggregates that this node cannot run. */
   readonly check: (bindings: LoadedAggregates['bindings']) => void
-  /** The code of a process is live. */
+  /** Called when the new code of a process is live. */
   readonly onProcess: (name: string) => void
-  /** Files of aggregates that cannot be loaded, a line each. */
+  /** Receives one line per aggregate file that fails to load. */
   readonly onProblems: (problems: readonly string[]) => void
 }
 
-/** Returns how to stop. */
+/** Returns a function that stops watching. */
 export function watchCode(init: CodeWatchInit): () => Promise<void> {
   const { options, configDirectory, clock, parts, bindings, loaded } = init
   const { log } = options
   const isReloading = options.reload === true
-  const told = new Set<string>()
+  const warned = new Set<string>()
   const stopped = new AbortController()
 
-  /** Once for each file. */
-  function tellOutdated(files: readonly string[]): void {
+  /** Warns once per file. */
+  function warnOutdated(files: readonly string[]): void {
     for (const file of files) {
-      if (told.has(file)) continue
-      told.add(file)
+      if (warned.has(file)) continue
+      warned.add(file)
       const advice = 'start the node again, or develop with `glyn-node dev`'
       log.warn({}, `${file} has changed since this node started, and is not used as it is now: ${advice}`)
     }
@@ -77,7 +77,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
     const changed = [...types].filter(
       type => bindings.get(type)?.definitionId !== next.bindings.get(type)?.definitionId,
     )
-    // From here to the end of the turn: no command may meet the one without the other.
+    // The following updates must be synchronous, so that no command sees only some of them.
     bindings.clear()
     for (const [type, binding] of next.bindings) bindings.set(type, binding)
     parts.host.codeChanged(new Set(changed))
@@ -97,7 +97,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
     return next.parts
   }
 
-  /** Each aggregate of the type that this node leads. What does not fit is told by the one that loads it. */
+  /** Replays the aggregates of this type that this node leads. The loader logs those that fail. */
   async function replay(type: string, binding: AggregateBinding | undefined): Promise<void> {
     const { engine, host } = parts
     const isStale = (): boolean => stopped.signal.aborted || bindings.get(type) !== binding
@@ -136,14 +136,14 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
       )
   }
 
-  /** Handlers and processes whose files are gone. */
-  function tellGone(changed: readonly string[]): void {
+  /** Warns about deleted handler and process files. */
+  function warnDeleted(changed: readonly string[]): void {
     for (const file of changed)
       if (!existsSync(file))
         log.warn({}, `${file} is gone, and its code runs until the node is started again`)
   }
 
-  /** Instances go on where they are. */
+  /** Running instances keep their state. */
   async function reloadProcesses(generation: string, changed: readonly string[]): Promise<Files> {
     const folders = {
       handlers: join(configDirectory, 'handlers'),
@@ -162,7 +162,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
       }
     }
     parts.reactions.setUnloadedProcesses(unloaded)
-    tellGone(changed)
+    warnDeleted(changed)
     return files
   }
 
@@ -172,7 +172,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
       parts.reactions.reloadHandler(plugin)
       log.info({}, `handler ${basename(plugin.file)}: the code of its file is live`)
     }
-    tellGone(changed)
+    warnDeleted(changed)
     return filesOf(view.files)
   }
 
@@ -210,7 +210,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
         const changed = [...new Set([...others, ...added])]
         if (changed.length === 0) return
         if (!isReloading) {
-          tellOutdated(changed)
+          warnOutdated(changed)
           return
         }
         const text = JSON.stringify([view.files, view.helpersHash, [...view.hashes]])

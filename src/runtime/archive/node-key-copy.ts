@@ -6,7 +6,7 @@ import type { KeyCopier } from '../../backup/keys/key-copier.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { NodePorts } from '../node-ports.ts'
 
-/** Throws INVALID_ARGUMENT if whoever can read the archive could read the keys, too. */
+/** Throws INVALID_ARGUMENT if read access to the archive would also expose the keys. */
 export async function openKeyLocation(
   location: string | undefined,
   archive: ObjectStore | undefined,

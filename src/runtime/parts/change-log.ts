@@ -1,14 +1,14 @@
-// The log's account of the cluster: one line for each change of state that matters to people, none for what is as usual.
-// It looks once a second, so that what happens to many partitions at once is one line, and what passes at once is none.
+// Logs the changes of cluster state that matter to operators. It polls once a second, so that simultaneous changes to
+// many partitions share a line and brief ones are not logged.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import type { Log } from '../../core/log.ts'
 import { repeat } from '../../time/waiting.ts'
 
-const lookMs = 1000
-/** An election takes a second or two: a partition without a leader is told of after this long. */
+const pollIntervalMs = 1000
+/** An election takes a second or two, so a leaderless partition is logged only after this long. */
 const leaderlessMsMin = 3000
-/** A replica that was behind for less is not told of when it has caught up. */
+/** A replica's catch-up is logged only if it lagged at least this long. */
 const behindMsMin = 2000
 
 /** The cluster as this node sees it now. */
@@ -23,17 +23,17 @@ export interface ClusterView {
       readonly state: 'active' | 'draining' | 'removed'
       readonly role: string
       readonly isConnected: boolean
-      /** Why it stopped, as it said itself. */
+      /** The shutdown reason that the member announced. */
       readonly lastWords: string | null
     }
   >
-  /** Partitions that have no leader, as far as this node knows; and why, in words. */
+  /** The partitions without a known leader, each with the reason. */
   readonly leaderless: ReadonlyMap<number, string>
   /** Partitions that this node leads. */
   readonly led: ReadonlySet<number>
-  /** Led here, and not yet where they belong. */
+  /** The partitions led here whose replicas do not match their placement yet. */
   readonly moving: ReadonlySet<number>
-  /** Led here: the names of followers that are heard and not caught up. */
+  /** The names of active but lagging followers, for each partition led here. */
   readonly behind: ReadonlyMap<number, readonly string[]>
 }
 
@@ -50,24 +50,24 @@ export function createChangeLog(init: {
   const { clock, log } = init
   let before: ClusterView | undefined
   let stop: Cancel = () => {}
-  /** Since when a member is out of contact, a partition leaderless, a replica behind. */
+  /** When each member lost contact, each partition lost its leader, and each replica began to lag. */
   const lostAt = new Map<string, number>()
   const leaderlessAt = new Map<number, number>()
-  const toldLeaderless = new Set<number>()
+  const loggedLeaderless = new Set<number>()
   const behindAt = new Map<string, number>()
 
-  function look(): void {
+  function poll(): void {
     const now = init.view()
-    // A joining node finds nobody, and then all of them at once: that is no news.
-    if (before?.isListed === true) tellMembers(before, now)
-    tellContacts(before, now)
-    tellLeaderless(now)
-    if (before !== undefined) tellMoves(before, now)
-    tellCaughtUp(now)
+    // A joining node discovers all members at once, which is not worth logging.
+    if (before?.isListed === true) logMembers(before, now)
+    logContacts(before, now)
+    logLeaderless(now)
+    if (before !== undefined) logMoves(before, now)
+    logCaughtUp(now)
     before = now
   }
 
-  function tellMembers(earlier: ClusterView, now: ClusterView): void {
+  function logMembers(earlier: ClusterView, now: ClusterView): void {
     for (const [peer, { name, state, role }] of now.members) {
       const known = earlier.members.get(peer)?.state
       if (known === state) continue
@@ -79,7 +79,7 @@ export function createChangeLog(init: {
     }
   }
 
-  function tellContacts(earlier: ClusterView | undefined, now: ClusterView): void {
+  function logContacts(earlier: ClusterView | undefined, now: ClusterView): void {
     for (const [peer, { name, state, isConnected, lastWords }] of now.members) {
       const was = earlier?.members.get(peer)?.isConnected
       if (isConnected) {
@@ -100,13 +100,13 @@ export function createChangeLog(init: {
     }
   }
 
-  function tellLeaderless(now: ClusterView): void {
+  function logLeaderless(now: ClusterView): void {
     const lost = new Map<string, number[]>()
     for (const [partition, why] of now.leaderless) {
       const since = leaderlessAt.get(partition) ?? clock.now()
       leaderlessAt.set(partition, since)
-      if (clock.now() - since < leaderlessMsMin || toldLeaderless.has(partition)) continue
-      toldLeaderless.add(partition)
+      if (clock.now() - since < leaderlessMsMin || loggedLeaderless.has(partition)) continue
+      loggedLeaderless.add(partition)
       lost.set(why, [...(lost.get(why) ?? []), partition])
     }
     for (const [why, partitions] of lost) {
@@ -118,7 +118,7 @@ export function createChangeLog(init: {
     for (const [partition, since] of leaderlessAt) {
       if (now.leaderless.has(partition)) continue
       leaderlessAt.delete(partition)
-      if (!toldLeaderless.delete(partition)) continue
+      if (!loggedLeaderless.delete(partition)) continue
       found.push(partition)
       longestMs = Math.max(longestMs, clock.now() - since)
     }
@@ -128,7 +128,7 @@ export function createChangeLog(init: {
     }
   }
 
-  function tellMoves(earlier: ClusterView, now: ClusterView): void {
+  function logMoves(earlier: ClusterView, now: ClusterView): void {
     const begun = [...now.moving].filter(partition => !earlier.moving.has(partition))
     if (begun.length > 0)
       log.info(
@@ -145,7 +145,7 @@ export function createChangeLog(init: {
       )
   }
 
-  function tellCaughtUp(now: ClusterView): void {
+  function logCaughtUp(now: ClusterView): void {
     for (const [partition, names] of now.behind) {
       for (const name of names) {
         const key = `${partition} ${name}`
@@ -154,9 +154,9 @@ export function createChangeLog(init: {
     }
     const caughtUp = new Map<string, number[]>()
     for (const [key, since] of behindAt) {
-      const place = key.indexOf(' ')
-      const partition = Number(key.slice(0, place))
-      const name = key.slice(place + 1)
+      const separator = key.indexOf(' ')
+      const partition = Number(key.slice(0, separator))
+      const name = key.slice(separator + 1)
       if (now.behind.get(partition)?.includes(name) === true) continue
       behindAt.delete(key)
       if (!now.led.has(partition) || clock.now() - since < behindMsMin) continue
@@ -172,7 +172,7 @@ export function createChangeLog(init: {
   return {
     start() {
       before = init.view()
-      stop = repeat(clock, lookMs, look)
+      stop = repeat(clock, pollIntervalMs, poll)
     },
     stop: () => stop(),
   }

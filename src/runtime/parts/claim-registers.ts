@@ -1,6 +1,6 @@
-// Where the register of a claim is: its id is made from the text with a secret of the cluster, so that a log tells nobody which e-mail
-// addresses were claimed. The secret is an event, and rests as other data do: encrypted where aggregates have a `subject`, so that the log
-// and backups do not tell it either.
+// Maps a claim to its register. The register's id is an HMAC of the claim under a cluster secret, so that the log does
+// not reveal claimed values such as e-mail addresses. The secret is stored as an event. If any aggregate has a
+// `subject`, that event is encrypted, so that the log and backups do not reveal the secret either.
 import { createHmac, randomBytes } from 'node:crypto'
 import { type RemoteAggregates, sendCommand } from '../../client/remote-aggregates.ts'
 import { levelForClaims } from '../../cluster/cluster-state.ts'
@@ -21,7 +21,7 @@ interface Secret {
   readonly isEncrypted: boolean
 }
 
-/** Whoever forgot it would let everything that is claimed be claimed again. */
+/** Forgetting this subject would allow every claimed value to be claimed again. */
 export const claimsSubject = `${ownIdPrefix}claims`
 
 export const secretAggregate: AnyAggregate = {
@@ -32,7 +32,7 @@ export const secretAggregate: AnyAggregate = {
   apply: () => null,
 }
 
-/** Of one command on the way of another: less than that one has. */
+/** The timeout of a nested command. It is shorter than that of the outer command. */
 const sendTimeoutMs = 5000
 const secretBytes = 32
 
@@ -43,7 +43,7 @@ export function createClaimRegisters(init: {
   readonly partitionOf: (aggregate: AggregateKey) => number
   readonly controller: () => Pick<ControllerLog, 'requireLevel'>
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
-  /** By chance when left out. */
+  /** Defaults to a random secret. */
   readonly claimSecret?: string
 }): ClaimsInit & { readonly registersOf: (claim: string) => Promise<readonly string[]> } {
   const { router, remote, host, partitionOf } = init
@@ -56,7 +56,7 @@ export function createClaimRegisters(init: {
         signal: undefined,
       })
     } catch (cause) {
-      // What is sent here is only refused by a leader that has not heard yet that this node is a member.
+      // A leader rejects these commands only if it does not know yet that this node is a member.
       if (!hasCode(cause, 'INVALID_ARGUMENT')) throw cause
       throw new GlynError('UNAVAILABLE', `what is claimed cannot be reserved yet: ${cause.message}`, {
         cause,
@@ -64,13 +64,13 @@ export function createClaimRegisters(init: {
     }
   }
 
-  /** One command id has one outcome: all nodes get the same secret, whoever made it. */
+  /** A command id has exactly one outcome, so all nodes get the same secret. */
   async function findSecret(): Promise<string> {
     const isEncrypted = [...init.aggregates.values()].some(
       ({ definition }) => definition.subject !== undefined,
     )
     const secret = init.claimSecret ?? randomBytes(secretBytes).toString('base64url')
-    // The next one where the key of the one before was declared lost.
+    // Move on to the next secret if the key of the previous one was declared lost.
     for (let number = 1; ; number += 1) {
       const outcome = await send({
         aggregate: { type: secretAggregate.type, id: 'secret' },

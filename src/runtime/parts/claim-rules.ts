@@ -1,7 +1,9 @@
-// Whether what aggregates hold is reserved in the texts that `claims` gives now. After a change of that code, an import or a restore it may
-// not be, and another one could take the same. So before this node takes a text for a type with code that is new to it, it looks at some of
-// its aggregates. If one holds what nobody has reserved, all are reserved anew, and commands that take a text wait until that is done.
-// Once most are reserved, such a look would find nothing: a mark says that it is not over, if the node ends.
+// Ensures that the values that aggregates hold are reserved as the current `claims` function spells them. After a code
+// change, an import or a restore they may not be, and a second aggregate could claim the same value.
+//
+// Before this node takes a claim with new code, it therefore samples aggregates of the type. If one holds an unreserved
+// value, all are reserved again, and commands that take a claim wait. A sample would miss a nearly finished pass, so a
+// marker records the pass in case the node exits.
 import { createHash } from 'node:crypto'
 import type { RemoteAggregates } from '../../client/remote-aggregates.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
@@ -21,29 +23,32 @@ import { beginnings } from '../../store/removed-events.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { nextTurn, retrying, withHardDeadline } from '../../time/waiting.ts'
 
-/** Aggregates that are looked at. If one in ten is not reserved, hardly any look misses it. */
-const lookedAtMax = 32
-/** Of those, by their ids: a log may have none of the type for a long way. */
+/** The sample size. If one aggregate in ten is unreserved, a sample rarely misses that. */
+const sampleSize = 32
+/** The part of the sample that is chosen by id, because long stretches of a log may lack the type. */
 const byIdMax = 16
-/** Places of each partition where the others are looked for: old ones and new ones. */
-const placesMax = 4
-/** Aggregates that are reserved at the same time. */
-const atOnce = 32
+/** The number of positions per partition at which the rest is sampled, to cover old and new aggregates. */
+const samplePointsMax = 4
+/** The number of aggregates that are reserved concurrently. */
+const concurrency = 32
 const pageEvents = 1000
 const askTimeoutMs = 5000
 /** A partition may have no leader for a while. */
-const patienceMs = 60_000
-/** A command waits so long at a time. */
+const retryTimeoutMs = 60_000
+/** How long a command waits per attempt. */
 const waitMs = 4000
-/** After a failure, and at least as long as the last attempt took. */
+/** The minimum pause after a failure. The pause is also at least as long as the failed attempt. */
 const pauseMsMin = 5000
-/** Aggregates that hold the same: so many are named in the log … */
+/** The number of conflicting pairs that the log names. */
 const namedMax = 10
-/** … and so many are remembered, until one of them has something else. */
+/** The number of conflicting pairs that are tracked until they are resolved. */
 const pairsMax = 100
-/** It is looked so often whether they hold it still. */
-const lookAgainMs = 5000
-/** Of a type with so many aggregates, or fewer, all are reserved anew when the text of `claims` is another one: that takes seconds. */
+/** The interval between checks of the known conflicts. */
+const recheckIntervalMs = 5000
+/**
+ * A type with at most this many aggregates is reserved again whenever the source of `claims` changes. That takes
+ * seconds.
+ */
 const fewMax = 5000
 
 type Pair = readonly [AggregateKey, AggregateKey]
@@ -52,23 +57,23 @@ type Pair = readonly [AggregateKey, AggregateKey]
 export interface TwiceHeld {
   readonly type: string
   readonly count: number
-  /** Some of them. */
+  /** Some of the conflicting pairs. */
   readonly holders: readonly Pair[]
 }
 
 export interface ClaimRules {
-  /** As this node found it a moment ago, of types whose mark it leads. */
+  /** Returns the latest known conflicts of the types whose marker this node leads. */
   twiceHeld(): readonly TwiceHeld[]
-  /** Resolves when the texts of this type can be relied on. Throws UNAVAILABLE, with what it waits for. */
+  /** Resolves when the claims of this type are reliable. Throws UNAVAILABLE with the reason for the wait. */
   ready(type: string): Promise<void>
   stop(): void
 }
 
-interface Look {
+interface ClaimCheck {
   readonly result: Promise<void>
-  /** After a failure: when to look again, on the clock. */
+  /** When to retry after a failure, in clock time. */
   againAt: number
-  /** Aggregates that were reserved anew; null: it still looks whether that is needed. */
+  /** The number of aggregates reserved so far, or null while sampling. */
   reserved: number | null
 }
 
@@ -77,9 +82,9 @@ interface Conflicts {
   readonly pairs: readonly Pair[]
 }
 
-/** What the mark of a type says when all of it was reserved. Earlier releases have written none of this. */
+/** The state of a type's marker after a complete pass. Earlier releases wrote none of these fields. */
 interface Reserved extends Partial<Conflicts> {
-  /** Names the text of `claims`. */
+  /** A hash of the source of `claims`. */
   readonly code?: string
 }
 
@@ -103,7 +108,7 @@ export function createClaimRules(init: {
   readonly send: ClaimsInit['send']
 }): ClaimRules {
   const { clock, random, log, feed, router, remote, partitionOf } = init
-  const looks = new WeakMap<AnyAggregate, Look>()
+  const checks = new WeakMap<AnyAggregate, ClaimCheck>()
   const stopped = new AbortController()
   const { signal } = stopped
   let commands = 0
@@ -126,27 +131,27 @@ export function createClaimRules(init: {
     })
   }
 
-  /** The first by id, and from the beginning, the middle and the end of all partitions. */
-  async function someOf(type: string): Promise<readonly AggregateKey[]> {
+  /** Samples the first aggregates by id, and others from the start, the middle and the end of each partition. */
+  async function sample(type: string): Promise<readonly AggregateKey[]> {
     const heads = feed.heads()
     const byId = init.store.aggregates({ type, limit: byIdMax })
     const found = new Map<string, AggregateKey>(byId.map(({ id }) => [id, { type, id }]))
-    for (let round = 0; round < placesMax; round += 1)
+    for (let round = 0; round < samplePointsMax; round += 1)
       for (const partition of init.dataPartitions()) {
         const head = heads.get(partition)
         if (head === undefined)
           throw new GlynError('UNAVAILABLE', `how far partition ${partition} is is not known yet`)
-        const afterIndex = Math.floor((head * ((partition + round) % placesMax)) / placesMax)
+        const afterIndex = Math.floor((head * ((partition + round) % samplePointsMax)) / samplePointsMax)
         const range = { afterIndex, limit: 1, filter: { aggregateTypes: [type] } }
         const { events } = await feed.read(partition, range, { signal })
         const first = events.find(({ aggregateType }) => aggregateType === type)
         if (first !== undefined) found.set(first.aggregateId, { type, id: first.aggregateId })
-        if (found.size === lookedAtMax) return [...found.values()]
+        if (found.size === sampleSize) return [...found.values()]
       }
     return [...found.values()]
   }
 
-  /** As its leader sees it: one that has ended holds nothing. */
+  /** Returns the aggregate's claims as its leader sees them. An ended aggregate holds none. */
   async function heldNow(definition: AnyAggregate, key: AggregateKey): Promise<readonly string[]> {
     const { hasEnded, ...loaded } = await load(key)
     return hasEnded === true ? [] : heldBy(definition, { id: key.id, ...loaded })
@@ -157,7 +162,7 @@ export function createClaimRules(init: {
     try {
       held = await heldNow(definition, key)
     } catch (error) {
-      // It says nothing, and whoever loads it is told.
+      // A broken aggregate is no evidence either way, and its error is reported when it is loaded.
       if (hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) return true
       throw error
     }
@@ -170,7 +175,7 @@ export function createClaimRules(init: {
   }
 
   async function findUnreserved(definition: AnyAggregate): Promise<AggregateKey | undefined> {
-    const keys = await someOf(definition.type)
+    const keys = await sample(definition.type)
     const answers = await Promise.all(keys.map(key => isReserved(definition, key)))
     return keys[answers.indexOf(false)]
   }
@@ -182,29 +187,29 @@ export function createClaimRules(init: {
       return await init.send({ aggregate, command, commandId, metadata: {} })
     }
     const backoff = { backoffMsMin: 50, backoffMsMax: 1000 }
-    return retrying(once, { clock, random, signal, timeoutMs: patienceMs, backoff })
+    return retrying(once, { clock, random, signal, timeoutMs: retryTimeoutMs, backoff })
   }
 
-  /** What others hold, too. */
+  /** Reserves the aggregate's claims, and returns those that other aggregates hold too. */
   async function reserve(aggregate: AggregateKey): Promise<readonly TakenClaim[]> {
     for (;;) {
       try {
         const taken = takenIn(await send(aggregate, { type: claimCommand, data: {} }))
         if (taken !== undefined) return taken
       } catch (error) {
-        // What cannot be loaded cannot take anything either.
+        // An aggregate that cannot be loaded cannot claim anything either.
         if (hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) return []
         throw error
       }
     }
   }
 
-  async function reserveAll(type: string, look: Look): Promise<Conflicts> {
+  async function reserveAll(type: string, check: ClaimCheck): Promise<Conflicts> {
     const pairs: Pair[] = []
-    /** One whose books were closed begins several times. */
+    /** An aggregate that carried its state forward has several beginnings. */
     const counted = new Set<string>()
     let count = 0
-    look.reserved = 0
+    check.reserved = 0
     for (const partition of init.dataPartitions()) {
       const through = feed.heads().get(partition) ?? 0
       for (let afterIndex = 0; afterIndex < through; ) {
@@ -213,35 +218,38 @@ export function createClaimRules(init: {
         if (throughIndex <= afterIndex)
           throw new GlynError('UNAVAILABLE', `partition ${partition} cannot be read now`)
         const begun = beginnings(events).filter(({ aggregateType }) => aggregateType === type)
-        for (let from = 0; from < begun.length; from += atOnce) {
-          const some = begun.slice(from, from + atOnce).map(({ aggregateId: id }) => ({ type, id }))
+        for (let from = 0; from < begun.length; from += concurrency) {
+          const some = begun.slice(from, from + concurrency).map(({ aggregateId: id }) => ({ type, id }))
           const taken = await Promise.all(some.map(reserve))
-          for (const [place, { id }] of some.entries()) {
+          for (const [index, { id }] of some.entries()) {
             if (counted.has(id)) continue
-            for (const { aggregate } of taken[place] ?? []) {
+            for (const { aggregate } of taken[index] ?? []) {
               counted.add(id)
               count += 1
               if (count <= pairsMax) pairs.push([{ type, id }, aggregate])
             }
           }
-          look.reserved += some.length
+          check.reserved += some.length
         }
         afterIndex = throughIndex
-        // There may be millions of events between two that matter.
+        // Yield, because millions of events may lie between two relevant ones.
         await nextTurn(clock)
       }
     }
     return { count, pairs }
   }
 
-  /** A register that no text has: one event more when all of a type begin to be reserved anew, and one more when they are. */
+  /**
+   * Returns the type's marker, a register that no claim maps to. It gets one event when a pass starts and one when it
+   * ends.
+   */
   async function markOf(type: string): Promise<AggregateKey> {
     const [id = ''] = await init.registersOf(`\u0000${type}`)
     return { type: claimAggregate.type, id }
   }
 
-  /** Of what was found when all were reserved: what two of them hold still. */
-  async function findTwice(definition: AnyAggregate): Promise<readonly TwiceHeld[]> {
+  /** Returns the conflicts of the last pass that are still unresolved. */
+  async function findConflicts(definition: AnyAggregate): Promise<readonly TwiceHeld[]> {
     const { type } = definition
     const mark = await markOf(type)
     const partition = partitionOf(mark)
@@ -252,11 +260,11 @@ export function createClaimRules(init: {
     const holders = pairs.filter((_, at) => are[at])
     const solved = pairs.length - holders.length
     if (count - solved === 0) return []
-    // Nobody has remembered which the others are: all are gone through once more.
+    // The remaining conflicts were not recorded, so run another pass.
     if (holders.length === 0) {
       const after = await sequenceOf(mark)
       if (after % 2 === 0) await send(mark, { type: 'Reserve', data: { by: mark, after } })
-      looks.delete(definition)
+      checks.delete(definition)
       begin(definition)
     }
     return [{ type, count: count - solved, holders }]
@@ -272,32 +280,32 @@ export function createClaimRules(init: {
     return one.some(claim => isAmong(other, claim))
   }
 
-  let twice: readonly TwiceHeld[] = []
-  let looksAtMs = Number.NEGATIVE_INFINITY
+  let conflicts: readonly TwiceHeld[] = []
+  let nextCheckAtMs = Number.NEGATIVE_INFINITY
 
-  function lookForTwice(): void {
-    if (clock.now() < looksAtMs || signal.aborted) return
-    looksAtMs = Number.POSITIVE_INFINITY
+  function refreshConflicts(): void {
+    if (clock.now() < nextCheckAtMs || signal.aborted) return
+    nextCheckAtMs = Number.POSITIVE_INFINITY
     const definitions = [...init.aggregates.values()].flatMap(({ definition }) =>
       definition.claims === undefined ? [] : [definition],
     )
-    Promise.all(definitions.map(findTwice))
+    Promise.all(definitions.map(findConflicts))
       .then(
         found => {
-          twice = found.flat()
+          conflicts = found.flat()
         },
-        // What is not known now is asked again: until then, what was known counts.
+        // Keep the previous result until the next check.
         (error: unknown) => log.debug({}, `claims: it is not known who holds the same: ${String(error)}`),
       )
       .finally(() => {
-        looksAtMs = clock.now() + lookAgainMs
+        nextCheckAtMs = clock.now() + recheckIntervalMs
       })
   }
 
-  async function make(definition: AnyAggregate, look: Look): Promise<void> {
+  async function ensureReserved(definition: AnyAggregate, check: ClaimCheck): Promise<void> {
     const { type } = definition
     const mark = await markOf(type)
-    const turn = (after: number, reserved: Reserved = {}): Promise<Outcome> =>
+    const advanceMarker = (after: number, reserved: Reserved = {}): Promise<Outcome> =>
       send(mark, { type: 'Reserve', data: { by: { ...mark, ...reserved }, after } })
     const before = await sequenceOf(mark)
     const isUnderWay = before % 2 === 1
@@ -308,13 +316,13 @@ export function createClaimRules(init: {
     const found = isUnderWay || isOther ? undefined : await findUnreserved(definition)
     if (!isUnderWay && !isOther && found === undefined) {
       if (known === code) return
-      // The next change of it is noticed by that.
+      // Record the hash, so that the next code change is detected.
       const { count, pairs } = before === 0 ? {} : ((await load(mark)).state as Reserved)
-      await turn(before)
-      await turn(before + 1, { code, ...(count === undefined ? {} : { count, pairs }) })
+      await advanceMarker(before)
+      await advanceMarker(before + 1, { code, ...(count === undefined ? {} : { count, pairs }) })
       return
     }
-    if (!isUnderWay) await turn(before)
+    if (!isUnderWay) await advanceMarker(before)
     const why = isOther
       ? 'its `claims` are others now'
       : found === undefined
@@ -324,15 +332,15 @@ export function createClaimRules(init: {
       { type },
       `${type}: ${why}. All of this type are reserved anew; until then, commands that take one wait`,
     )
-    const { count, pairs } = await reserveAll(type, look)
+    const { count, pairs } = await reserveAll(type, check)
     const left = await findUnreserved(definition)
     if (left !== undefined) {
       const text = `${type}/${left.id} is led by a node with another \`claims\`; start all nodes with the same file`
       throw new GlynError('UNAVAILABLE', text)
     }
-    // Refused where another node was faster.
-    await turn(isUnderWay ? before : before + 1, { code, count, pairs })
-    log.info({ type }, `${type}: what ${look.reserved} aggregates hold is reserved`)
+    // This is rejected if another node finished first.
+    await advanceMarker(isUnderWay ? before : before + 1, { code, count, pairs })
+    log.info({ type }, `${type}: what ${check.reserved} aggregates hold is reserved`)
     if (count > 0)
       log.error(
         { type, conflicts: count },
@@ -340,36 +348,36 @@ export function createClaimRules(init: {
       )
   }
 
-  function begin(definition: AnyAggregate): Look {
+  function begin(definition: AnyAggregate): ClaimCheck {
     const began = clock.now()
     const { promise, resolve } = Promise.withResolvers<void>()
-    const look: Look = { result: promise, againAt: Number.POSITIVE_INFINITY, reserved: null }
-    looks.set(definition, look)
-    const making = make(definition, look)
+    const check: ClaimCheck = { result: promise, againAt: Number.POSITIVE_INFINITY, reserved: null }
+    checks.set(definition, check)
+    const making = ensureReserved(definition, check)
     making.catch(() => {
       const now = clock.now()
-      look.againAt = look.reserved === null ? now : now + Math.max(pauseMsMin, now - began)
+      check.againAt = check.reserved === null ? now : now + Math.max(pauseMsMin, now - began)
     })
     resolve(making)
-    return look
+    return check
   }
 
   return {
     twiceHeld() {
-      lookForTwice()
-      return twice
+      refreshConflicts()
+      return conflicts
     },
     async ready(type) {
       const definition = init.aggregates.get(type)?.definition
       if (definition?.claims === undefined) return
-      const known = looks.get(definition)
-      const look = known === undefined || clock.now() >= known.againAt ? begin(definition) : known
+      const known = checks.get(definition)
+      const check = known === undefined || clock.now() >= known.againAt ? begin(definition) : known
       const why = (): string =>
-        look.reserved === null
+        check.reserved === null
           ? `it is being looked whether what ${type} aggregates hold is reserved`
-          : `what ${type} aggregates hold is reserved anew, because their \`claims\` has changed or they are older: ${look.reserved} so far`
+          : `what ${type} aggregates hold is reserved anew, because their \`claims\` has changed or they are older: ${check.reserved} so far`
       try {
-        await withHardDeadline(clock, waitMs, () => look.result, {
+        await withHardDeadline(clock, waitMs, () => check.result, {
           late: () => new GlynError('UNAVAILABLE', why()),
           outer: signal,
         })

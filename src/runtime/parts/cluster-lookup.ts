@@ -1,4 +1,4 @@
-// Who is a member, who holds a partition, and who of them can be reached: what most parts of a node ask about the others.
+// Answers common questions about the cluster: who is a member, who holds a partition, and who is reachable.
 import {
   type ClusterState,
   checkMember,
@@ -19,30 +19,29 @@ import { type MissingReplicas, missingReplicas } from './missing-replicas.ts'
 /** Peers are named by their peer ids. */
 export interface ClusterLookup {
   isMember(peerId: string): boolean
-  /** Of all other members. */
+  /** Returns the replica ids of all other members. */
   otherReplicas(): readonly ReplicaId[]
-  /** Throws unless it is one: {@link checkMember}. */
+  /** Throws unless the peer is a member. See {@link checkMember}. */
   checkMember(peerId: string): void
   /** Also true of this node itself. */
   isReachable(peerId: string): boolean
-  /** For people: the name of a member, the end of the peer id of anybody else. */
+  /** Returns a member's name, or the end of the peer id for other peers. */
   nameOf(peerId: string): string
-  /** Those that should hold the partition, the likely leader first. */
+  /** Returns the peers that should hold the partition, with the likely leader first. */
   replicasOf(partition: number): readonly string[]
   /** True if this peer holds the partition, or may while replicas move. */
   mayHold(peerId: string, partition: number): boolean
-  /** Voters that neither this node nor any other one reaches. Null for none. */
+  /** Returns the voters that no node can reach, or null if there are none. */
   missingOf(partition: number): MissingReplicas | null
-  /** Whether the controller and these partitions are led by somebody else who can be reached. */
+  /** Whether the controller and these partitions all have a reachable leader other than this peer. */
   isLedWithout(peerId: string, partitions: readonly number[]): boolean
   /**
-   * Grows when anything has changed that the answers here follow from: leaders, replicas, members, connections. While it does not, nobody
-   * has to go through all partitions again.
+   * Increases whenever leaders, replicas, members or connections change. Callers can cache their results until then.
    */
   revision(): number
 }
 
-/** Of lists that never change, and are asked for by the thousand. */
+/** Caches the peer ids of immutable lists, which are requested very often. */
 const known = new WeakMap<readonly ReplicaId[], readonly string[]>()
 
 function peerIdsOf(ids: readonly ReplicaId[]): readonly string[] {
@@ -103,7 +102,7 @@ export function createClusterLookup(init: {
       const wanted = state().wanted.get(partition)
       if (wanted === undefined || [...wanted.voters, ...wanted.learners].some(id => peerIdOf(id) === peerId))
         return true
-      // While replicas move, the leader may be one that is on its way out.
+      // While replicas move, the leader may be a replica that is being removed.
       return table.leaderOf(partition).leader === peerId
     },
     missingOf(partition) {

@@ -1,4 +1,4 @@
-// What the change log looks at: the parts of a node, in plain data.
+// Builds the plain-data view of the cluster that the change log polls.
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { Placement } from '../../core/placement.ts'
@@ -20,9 +20,9 @@ export function createClusterView(parts: {
   readonly lastWordsOf: (peerId: string) => string | null
 }): () => ClusterView {
   const { mesh, engine, table, lookup } = parts
-  let places = { revision: -1, ...noPlaces }
+  let cached = { revision: -1, ...emptyView }
 
-  function look(state: ClusterState): Places {
+  function scanPartitions(state: ClusterState): PartitionView {
     const leaderless = new Map<number, string>()
     const led = new Set<number>()
     const moving = new Set<number>()
@@ -40,7 +40,7 @@ export function createClusterView(parts: {
     return { leaderless, led, moving }
   }
 
-  /** Nobody is behind in a group that is quiescent. */
+  /** No follower lags in a quiescent group. */
   function behindIn(led: ReadonlySet<number>, state: ClusterState): ReadonlyMap<number, readonly string[]> {
     const behind = new Map<number, readonly string[]>()
     for (const partition of led) {
@@ -58,7 +58,7 @@ export function createClusterView(parts: {
   return () => {
     const state = parts.state()
     const revision = lookup.revision()
-    if (revision !== places.revision) places = { revision, ...look(state) }
+    if (revision !== cached.revision) cached = { revision, ...scanPartitions(state) }
     const others = [...state.nodes.values()].filter(({ peerId }) => peerId !== mesh.peerId)
     const members = new Map(
       others.map(({ peerId, name, role, state: memberState }) => [
@@ -72,15 +72,15 @@ export function createClusterView(parts: {
         },
       ]),
     )
-    const { leaderless, led, moving } = places
+    const { leaderless, led, moving } = cached
     const behind = behindIn(led, state)
     return { isListed: state.nodes.has(mesh.peerId), members, leaderless, led, moving, behind }
   }
 }
 
-/** What changes with the revision of the cluster only. */
-type Places = Pick<ClusterView, 'leaderless' | 'led' | 'moving'>
-const noPlaces: Places = { leaderless: new Map(), led: new Set(), moving: new Set() }
+/** The part of the view that changes only with the cluster's revision. */
+type PartitionView = Pick<ClusterView, 'leaderless' | 'led' | 'moving'>
+const emptyView: PartitionView = { leaderless: new Map(), led: new Set(), moving: new Set() }
 
 const hasSame = (a: Placement, b: Placement): boolean =>
   sorted(a.voters) === sorted(b.voters) && sorted(a.learners) === sorted(b.learners)
