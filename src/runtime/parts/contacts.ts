@@ -1,15 +1,15 @@
-// Since when this node is in contact with each peer, or is not. For people: nothing is decided by it.
+// Tracks since when each peer has been connected or disconnected. The times are informational only.
 import type { Clock } from '../../core/clock.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
 
 export interface Contact {
   readonly isConnected: boolean
-  /** Wall time. Of a peer that was never connected: since this node runs. */
+  /** The wall time of the last change, or this node's start time if the peer has never connected. */
   readonly sinceMs: number
 }
 
 export interface Contacts {
-  /** This node is always in contact with itself. */
+  /** This node always counts as connected to itself. */
   of(peerId: string): Contact
 }
 
@@ -21,7 +21,7 @@ export function createContacts(init: {
   const startedAtMs = clock.wallTime()
   const changedAtMs = new Map<string, number>()
   mesh.onPeerChange(peerId => {
-    // Peers that are no members come and go too; who is forgotten was here since the start, for all we say.
+    // Non-members come and go too, so the map is bounded. A dropped peer reports this node's start time.
     if (changedAtMs.size >= peersMax) changedAtMs.clear()
     changedAtMs.set(peerId, clock.wallTime())
   })

@@ -1,5 +1,6 @@
-// What an event leads to comes after it in the one order of all events, because whoever acts on an event waits until a cut has reached it: what
-// is committed later is in a later cut. Nobody waits for long: while there are no cuts, work goes on without them, and `status` says so.
+// Keeps effects after their causes in the global order. A reader acts on an event only after a cut (an ordering
+// barrier) has covered it, so anything committed later falls into a later cut. The wait is bounded: if cuts stop, work
+// continues without them and `status` reports that.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../core/event-order.ts'
@@ -12,51 +13,57 @@ import { pause, withDeadline } from '../../time/waiting.ts'
 import type { AskedReach, CutWriter } from './cut-writer.ts'
 
 const method = 'order.reach'
-/** So long handlers and processes wait for a cut. */
+/** How long handlers and processes wait for a cut. */
 const patienceMs = 2000
-/** So long a command waits on the leader of its aggregate, which then says why. It is sent again until its own time is over. */
+/**
+ * How long a command waits on its aggregate's leader before it fails with the reason. It is then retried until its own
+ * deadline.
+ */
 const commandMsMax = 250
-/** Then it is known why there is no answer. */
+/** The timeout of a request to the cut writer. After it, the reason for the delay is known. */
 const askMsMax = 1500
-const againMs = 50
+const retryDelayMs = 50
 
-/** Effects may come before their causes in the order of events. */
+/** Describes a period in which effects may precede their causes in the global order. */
 export interface Unordered {
-  /** Wall time of the first event that was not waited for. */
+  /** The wall time of the first event that was processed without a cut. */
   readonly sinceMs: number
-  /** Whose events no cut reaches. */
+  /** The partitions whose events no cut covers. */
   readonly partitions: readonly number[]
-  /** Why there are no cuts, where that is known. */
+  /** Why cuts have stopped, if that is known. */
   readonly why: string | undefined
 }
 
 export interface CutWaits {
   /**
-   * Resolves when whatever follows from the event at this place comes after it in the order, or cuts have stopped, or the signal aborts.
-   * Undefined: it does already, or nobody has asked for the order.
+   * Resolves when a cut covers the event at this position, when cuts have stopped, or when the signal aborts. Returns
+   * undefined if no wait is needed or the global order is disabled.
    */
-  whenReached(place: Position, signal: AbortSignal): Promise<void> | undefined
-  /** The same for a command that has to come after these places, however long that takes: rejects with QUERY_LAGGING after a moment. */
-  whenAllReached(places: Positions): Promise<void> | undefined
-  /** Null while effects come after their causes. */
+  whenReached(position: Position, signal: AbortSignal): Promise<void> | undefined
+  /**
+   * Waits for cuts on behalf of a command that must follow these positions. It never proceeds without them, and rejects
+   * with QUERY_LAGGING after a short time.
+   */
+  whenAllReached(awaited: Positions): Promise<void> | undefined
+  /** Returns null while effects follow their causes. */
   unordered(): Unordered | null
   stop(): void
 }
 
 interface Wait extends Position {
   readonly fromMs: number
-  /** Not without a cut. */
+  /** True if the wait must not proceed without a cut. */
   readonly isFirm: boolean
   end(): void
 }
 
-/** Of one partition: events that were not waited for. */
-interface Unwaited {
+/** The events of one partition that were processed without a cut. */
+interface UnorderedRange {
   readonly sinceMs: number
-  /** The first since cuts have stopped. */
+  /** The first such index since cuts stopped. */
   from: number
   through: number
-  /** Nobody waits, until a cut comes. */
+  /** While true, waits are skipped. The next cut resets it. */
   isOpen: boolean
 }
 
@@ -66,19 +73,19 @@ export function createCutWaits(init: {
   readonly rpc: Rpc
   readonly router: Pick<Router, 'route'>
   readonly writer: Pick<CutWriter, 'reach'>
-  /** Somebody has asked for the order. */
+  /** Whether the global order is enabled. */
   readonly isOn: () => boolean
-  /** Throws unless it is one. */
+  /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
 }): CutWaits {
   const { clock, log, rpc, router, writer } = init
   const stopped = new AbortController()
   const reached = new Map<number, number>()
-  /** The oldest first. */
+  /** The pending waits, oldest first. */
   const waits = new Set<Wait>()
-  const unwaited = new Map<number, Unwaited>()
+  const unorderedRanges = new Map<number, UnorderedRange>()
   let why: string | undefined
-  /** There is somebody to ask for. */
+  /** Set while the request loop is running. */
   let asking: AbortController | undefined
   let cancelWatch: Cancel | undefined
 
@@ -88,7 +95,7 @@ export function createCutWaits(init: {
   })
 
   const isReached = ({ partition, index }: Position): boolean => index <= (reached.get(partition) ?? 0)
-  const isNeeded = (): boolean => waits.size + unwaited.size > 0 && !stopped.signal.aborted
+  const isNeeded = (): boolean => waits.size + unorderedRanges.size > 0 && !stopped.signal.aborted
 
   function wait({ partition, index }: Position, signal: AbortSignal, isFirm = false): Promise<void> {
     return new Promise(resolve => {
@@ -103,25 +110,25 @@ export function createCutWaits(init: {
       signal.addEventListener('abort', end)
       if (signal.aborted) end()
       else if (asking === undefined) void ask()
-      watch()
+      scheduleTimeout()
     })
   }
 
-  /** Of each partition the first that somebody waits for, and the last that is there. */
+  /** Returns, per partition, the first awaited index and the last index known to be committed. */
   function wanted(): AskedReach {
-    const places = new Map<number, number>()
+    const awaited = new Map<number, number>()
     const committed = new Map<number, number>()
     for (const { partition, index, isFirm } of waits) {
-      places.set(partition, Math.min(index, places.get(partition) ?? index))
-      // A client may send any token.
+      awaited.set(partition, Math.min(index, awaited.get(partition) ?? index))
+      // A client can send any token, so its position does not prove a commit.
       if (!isFirm) committed.set(partition, Math.max(index, committed.get(partition) ?? index))
     }
-    for (const [partition, { isOpen, from, through }] of unwaited) {
+    for (const [partition, { isOpen, from, through }] of unorderedRanges) {
       const index = isOpen ? from : through
-      places.set(partition, Math.min(index, places.get(partition) ?? index))
+      awaited.set(partition, Math.min(index, awaited.get(partition) ?? index))
       committed.set(partition, Math.max(through, committed.get(partition) ?? through))
     }
-    return { places: [...places], committed: [...committed] }
+    return { places: [...awaited], committed: [...committed] }
   }
 
   async function ask(): Promise<void> {
@@ -139,31 +146,31 @@ export function createCutWaits(init: {
             ),
         })
         why = undefined
-        if (found === null) forget()
+        if (found === null) releaseAll()
         else for (const [partition, index] of found) learn(partition, index)
       } catch (error) {
         if (signal.aborted) continue
         why = error instanceof Error ? error.message : String(error)
-        await pause(clock, againMs, signal)
+        await pause(clock, retryDelayMs, signal)
       }
     }
     asking = undefined
   }
 
-  /** There is no order yet that anything could be wrong in. */
-  function forget(): void {
-    unwaited.clear()
+  /** Releases all waits, because no order exists yet that they could violate. */
+  function releaseAll(): void {
+    unorderedRanges.clear()
     for (const { end } of [...waits]) end()
   }
 
   function learn(partition: number, index: number): void {
     reached.set(partition, Math.max(index, reached.get(partition) ?? 0))
     for (const one of [...waits]) if (isReached(one)) one.end()
-    const late = unwaited.get(partition)
+    const late = unorderedRanges.get(partition)
     if (late === undefined) return
     if (index >= late.from) late.isOpen = false
     if (index < late.through) return
-    unwaited.delete(partition)
+    unorderedRanges.delete(partition)
     const since = new Date(late.sinceMs).toISOString()
     log.info(
       { partition, since },
@@ -171,70 +178,70 @@ export function createCutWaits(init: {
     )
   }
 
-  /** Looks again when the oldest wait has lasted too long. */
-  function watch(): void {
+  /** Schedules a check for when the oldest wait times out. */
+  function scheduleTimeout(): void {
     const [oldest] = waits
     if (cancelWatch !== undefined || oldest === undefined || stopped.signal.aborted) return
     cancelWatch = clock.after(Math.max(1, oldest.fromMs + patienceMs - clock.now()), () => {
       cancelWatch = undefined
       const lateMs = clock.now() - patienceMs
-      for (const one of [...waits]) if (one.fromMs <= lateMs && !one.isFirm) goOn(one)
-      watch()
+      for (const one of [...waits]) if (one.fromMs <= lateMs && !one.isFirm) proceedWithoutCut(one)
+      scheduleTimeout()
     })
   }
 
-  /** Without a cut. So does everything else of this partition. */
-  function goOn({ partition, index }: Wait): void {
-    const late = unwaited.get(partition)
+  /** Proceeds without a cut, along with all other non-strict waits of this partition. */
+  function proceedWithoutCut({ partition, index }: Wait): void {
+    const late = unorderedRanges.get(partition)
     if (late?.isOpen !== true) {
       const sinceMs = late?.sinceMs ?? clock.wallTime()
-      unwaited.set(partition, { sinceMs, from: index, through: late?.through ?? index, isOpen: true })
+      unorderedRanges.set(partition, { sinceMs, from: index, through: late?.through ?? index, isOpen: true })
       const text = `order of events: no cut has reached event ${partition}:${index} for ${patienceMs / 1000} s. Handlers and processes go on, and what they do may come before its cause`
       log.warn({ partition, why }, why === undefined ? text : `${text}: ${why}`)
     }
     for (const one of [...waits]) {
       if (one.partition !== partition || one.isFirm) continue
-      pass(one)
+      recordUnordered(one)
       one.end()
     }
   }
 
-  function pass({ partition, index }: Position): void {
-    const late = unwaited.get(partition)
+  function recordUnordered({ partition, index }: Position): void {
+    const late = unorderedRanges.get(partition)
     if (late !== undefined) late.through = Math.max(late.through, index)
   }
 
   return {
-    whenReached(place, signal) {
-      if (!init.isOn() || isReached(place)) return undefined
-      if (unwaited.get(place.partition)?.isOpen !== true) return wait(place, signal)
-      pass(place)
+    whenReached(position, signal) {
+      if (!init.isOn() || isReached(position)) return undefined
+      if (unorderedRanges.get(position.partition)?.isOpen !== true) return wait(position, signal)
+      recordUnordered(position)
       return undefined
     },
     whenAllReached(positions) {
       if (!init.isOn()) return undefined
-      const places = [...positions].map(([partition, index]) => ({ partition, index }))
-      const open = places.filter(place => !isReached(place))
+      const awaited = [...positions].map(([partition, index]) => ({ partition, index }))
+      const open = awaited.filter(position => !isReached(position))
       if (open.length === 0) return undefined
       return withDeadline(clock, commandMsMax, async signal => {
-        await Promise.all(open.map(place => wait(place, signal, true)))
-        const [missing] = open.filter(place => !isReached(place))
+        await Promise.all(open.map(position => wait(position, signal, true)))
+        const [missing] = open.filter(position => !isReached(position))
         if (missing === undefined || !signal.aborted) return
         const text = `the order of events has not reached ${missing.partition}:${missing.index}, after which the command is to come`
         throw new GlynError('QUERY_LAGGING', why === undefined ? text : `${text}: ${why}`)
       })
     },
     unordered() {
-      const [first, ...others] = [...unwaited.values()].map(({ sinceMs }) => sinceMs)
+      const [first, ...others] = [...unorderedRanges.values()].map(({ sinceMs }) => sinceMs)
       if (first === undefined) return null
       return {
         sinceMs: Math.min(first, ...others),
-        partitions: [...unwaited.keys()].sort((a, b) => a - b),
+        partitions: [...unorderedRanges.keys()].sort((a, b) => a - b),
         why,
       }
     },
     stop() {
-      // Who waits does so until its partition is led elsewhere: nobody may take this for a cut.
+      // Pending waits are not resolved, because that would look like a cut. They end when leadership moves.
       stopped.abort()
       cancelWatch?.()
       asking?.abort()

@@ -1,4 +1,5 @@
-// Writes the cuts that make one order of all events, where partition 1 leads: see `core/event-order.ts`.
+// Runs on the leader of partition 1 and writes the cuts (ordering barriers) that define the global order. See
+// `event-order.ts` in the core.
 
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -21,34 +22,35 @@ import type { LocalStore } from '../../store/store.ts'
 import { seldom } from '../../time/seldom.ts'
 import { backoffMs, nextTurn, within } from '../../time/waiting.ts'
 
-/** Between two cuts, while somebody reads them … */
+/** The interval between cuts while a reader waits for them. */
 const awaitedPaceMs = 50
-/** … and while nobody does: they stay in the log for ever, and a reader that comes later needs them no finer. */
-const idlePaceMs = 1000
-/** Whoever reads says so at least this often. */
+/** The interval otherwise. Cuts stay in the log permanently, and later readers need no finer order. */
+const idleIntervalMs = 1000
+/** An active reader announces itself at least this often. */
 const awaitedMs = 5000
-const failurePace = { backoffMsMin: awaitedPaceMs, backoffMsMax: 5000 }
-/** The history from before the first cut is put in order in so many pieces at most, all in one entry. */
+const failureBackoff = { backoffMsMin: awaitedPaceMs, backoffMsMax: 5000 }
+/** The history before the first cut is ordered in at most this many pieces, all in one entry. */
 const piecesMax = 10_000
-/** Events read at once for that. */
+/** The page size for reading that history. */
 const pageEvents = 200
-/** Whoever asks how far cuts are has an answer after this time, though there may be no other cut. */
+/** `reach` answers within this time, even without a new cut. */
 const answerMsMax = 1000
 
 export interface AskedReach {
   readonly places: readonly Reach[]
-  /** Partitions are committed through these, as who asks knows: the next cut need not wait until this node has heard it. */
+  /** The commit indexes that the caller knows, so that the next cut need not wait for this node to learn them. */
   readonly committed: readonly Reach[]
 }
 
 export interface CutWriter {
-  /** Somebody waits for the next cut. */
+  /** Signals that a reader waits for the next cut. */
   awaited(): void
-  /** Something may have been committed, or the order be asked for. */
+  /** Writes or schedules a cut if one is due. Call it after a commit, or when the order is enabled. */
   look(): void
   /**
-   * How far cuts have come in the partitions of these places: told when they have reached one of them, and with the next cut or after a while
-   * at the latest. Null: there is no order yet. Throws NOT_LEADER, and UNAVAILABLE while that is not known.
+   * Returns how far cuts reach in the requested partitions. It answers immediately if they cover one of the positions,
+   * and otherwise after the next cut or a timeout. Returns null if no order exists yet. Throws NOT_LEADER, or
+   * UNAVAILABLE while it is unknown whether an order exists.
    */
   reach(asked: AskedReach): Promise<readonly Reach[] | null>
   stop(): void
@@ -60,61 +62,61 @@ export interface CutWriterInit {
   readonly feed: Pick<Feed, 'heads' | 'read' | 'updateHead'>
   readonly engine: Pick<RaftEngine, 'status'>
   readonly store: Pick<LocalStore, 'readAggregate'>
-  /** How far a partition is, by its leader. */
+  /** Asks the leader for the head of a partition. */
   readonly headOf: (partition: number, signal: AbortSignal) => Promise<number>
   readonly host: () => Pick<AggregateHost, 'execute'>
-  /** The list of cuts that counts; undefined while nobody has asked for the order. */
+  /** The id of the current list of cuts, or undefined until the order is enabled. */
   readonly list: () => string | undefined
-  /** Also while it is not known for sure, and which list counts. */
+  /** Whether the order is enabled, or may be while its list is still unknown. */
   readonly isOn: () => boolean
 }
 
 export function createCutWriter(init: CutWriterInit): CutWriter {
   const { clock, log, feed, engine } = init
   const stopped = new AbortController()
-  /** The leadership that this was written in. Whoever leads next says everything once more. */
+  /** The leadership that the following state belongs to. A new leader writes the reach of every partition again. */
   let leadership: string | undefined
   let reached: Positions = new Map()
-  /** Of the last cut: what is behind it in its partition was not reached. */
+  /** The index of the last cut. Later entries of its partition are not covered yet. */
   let lastIndex = 0
   let count = 0
   let isWriting = false
-  /** Of the last cut, or later, after one that failed. */
+  /** The time of the last cut. After a failure, it is moved forward to back off. */
   let pauseFromMs = Number.NEGATIVE_INFINITY
   let failures = 0
   let awaitedUntilMs = Number.NEGATIVE_INFINITY
-  let looksAtMs = Number.POSITIVE_INFINITY
+  let nextPollAtMs = Number.POSITIVE_INFINITY
   let cancel: Cancel = () => {}
   let nextCut = Promise.withResolvers<void>()
 
-  function lookAt(atMs: number): void {
-    if (atMs >= looksAtMs) return
+  function schedulePoll(atMs: number): void {
+    if (atMs >= nextPollAtMs) return
     cancel()
-    looksAtMs = atMs
+    nextPollAtMs = atMs
     cancel = clock.after(Math.ceil(atMs - clock.now()), () => {
-      looksAtMs = Number.POSITIVE_INFINITY
-      look()
+      nextPollAtMs = Number.POSITIVE_INFINITY
+      poll()
     })
   }
 
-  /** Cuts themselves are no news. */
+  /** A cut does not count as a new entry. */
   const isAnythingNew = (heads: Positions): boolean =>
     (heads.get(cutsPartition) ?? 0) > lastIndex || newReaches(heads, reached).length > 0
 
-  function look(): void {
+  function poll(): void {
     const list = init.list()
     if (list === undefined || isWriting || stopped.signal.aborted) return
     const nowMs = clock.now()
-    const dueMs = pauseFromMs + (nowMs < awaitedUntilMs ? awaitedPaceMs : idlePaceMs)
-    // Each commit comes by here.
-    if (looksAtMs <= dueMs) return
+    const dueMs = pauseFromMs + (nowMs < awaitedUntilMs ? awaitedPaceMs : idleIntervalMs)
+    // This runs on every commit, so return early.
+    if (nextPollAtMs <= dueMs) return
     const by = lead(list)
     if (by === undefined || !isAnythingNew(feed.heads())) return
-    if (dueMs > nowMs) lookAt(dueMs)
+    if (dueMs > nowMs) schedulePoll(dueMs)
     else void write(list, by)
   }
 
-  /** Undefined: another node writes the cuts. */
+  /** Returns the id of this leadership, or undefined if another node writes the cuts. */
   function lead(list: string): string | undefined {
     const status = engine.status(cutsPartition)
     if (status?.role !== 'leader' || !status.canServe) return undefined
@@ -127,18 +129,17 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     return now
   }
 
-  async function reach({ places, committed }: AskedReach): Promise<readonly Reach[] | null> {
+  async function reach({ places: positions, committed }: AskedReach): Promise<readonly Reach[] | null> {
     for (const [partition, index] of committed) feed.updateHead(partition, index)
     awaited()
-    const first = howFar(places)
-    const isFirstEnough =
-      first === null || first.some(([, index], place) => index >= (places[place]?.[1] ?? 0))
+    const first = reachOf(positions)
+    const isFirstEnough = first === null || first.some(([, index], at) => index >= (positions[at]?.[1] ?? 0))
     if (isFirstEnough) return first
     await within(clock, answerMsMax, nextCut.promise)
-    return howFar(places)
+    return reachOf(positions)
   }
 
-  function howFar(places: readonly Reach[]): readonly Reach[] | null {
+  function reachOf(positions: readonly Reach[]): readonly Reach[] | null {
     const list = init.list()
     if (!init.isOn()) return null
     if (list === undefined)
@@ -146,7 +147,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     if (lead(list) === undefined)
       throw new GlynError('NOT_LEADER', `this node does not lead partition ${cutsPartition}`)
     if (!hasBegun(list)) return null
-    return places.map(([partition]) => [
+    return positions.map(([partition]) => [
       partition,
       partition === cutsPartition ? lastIndex : (reached.get(partition) ?? 0),
     ])
@@ -154,7 +155,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
 
   function awaited(): void {
     awaitedUntilMs = clock.now() + awaitedMs
-    look()
+    poll()
   }
 
   async function write(list: string, by: string): Promise<void> {
@@ -179,13 +180,13 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     } catch (error) {
       if (stopped.signal.aborted) return
       failures += 1
-      pauseFromMs = clock.now() + backoffMs(failures, failurePace)
+      pauseFromMs = clock.now() + backoffMs(failures, failureBackoff)
       const text = `order of events: no cut could be written, and queries with \`order: 'cluster'\` wait for it: ${String(error)}`
       if (failures > 3) seldom(log, clock, text).warn({ partition: cutsPartition }, text)
     } finally {
       isWriting = false
-      // What failed is tried again, though nothing else may happen.
-      if (!stopped.signal.aborted) lookAt(pauseFromMs + awaitedPaceMs)
+      // Retry a failed cut even if nothing else is committed.
+      if (!stopped.signal.aborted) schedulePoll(pauseFromMs + awaitedPaceMs)
     }
   }
 
@@ -195,15 +196,16 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     try {
       return lastIndex > 0 || init.store.readAggregate(cutsKey(list), range).length > 0
     } catch (error) {
-      // There is one, and it rests in the archive.
+      // A first cut exists, but it was offloaded to the archive.
       if (error instanceof HistoryElsewhere) return true
       throw error
     }
   }
 
-  /** Once, before the first cut of a list. */
+  /** Orders the existing history once, for the first cut of a list. */
   async function orderHistory(): Promise<readonly Reach[]> {
-    // A node that has just started has heard little, and what the first cut leaves out is never sorted.
+    // A node that has just started may have stale heads, and entries that the first cut misses are never sorted by
+    // time.
     const asked = [...feed.heads().keys()].map(async partition =>
       feed.updateHead(partition, await init.headOf(partition, stopped.signal)),
     )
@@ -217,13 +219,13 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     return orderByTime(stretches, clock.wallTime())
   }
 
-  /** Of so many entries each, or a little more; of one command each where there is room for all. */
+  /** Yields stretches of `size` entries or slightly more. If `size` is 1, each command gets its own stretch. */
   async function* readStretches(partition: number, head: number, size: number): AsyncGenerator<Stretch> {
     const limit = size > 1 ? 1 : pageEvents
     for (let afterIndex = 0; afterIndex < head; ) {
-      // With a filter, other nodes send a few entries, and not a megabyte.
+      // With a filter, other nodes send a few entries instead of a megabyte.
       const page = await feed.read(partition, { afterIndex, limit, filter: {} }, stopped)
-      // One for each entry.
+      // Keep one event per entry.
       const events = page.events.filter(({ index }, at, all) => index <= head && index !== all[at - 1]?.index)
       const throughIndex = Math.min(head, Math.max(page.throughIndex, afterIndex + size))
       for (const { index, timeMs } of size > 1 ? [] : events) yield { partition, throughIndex: index, timeMs }
@@ -236,7 +238,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
 
   return {
     awaited,
-    look,
+    look: poll,
     reach,
     stop() {
       stopped.abort()

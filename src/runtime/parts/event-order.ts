@@ -1,4 +1,5 @@
-// One order of all events for those who ask for it: see `core/event-order.ts`. The first one turns it on, for good; nobody else pays for it.
+// Provides the global order of events. See `event-order.ts` in the core. The first reader that asks for the order
+// enables it permanently. Until then it costs nothing.
 import { levelForCuts } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
@@ -18,25 +19,29 @@ import { type CutWaits, createCutWaits } from './cut-waits.ts'
 import { type CutWriterInit, createCutWriter } from './cut-writer.ts'
 
 const awaitedMethod = 'order.awaited'
-/** The leader of partition 1 is told again that cuts are read. */
-const tellMs = 1000
+/** How often the leader of partition 1 is notified that cuts are being read. */
+const notifyIntervalMs = 1000
 const timeoutMs = 5000
-const lookMs = 10
-/** So long a replica here has to hear by itself that what a cut names is committed. */
-const hearMs = 250
-/** Read at once. */
+const pollIntervalMs = 10
+/** How long a local replica gets to learn through Raft that the entries of a cut are committed. */
+const commitGraceMs = 250
+/** The page size for cuts. */
 const cutsMax = 200
 
 export interface EventOrder extends CutWaits {
   /**
-   * The cuts after this index of partition 1, as they are stored, and how far that partition was looked through. None: there will be more, and
-   * soon, because somebody reads them. Throws INVALID_ARGUMENT while a member runs a release that knows no cuts.
+   * Returns the stored cuts after this index of partition 1, and how far that partition was scanned. After an empty
+   * page, more cuts follow promptly, because the writer now knows of a reader. Throws INVALID_ARGUMENT while a member's
+   * release does not support cuts.
    */
   readCuts(afterIndex: number, options: { readonly signal: AbortSignal }): Promise<EventPage>
-  /** What places of this order have behind them, see `orderOf`: another one after a restore or a recovery. Throws as `readCuts`. */
+  /**
+   * Returns the suffix of this order's tokens (see `orderOf`), which changes after a restore or a recovery. Throws like
+   * `readCuts`.
+   */
   name(): Promise<string>
-  /** For a reader that comes with places: see `findPassed` of `store/event-turns.ts`. */
-  findPassed(places: Positions, options: { readonly signal: AbortSignal }): Promise<number>
+  /** Locates a resuming reader among the cuts. See `findPassed` in `event-turns.ts`. */
+  findPassed(positions: Positions, options: { readonly signal: AbortSignal }): Promise<number>
 }
 
 export function createEventOrder(
@@ -48,13 +53,13 @@ export function createEventOrder(
     readonly feed: { onAdvance(listener: () => void): () => void }
     readonly table: Pick<LeaderTable, 'leaderOf'>
     readonly controller: Pick<ControllerLog, 'state' | 'isAhead' | 'onChange' | 'submit' | 'requireLevel'>
-    /** Throws unless it is one. */
+    /** Throws unless the peer is a member. */
     readonly checkMember: (peerId: string) => void
   },
 ): EventOrder {
   const { self, rpc, clock, log, feed, table, controller } = init
   const listOf = (): string | undefined => controller.state().settings?.cuts
-  /** Until the controller has a leader again, a node that has started does not know that its last entries are committed. */
+  /** Until the controller has a leader, a restarted node cannot know whether its last entries are committed. */
   let mayBeOn = true
   function isOn(): boolean {
     if (listOf() !== undefined) return true
@@ -65,8 +70,8 @@ export function createEventOrder(
   const waits = createCutWaits({ ...init, writer, isOn })
   let stopListening: (() => void) | undefined
   let beginning: Promise<string> | undefined
-  let toldAtMs = Number.NEGATIVE_INFINITY
-  /** How far the cuts reach that were read last. */
+  let notifiedAtMs = Number.NEGATIVE_INFINITY
+  /** The reach of the most recently read cuts. */
   const named = new Map<number, number>()
   let cancelLearning: Cancel | undefined
 
@@ -84,8 +89,8 @@ export function createEventOrder(
   async function begin(): Promise<string> {
     await controller.requireLevel(levelForCuts, "`order: 'cluster'`")
     await controller.submit({ type: 'begin-cuts', list: `${clock.wallTime()}` }, { timeoutMs })
-    // What counts is the first that was written down.
-    for (const untilMs = clock.now() + timeoutMs; clock.now() < untilMs; await pause(clock, lookMs)) {
+    // The list that was committed first wins.
+    for (const untilMs = clock.now() + timeoutMs; clock.now() < untilMs; await pause(clock, pollIntervalMs)) {
       const list = listOf()
       if (list !== undefined) return list
     }
@@ -102,12 +107,12 @@ export function createEventOrder(
     return beginning
   }
 
-  /** A hint: without it, cuts come once a second. */
+  /** This is only a hint. Without it, cuts are written once a second. */
   function tellWriter(): void {
-    if (clock.now() < toldAtMs + tellMs) return
+    if (clock.now() < notifiedAtMs + notifyIntervalMs) return
     const { leader } = table.leaderOf(cutsPartition)
     if (leader === null) return
-    toldAtMs = clock.now()
+    notifiedAtMs = clock.now()
     if (leader === self) writer.awaited()
     else
       rpc
@@ -115,7 +120,10 @@ export function createEventOrder(
         .catch((error: unknown) => log.debug({ leader, error: String(error) }, 'order of events: not told'))
   }
 
-  /** A replica that has lost its leader may not hear of the last commit. Readers of the order would wait for it, and not ask another one. */
+  /**
+   * Advances heads to the reach of the cuts. A replica that lost its leader may miss the last commit, and ordered
+   * readers would wait for it instead of asking another replica.
+   */
   function learnHeads(cuts: readonly StoredEvent[]): void {
     for (const cut of cuts)
       for (const [partition, index] of toCut(cut).reaches)
@@ -123,7 +131,7 @@ export function createEventOrder(
     if (named.size === 0 || cancelLearning !== undefined) return
     const due = [...named]
     named.clear()
-    cancelLearning = clock.after(hearMs, () => {
+    cancelLearning = clock.after(commitGraceMs, () => {
       cancelLearning = undefined
       const heads = feed.heads()
       for (const [partition, index] of due)
@@ -142,7 +150,7 @@ export function createEventOrder(
     for (let throughIndex = afterIndex; ; ) {
       const range = { afterIndex: throughIndex, limit, filter, withOwn: true }
       const page = await feed.read(cutsPartition, range, { signal })
-      // A replica elsewhere may send more than was asked for.
+      // A remote replica may send more than was requested.
       const events = page.events.filter(
         ({ aggregateType, aggregateId }) => aggregateType === cutsAggregate.type && aggregateId === list,
       )
@@ -160,9 +168,9 @@ export function createEventOrder(
       const list = listOf() ?? (await whenBegun())
       return `@${hash32(`${controller.state().settings?.clusterId} ${list}`).toString(36)}`
     },
-    async findPassed(places, options) {
+    async findPassed(positions, options) {
       const list = listOf() ?? (await whenBegun())
-      const own = places.get(cutsPartition) ?? 0
+      const own = positions.get(cutsPartition) ?? 0
       if (own === 0) return 0
       const [next] = (await readCuts(own - 1, { ...options, limit: 1 })).events
       const readCut = async (number: number): Promise<StoredEvent | undefined> => {
@@ -171,7 +179,7 @@ export function createEventOrder(
         const { events } = await feed.read(cutsPartition, range, options)
         return events.find(row => row.aggregateId === list && row.sequence === number)
       }
-      return await findPassed(places, readCut, next?.sequence)
+      return await findPassed(positions, readCut, next?.sequence)
     },
     stop() {
       stopListening?.()

@@ -1,4 +1,4 @@
-// Who hears, and in which order, what consensus says of a partition: that entries are committed, and who leads.
+// Dispatches the commits and role changes of each Raft group to the parts of the node, in a fixed order.
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { Erasure } from '../../erasure/erasure.ts'
@@ -41,7 +41,7 @@ export function createGroupListeners(parts: {
       committed(range) {
         host.committed(partition, range)
         if (!locals.has(partition)) locals.forget()
-        // What is committed on a shared store is told by the store.
+        // On a shared store, the store reports the commits.
         if (sharedFeed !== undefined) return
         feed.committed(partition, range.to)
         reactions.committed(partition, range.to)

@@ -1,5 +1,6 @@
-// Which types of aggregates are grouped, and so in which partition an aggregate is. The code says it, and the controller's log keeps it from
-// before the first event: whoever has no code finds the aggregates, too, and other code later does not lose them.
+// Tracks which aggregate types are grouped, which determines an aggregate's partition. The code declares it, and the
+// controller's log records it before the first event. Nodes without the code can therefore find the aggregates, and
+// later code changes do not lose them.
 
 import { type ClusterState, isGroupedType } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
@@ -19,14 +20,14 @@ import { pause } from '../../time/waiting.ts'
 
 const hasTypeMethod = 'aggregate.has-type'
 const timeoutMs = 5000
-const lookMs = 10
+const pollIntervalMs = 10
 
 export interface GroupedTypes {
-  /** 1..partitions. */
+  /** Returns a number from 1 to the partition count. */
   partitionOf(aggregate: AggregateKey): number
   /**
-   * To be waited for before anything is said or done about aggregates of this type; undefined: nothing to wait for. Throws INVALID_ARGUMENT
-   * for a type that has events which are not grouped, and while a member runs a release that knows no groups.
+   * Must be awaited before any operation on aggregates of this type. Returns undefined if no wait is needed. Throws
+   * INVALID_ARGUMENT if the type already has ungrouped events, or while a member's release does not support groups.
    */
   record(type: string): Promise<void> | undefined
 }
@@ -48,13 +49,13 @@ export function createGroupedTypes(init: {
   const recording = new Map<string, Promise<void>>()
 
   const isDeclared = (type: string): boolean => aggregates.get(type)?.definition.grouped === true
-  /** Undefined: nobody has asked yet. */
+  /** Returns undefined if nothing is recorded for the type yet. */
   const recorded = (type: string): boolean | undefined => {
     const { settings } = state()
     return settings === undefined ? undefined : isGroupedType(settings, type)
   }
 
-  async function hasTypeHere(partition: number, type: string): Promise<boolean> {
+  async function hasTypeLocally(partition: number, type: string): Promise<boolean> {
     const throughIndex = await init.host().head(partition)
     const filter = { aggregateTypes: [type] }
     const read: LocalStore['readPartition'] = (id, range) =>
@@ -68,7 +69,7 @@ export function createGroupedTypes(init: {
   rpc.serve(hasTypeMethod, async (from, body) => {
     init.checkMember(from)
     const { partition, type } = decodeJson<{ partition: number; type: string }>(body)
-    const answer = await leaderWait.run(partition, () => hasTypeHere(partition, type))
+    const answer = await leaderWait.run(partition, () => hasTypeLocally(partition, type))
     return encodeJson(answer)
   })
 
@@ -76,7 +77,7 @@ export function createGroupedTypes(init: {
     router.route({
       partition,
       timeoutMs,
-      here: () => hasTypeHere(partition, type),
+      here: () => hasTypeLocally(partition, type),
       async there(peerId, attempt) {
         const body = encodeJson({ partition, type })
         const answer = await rpc.request(peerId, hasTypeMethod, body, { timeoutMs: attempt.timeoutMs })
@@ -85,8 +86,8 @@ export function createGroupedTypes(init: {
     })
 
   /**
-   * All leaders are asked whether the type is new, and then it is written down. Nobody can write its first event in between: only code that
-   * says nothing of groups would, and nodes with different code of one type are a mistake in any case.
+   * Asks all leaders whether the type is new, and records the result. Only code without `grouped` could write a first
+   * event in between, and running different code for one type is an error anyway.
    */
   async function record(type: string): Promise<void> {
     const found = await Promise.all(dataPartitions().map(partition => hasType(partition, type)))
@@ -100,12 +101,12 @@ export function createGroupedTypes(init: {
         const text = `${type} is declared with \`grouped: true\`, which has to be recorded first: ${cause.message}`
         throw new GlynError(cause.code, text, { cause })
       })
-    // What counts is the first that was written down: another node may have been faster, and have written events since.
+    // The first record wins: another node may have been faster and written events since.
     const untilMs = clock.now() + timeoutMs
     while (recorded(type) === undefined) {
       if (clock.now() > untilMs)
         throw new GlynError('UNAVAILABLE', `${type}: that it is grouped is recorded, and not known here yet`)
-      await pause(clock, lookMs)
+      await pause(clock, pollIntervalMs)
     }
     refuseHistory(type)
   }

@@ -1,14 +1,15 @@
-// Which partitions this node holds a replica of that follows the log. Asked for every event batch, so it is remembered.
+// Tracks the partitions of which this node holds an active replica. The answer is cached, because every event batch
+// needs it.
 import type { Placement } from '../../core/placement.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 
 export interface LocalPartitions {
   has(partition: number): boolean
-  /** Members or the wanted placement may have changed: look again when asked next. */
+  /** Clears the cache after a possible change of membership or placement. */
   forget(): void
 }
 
-/** A replica that the placement no longer wants may have been told nothing for long: it does not count. */
+/** A replica that the placement no longer includes does not count, because it may be far out of date. */
 export function createLocalPartitions(init: {
   readonly engine: RaftEngine
   readonly wanted: (partition: number) => Placement | undefined
@@ -16,7 +17,7 @@ export function createLocalPartitions(init: {
   const { engine } = init
   const known = new Map<number, boolean>()
 
-  function look(partition: number): boolean {
+  function hasActiveReplica(partition: number): boolean {
     const status = engine.status(partition)
     if (status === undefined) return false
     const isIn = (members: Placement): boolean =>
@@ -29,7 +30,7 @@ export function createLocalPartitions(init: {
     has(partition) {
       let isLocal = known.get(partition)
       if (isLocal === undefined) {
-        isLocal = look(partition)
+        isLocal = hasActiveReplica(partition)
         known.set(partition, isLocal)
       }
       return isLocal

@@ -1,5 +1,5 @@
-// Reads the logs of all partitions as they are, entry by entry, whichever nodes hold them: for backups. What is read is
-// committed, and its hash chain is checked; a replica that is damaged is passed over for another.
+// Reads the raw log entries of any partition for backups, from whichever node holds them. It reads only committed
+// entries, verifies their hash chain and falls back to another replica if one is damaged.
 import type { Gap } from '../../backup/backup-contents.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
@@ -22,10 +22,10 @@ const entriesMethod = 'log.entries'
 const lostMethod = 'log.lost'
 const headTimeoutMs = 10_000
 const fetchTimeoutMs = 5000
-/** Bytes of entries read at a time: a frame, and a short while of this thread. */
+/** The page size in bytes. A page fits in one frame and blocks this thread only briefly. */
 const pageBytes = 512 * 1024
-/** A partition that nobody can read is given up after this long. */
-const giveUpMs = 30_000
+/** Reading fails after no replica of a partition has been readable for this long. */
+const readTimeoutMs = 30_000
 const retryMs = 200
 
 export interface LogCopyInit {
@@ -38,7 +38,7 @@ export interface LogCopyInit {
   readonly host: AggregateHost
   readonly router: Router
   readonly leaderWait: LeaderWait
-  /** Throws unless it is one. */
+  /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
   readonly isConnected: (peerId: string) => boolean
   /** True when this node holds a replica that follows the log. */
@@ -48,12 +48,13 @@ export interface LogCopyInit {
 }
 
 export interface LogCopy {
-  /** An index up to which everything is committed that was acknowledged before the call. Throws UNAVAILABLE. */
+  /** Returns a committed index that covers everything acknowledged before the call. Throws UNAVAILABLE. */
   head(partition: number, signal: AbortSignal): Promise<number>
   /**
-   * The committed entries to `throughIndex`, some at a time, each proven by the hash of the one before. `after`: the last one that is known;
-   * left out, they begin with the first. Throws UNAVAILABLE when no replica could be read for half a minute, STORE_CORRUPT when all that
-   * can be are damaged. With `onGap`, entries that every replica has offloaded to a damaged part of the archive are reported there and skipped.
+   * Yields pages of the committed entries up to `throughIndex`, verified by the hash chain. Starts after the entry
+   * `after`, or at the beginning. Throws UNAVAILABLE if no replica is readable for 30 seconds, and STORE_CORRUPT if all
+   * readable ones are damaged. With `onGap`, entries that every replica has offloaded to a damaged part of the archive
+   * are reported and skipped.
    */
   entries(
     partition: number,
@@ -62,31 +63,34 @@ export interface LogCopy {
     after?: Pick<Entry, 'index' | 'hash'>,
     onGap?: (gap: Gap) => void,
   ): AsyncGenerator<readonly Entry[]>
-  /** Whether the log has this entry, or has lost it, or has another one there. Throws UNAVAILABLE when nobody can say so. */
+  /**
+   * Returns false if the log has lost this entry or has a different one at its index. Throws UNAVAILABLE if no replica
+   * answers.
+   */
   has(partition: number, entry: Pick<Entry, 'index' | 'hash'>, signal: AbortSignal): Promise<boolean>
 }
 
 export function createLogCopy(init: LogCopyInit): LogCopy {
   const { self, rpc, clock, log, engine, host, router, leaderWait } = init
 
-  function entriesHere(partition: number, range: Range): readonly Entry[] {
+  function localEntries(partition: number, range: Range): readonly Entry[] {
     if (!init.isLocal(partition)) return []
     const to = Math.min(range.throughIndex, engine.status(partition)?.commitIndex ?? 0)
     if (to <= range.afterIndex) return []
     try {
       return engine.group(partition)?.entries(range.afterIndex + 1, to, pageBytes) ?? []
     } catch (error) {
-      // The entries before an offloaded block are readable, whatever becomes of that block.
+      // The entries before an offloaded block are readable even if that block is not.
       const throughIndex = error instanceof HistoryElsewhere ? (error.blocks[0]?.firstIndex ?? 0) - 1 : 0
       if (throughIndex <= range.afterIndex || throughIndex >= to) throw error
-      return entriesHere(partition, { ...range, throughIndex })
+      return localEntries(partition, { ...range, throughIndex })
     }
   }
 
   /** The entries after this index that this replica has offloaded, and that the archive has lost. Null if there are none. */
-  async function lostHere(partition: number, afterIndex: number): Promise<Gap | null> {
+  async function localGap(partition: number, afterIndex: number): Promise<Gap | null> {
     try {
-      entriesHere(partition, { afterIndex, throughIndex: afterIndex + 1 })
+      localEntries(partition, { afterIndex, throughIndex: afterIndex + 1 })
       return null
     } catch (error) {
       const [block] = error instanceof HistoryElsewhere ? error.blocks : []
@@ -102,14 +106,14 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
     }
   }
 
-  /** What each replica has lost after this index. Null stands for one that has lost nothing there, or does not answer. */
-  async function askWhatIsLost(
+  /** Asks each replica what it has lost after this index. Null means no loss or no answer. */
+  async function askForGaps(
     partition: number,
     afterIndex: number,
     signal: AbortSignal,
   ): Promise<readonly (Gap | null)[]> {
     const ask = async (peerId: string): Promise<Gap | null> => {
-      if (peerId === self) return await lostHere(partition, afterIndex)
+      if (peerId === self) return await localGap(partition, afterIndex)
       if (!init.isConnected(peerId)) return null
       const body = encodeJson({ partition, afterIndex })
       return decodeJson<Gap | null>(
@@ -136,14 +140,14 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
   rpc.serve(entriesMethod, (from, body) => {
     init.checkMember(from)
     const { partition, ...range } = decodeJson<{ readonly partition: number } & Range>(body)
-    return encodeEntries({ partition, entries: entriesHere(partition, range) })
+    return encodeEntries({ partition, entries: localEntries(partition, range) })
   })
   rpc.serve(lostMethod, async (from, body) => {
     init.checkMember(from)
     const { partition, afterIndex } = decodeJson<{ readonly partition: number; readonly afterIndex: number }>(
       body,
     )
-    return encodeJson(await lostHere(partition, afterIndex))
+    return encodeJson(await localGap(partition, afterIndex))
   })
 
   async function readFrom(
@@ -151,7 +155,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
     partition: number,
     { range, signal }: { readonly range: Range; readonly signal: AbortSignal },
   ): Promise<readonly Entry[]> {
-    if (peerId === self) return entriesHere(partition, range)
+    if (peerId === self) return localEntries(partition, range)
     const body = encodeJson({ partition, ...range })
     const answer = await rpc.request(peerId, entriesMethod, body, { timeoutMs: fetchTimeoutMs, signal })
     return decodeEntries(answer).entries
@@ -175,7 +179,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
     async has(partition, { index, hash }, signal) {
       if ((await headOf(partition, signal)) < index) return false
       const range = { afterIndex: index - 1, throughIndex: index }
-      const untilMs = clock.now() + giveUpMs
+      const untilMs = clock.now() + readTimeoutMs
       for (let last: unknown; ; await pause(clock, retryMs, signal)) {
         for (const peerId of new Set([self, ...init.replicasOf(partition)])) {
           signal.throwIfAborted()
@@ -183,7 +187,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
           try {
             const [entry] = await readFrom(peerId, partition, { range, signal })
             if (entry === undefined) continue
-            // Where removed entries have lost it: they were committed, and then the others had them, too.
+            // A removed entry may have lost its hash. It was committed, so it must be the same entry.
             return !isKnownHash(entry.hash) || !isKnownHash(hash) || Buffer.compare(entry.hash, hash) === 0
           } catch (error) {
             signal.throwIfAborted()
@@ -199,7 +203,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
       let previous = after.hash
       let readAt = clock.now()
       let last: unknown
-      /** A replica that is down may have the entries, so it is waited for once. */
+      /** A replica that is down may have the entries, so wait for it once. */
       let waitsForAll = true
       for (let afterIndex = after.index; afterIndex < throughIndex; ) {
         let page: readonly Entry[] = []
@@ -216,7 +220,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
             continue
           }
           if (page.length === 0) continue
-          const fault = faultIn(page, { afterIndex, previous })
+          const fault = findChainBreak(page, { afterIndex, previous })
           if (fault === null) break
           const text = `the replica of partition ${partition} on ${peerId}, index ${fault}: its content, or the entry before it, does not fit its hash`
           log.error({ partition, peer: peerId, index: fault }, `backup: ${text}`)
@@ -232,12 +236,12 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
           previous = end.hash
           afterIndex = end.index
           readAt = clock.now()
-          // A backup is not in a hurry: the node's own work comes between two pages.
+          // A backup has low priority, so yield to the node's other work between pages.
           await nextTurn(clock)
           continue
         }
-        const isOverdue = clock.now() - readAt > giveUpMs
-        const answers = onGap === undefined ? [] : await askWhatIsLost(partition, afterIndex, signal)
+        const isOverdue = clock.now() - readAt > readTimeoutMs
+        const answers = onGap === undefined ? [] : await askForGaps(partition, afterIndex, signal)
         const [gap] = answers.filter(answer => answer !== null).sort((a, b) => a.lastIndex - b.lastIndex)
         if (gap !== undefined && (isOverdue || !waitsForAll || !answers.includes(null))) {
           waitsForAll &&= !isOverdue
@@ -265,8 +269,8 @@ interface Range {
   readonly throughIndex: number
 }
 
-/** The index of the first entry that does not follow; null when all do. */
-function faultIn(
+/** Returns the index of the first entry that breaks the hash chain, or null. */
+function findChainBreak(
   entries: readonly Entry[],
   after: { readonly afterIndex: number; readonly previous: Uint8Array },
 ): number | null {
@@ -282,6 +286,6 @@ function faultIn(
 
 function unreadable(partition: number, afterIndex: number, cause: unknown): GlynError {
   const why = cause instanceof Error ? `: ${cause.message}` : ''
-  const text = `no replica of partition ${partition} could be read after ${afterIndex} for ${giveUpMs / 1000} s${why}`
+  const text = `no replica of partition ${partition} could be read after ${afterIndex} for ${readTimeoutMs / 1000} s${why}`
   return new GlynError('UNAVAILABLE', text, { cause })
 }

@@ -1,4 +1,4 @@
-// Which voters of a partition cannot be reached, and since when: what a caller is told who waits for a majority.
+// Describes which voters of a partition are unreachable and since when, for callers that wait for a quorum.
 
 import { formatDuration } from '../../core/format.ts'
 import { majorityOf } from '../../raft/quorum.ts'
@@ -25,7 +25,7 @@ export function missingReplicas(init: {
   readonly voters: readonly string[]
   readonly nameOf: (peerId: string) => string
   readonly contacts: Contacts
-  /** Whether anybody reaches it, though this node may not. Nobody when left out. */
+  /** Whether any member can reach the peer, even if this node cannot. Defaults to false. */
   readonly isThere?: (peerId: string) => boolean
   /** Wall time. */
   readonly nowMs: number

@@ -1,16 +1,17 @@
-// A node that reaches nobody. Mostly the others are down or the network is; but a node that was away while all whom it
-// knows were replaced finds nobody ever again, and listens to no stranger, until it is told of a member.
+// Warns when a node cannot reach any member. Usually the members or the network are down. But if all known members were
+// replaced while this node was down, it stays isolated until it is given a member's address, because it ignores unknown
+// peers.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { formatDuration } from '../../core/format.ts'
 import { repeat } from '../../time/waiting.ts'
 
-const lookMs = 1000
-/** Told for the first time after this long, then after twice as long each time, up to once an hour. */
-const tellAfterMs = 30_000
-const tellAgainMsMax = 3_600_000
+const pollIntervalMs = 1000
+/** The delay before the first warning. The interval then doubles, up to one hour. */
+const firstWarningMs = 30_000
+const warningIntervalMsMax = 3_600_000
 
 export interface NoContact {
-  /** What is wrong and what to do; null while a member is in contact, or has been a short time ago. */
+  /** Describes the problem and the fix. Returns null if a member is connected or was recently. */
   text(): string | null
   start(): void
   stop(): void
@@ -25,10 +26,10 @@ export function createNoContact(init: {
   readonly tellAfterMs?: number
 }): NoContact {
   const { clock, others, isConnected } = init
-  const firstMs = init.tellAfterMs ?? tellAfterMs
-  /** The last moment with a contact, or with nobody to be in contact with. */
+  const firstMs = init.tellAfterMs ?? firstWarningMs
+  /** The last time at which a member was connected, or at which there were no other members. */
   let lastAt = clock.now()
-  let tellAgainMs = firstMs
+  let nextWarningMs = firstMs
   let hadContact = false
   let stop: Cancel = () => {}
 
@@ -46,25 +47,25 @@ export function createNoContact(init: {
     )
   }
 
-  function look(): void {
+  function poll(): void {
     const known = others()
     if (known.length === 0 || known.some(isConnected)) {
       hadContact ||= known.length > 0
       lastAt = clock.now()
-      tellAgainMs = firstMs
+      nextWarningMs = firstMs
       return
     }
-    const said = clock.now() - lastAt >= tellAgainMs ? text() : null
-    if (said === null) return
-    tellAgainMs = clock.now() - lastAt + Math.min(tellAgainMs, tellAgainMsMax)
-    init.tell(said)
+    const warning = clock.now() - lastAt >= nextWarningMs ? text() : null
+    if (warning === null) return
+    nextWarningMs = clock.now() - lastAt + Math.min(nextWarningMs, warningIntervalMsMax)
+    init.tell(warning)
   }
 
   return {
     text,
     start() {
       lastAt = clock.now()
-      stop = repeat(clock, lookMs, look)
+      stop = repeat(clock, pollIntervalMs, poll)
     },
     stop: () => stop(),
   }

@@ -1,4 +1,4 @@
-// Introduces the keys of subjects to the other parts of a node, and opens for readers what rests encrypted.
+// Wires the subjects' encryption keys into a node, and decrypts events for readers.
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -73,15 +73,15 @@ export function assembleErasure(init: {
   })
 }
 
-/** A feed whose events are opened. A key that is not here yet is waited for. */
+/** Wraps a feed so that it decrypts events. It waits for keys that this node does not have yet. */
 export function openingFeed(feed: Feed, cipher: SubjectCipher): Feed {
-  const openAll = async (events: readonly StoredEvent[]): Promise<readonly StoredEvent[]> => {
+  const decryptAll = async (events: readonly StoredEvent[]): Promise<readonly StoredEvent[]> => {
     try {
       return events.map(cipher.open)
     } catch (error) {
       if (!hasCode(error, 'KEY_UNAVAILABLE')) throw error
       await cipher.fetch((error.details as { readonly key: string }).key)
-      return await openAll(events)
+      return await decryptAll(events)
     }
   }
   return {
@@ -90,7 +90,7 @@ export function openingFeed(feed: Feed, cipher: SubjectCipher): Feed {
       const page = await feed.read(partition, range, options)
       if (options.signal.aborted)
         throw new GlynError('TIMEOUT', `partition ${partition}: nobody waits any more`)
-      return { ...page, events: await openAll(page.events) }
+      return { ...page, events: await decryptAll(page.events) }
     },
   }
 }

@@ -1,4 +1,4 @@
-// Chooses what decides commands: aggregates on the log that this node replicates, or on the store that all nodes share.
+// Assembles the aggregate host, on top of either the replicated log or a shared store.
 import { levelForRemovals, levelForSealedRejections } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { cutsAggregate } from '../../core/event-order.ts'
@@ -23,13 +23,13 @@ import { secretAggregate } from './claim-registers.ts'
 import type { EventOrder } from './event-order.ts'
 import type { NodePubsub } from './node-pubsub.ts'
 
-/** Names the code of aggregates that are glyn-node's own: a snapshot of a form that is no more is not used. */
+/** The code version of the built-in aggregates. Snapshots of another version are ignored. */
 const ownCode = 'glyn:1'
 const ownAggregates = new Map(
   [claimAggregate, secretAggregate, cutsAggregate, retentionAggregate].map(one => [one.type, one]),
 )
 
-/** What is asked of a node that must not decide anything is refused with the reason. */
+/** Wraps a host so that it rejects commands and appends whenever `refusal` returns an error. */
 export function guardHost(host: AggregateHost, refusal: () => Error | null): AggregateHost {
   return {
     ...host,
@@ -52,7 +52,7 @@ export function assembleHost(init: {
   readonly clock: Clock
   readonly log: Log
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
-  /** Files of aggregates that could not be loaded. */
+  /** The errors of aggregate files that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
   readonly actorsMax?: number
   readonly engine: RaftEngine
@@ -60,7 +60,7 @@ export function assembleHost(init: {
   readonly quarantine: Quarantine
   /** See `AggregateHostInit`. */
   readonly recordGrouped: (type: string) => Promise<void> | undefined
-  /** Of the cluster. */
+  /** The cluster's feature level. */
   readonly level: () => number
   readonly reactions: Pick<Reactions, 'aggregates'>
   readonly claims: ClaimsInit
@@ -78,7 +78,7 @@ export function assembleHost(init: {
     statusOf: engine.status,
     clock,
     log,
-    // Not copied: the code of users may change.
+    // Look up instead of copying, because user code may be reloaded.
     aggregates: {
       get: (type: string) => init.aggregates.get(type) ?? ownOf(type),
       has: (type: string) => init.aggregates.has(type) || init.reactions.aggregates.has(type),
@@ -94,7 +94,7 @@ export function assembleHost(init: {
       ...hosting,
       journal: createRaftJournal({ engine, store, clock, cipher }),
       claims: init.claims,
-      whenAllReached: places => init.order()?.whenAllReached(places),
+      whenAllReached: positions => init.order()?.whenAllReached(positions),
       mayRemove: () => init.level() >= levelForRemovals,
       sealsRejections: () => init.level() >= levelForSealedRejections,
     })

@@ -1,4 +1,4 @@
-// Introduces the cluster to the other parts of a node: its log, who joins and leaves, and who holds and leads what.
+// Assembles the cluster components of a node: the controller log, membership, replica placement and leadership.
 import { type CatchUp, createCatchUp } from '../../cluster/catch-up.ts'
 import {
   type ClusterNode,
@@ -44,16 +44,16 @@ import { levelSetting } from '../../store/check-write.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { ClusterLookup } from './cluster-lookup.ts'
 
-/** A node whose store failed hands over what it leads within this time, and stops. */
+/** A node whose store has failed gets this long to hand over its leaderships before it stops. */
 const handOverMsMax = 1500
 /**
- * Election timeouts from the first contact with a node until it is given leaderships: 3.2 s with the default timing. On two
- * cores that four nodes share, a process is busy for two seconds after its first connection.
+ * The number of election timeouts from the first contact with a node until it receives leaderships: 3.2 s with the
+ * default timing. When four nodes share two cores, a process is busy for two seconds after its first connection.
  */
 const settlingTimeouts = 4
-/** Election timeouts from when a replica moved away until its log is deleted: 16 s with the default timing. */
-const restTimeouts = 20
-/** Who does not say what it understands within this time is asked again later. */
+/** The number of election timeouts from a replica's move until its log is deleted: 16 s with the default timing. */
+const retiredLogTimeouts = 20
+/** A member that does not report its feature level within this time is asked again later. */
 const askLevelMsMax = 1000
 
 export interface NodeMembership {
@@ -67,7 +67,10 @@ export interface NodeMembership {
   readonly levelRaiser: LevelRaiser
   readonly memberReplacing: MemberReplacing
   readonly slowDisks: SlowDisks
-  /** A full or broken disk takes one node, and not its partitions with it: they are handed over before it stops. */
+  /**
+   * Hands over all leaderships and then stops the node, so that a full or broken disk does not take its partitions
+   * down.
+   */
   storeFailed(error: Error): Promise<void>
   /** Why this node is about to stop. */
   failure(): Error | undefined
@@ -96,13 +99,13 @@ export function assembleMembership(init: {
   readonly lookup: ClusterLookup
   readonly memberContacts: Pick<MemberContacts, 'isThere' | 'lastingLossesOf'>
   readonly erasure: Pick<Erasure, 'gate'>
-  /** The replica of this partition has moved away from here. */
+  /** Called when the replica of a partition has moved off this node. */
   readonly onRest: (partition: number) => void
-  /** Its log cannot be read here from now on. */
+  /** Called when the local log of a partition is dropped and can no longer be read. */
   readonly onGivenUp: (partition: number) => void
 }): NodeMembership {
   const { mesh, rpc, store, clock, log, engine, lookup, erasure } = init
-  /** A member that this node does not reach may work, and vote. */
+  /** A member that this node cannot reach may still be running and voting. */
   const { isThere } = init.memberContacts
   const { isMember, isReachable } = lookup
   const release = init.release ?? thisRelease
@@ -125,7 +128,7 @@ export function assembleMembership(init: {
       members(state()).flatMap(({ peerId }) => (peerId !== mesh.peerId && isThere(peerId) ? [peerId] : [])),
     checkMember: lookup.checkMember,
   })
-  const lastWords = (): string | undefined =>
+  const shutdownReason = (): string | undefined =>
     hasCode(failure, 'STORE_OUTDATED')
       ? 'its data directory is an older copy of what it was; its log says what to do'
       : failure?.message
@@ -179,7 +182,7 @@ export function assembleMembership(init: {
     lossesOf: peerId => init.memberContacts.lastingLossesOf(peerId),
     settlingMs: settlingTimeouts * electionMs,
     isStopping: peerId => membership.isStopping(peerId),
-    sayGoodbye: () => membership.sayGoodbye(lastWords()),
+    sayGoodbye: () => membership.sayGoodbye(shutdownReason()),
     mayChange: (partition, voters) =>
       partition === controllerPartition || erasure.gate.mayChange(partition, voters),
     self: engine.id,
@@ -220,7 +223,7 @@ export function assembleMembership(init: {
     if (known === 'draining') hasLeft = true
     else if (known === 'active') hasLeft = false
   })
-  controller.onChange(() => void learnLevel(state().level))
+  controller.onChange(() => void persistLevel(state().level))
   const levelRaiser = createLevelRaiser({
     self: mesh.peerId,
     release,
@@ -239,8 +242,11 @@ export function assembleMembership(init: {
     isRemoved: () => isRemoved,
   })
 
-  /** The store has it too: a later start, and tools for stopped stores, know by it what may be written and who may read. */
-  async function learnLevel(level: number): Promise<void> {
+  /**
+   * Persists the feature level. Later starts and offline tools use it to decide what may be written and which releases
+   * may read.
+   */
+  async function persistLevel(level: number): Promise<void> {
     if (level <= Number(store.settings().get(levelSetting) ?? firstLevel)) return
     if (level > understood) {
       init.onFatal(releaseTooOld(`this node (${mesh.peerId})`, { level, understood }))
@@ -288,7 +294,7 @@ export function assembleMembership(init: {
       giveUp(partition) {
         if (engine.giveUp(partition)) init.onGivenUp(partition)
       },
-      restMsMin: restTimeouts * electionMs,
+      restMsMin: retiredLogTimeouts * electionMs,
     }),
     async storeFailed(error) {
       failure = error

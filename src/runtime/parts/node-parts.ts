@@ -1,4 +1,4 @@
-// What a node is made of: what it takes to assemble one, and its parts as everything above them knows them.
+// Declares the inputs for assembling a node, and the parts that higher layers use.
 
 import type { RemoteAggregates } from '../../client/remote-aggregates.ts'
 import type { CatchUp } from '../../cluster/catch-up.ts'
@@ -53,9 +53,12 @@ export interface NodePartsInit {
   readonly mesh: Mesh
   readonly rpc: Rpc
   readonly store: LocalStore
-  /** Where events rest. Left out: in `store`, replicated by Raft, which else only elects. */
+  /**
+   * The shared event store, with which Raft only elects leaders. If omitted, events are kept in `store` and replicated
+   * by Raft.
+   */
   readonly shared?: SharedStore
-  /** In memory when left out. Closed by whoever opened it. */
+  /** Defaults to an in-memory store. The caller closes it. */
   readonly keys?: KeyStore
   /** Generates encryption keys. The default uses `node:crypto`. */
   readonly createSubjectKey?: CreateSubjectKey | undefined
@@ -68,49 +71,49 @@ export interface NodePartsInit {
   readonly name: string
   readonly role: 'full' | 'query'
   readonly zone?: string | undefined
-  /** As in the member's record. Left out: this node keeps all events. */
+  /** The value for this member's record. Omitted if this node keeps all events. */
   readonly oldEvents?: 'offloaded' | 'archive-alone' | undefined
-  /** Shorter ones, for tests and simulations. */
+  /** Overrides the replacement delays in tests and simulations. */
   readonly replacing?: ReplacingTimes
-  /** Smaller ones, for tests and simulations. */
+  /** Overrides the copy limits in tests and simulations. */
   readonly copyLimits?: CopyLimits
-  /** When a disk counts as slow, and when no more. */
+  /** The thresholds at which a disk counts as slow, and as recovered. */
   readonly paceLimits?: PaceLimits
   /** As in `RaftOptions`, for tests and simulations, whose logs are short. */
   readonly caughtUpEntriesMax?: number
-  /** Another release than this one, for tests. */
+  /** Emulates another release in tests. */
   readonly release?: ReleaseLevels
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
-  /** Files of aggregates that could not be loaded, a line each. */
+  /** One line per aggregate file that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
-  /** Other code may be put into `aggregates` while the node runs. */
+  /** True if `aggregates` may be reloaded while the node runs. */
   readonly codeMayChange?: boolean
-  /** What the names of registers of claims are made with. By chance when left out. */
+  /** The secret from which the ids of claim registers are derived. Defaults to a random one. */
   readonly claimSecret?: string
-  /** None when left out. */
+  /** Defaults to none. */
   readonly handlers?: readonly HostedHandler[]
   readonly processes?: readonly HostedProcess[]
   readonly startThread?: StartThread
-  /** The cluster this node belongs to, once it does. */
+  /** Returns the cluster's settings once this node belongs to one. */
   readonly settings: () => ClusterSettings | undefined
-  /** This node must stop now. After a failure of the store, what it led was handed over first. */
+  /** Called when this node must stop immediately. After a store failure, its leaderships are handed over first. */
   readonly onFatal: (error: Error) => void
-  /** Before what it leads is handed over. */
+  /** Called on a store failure, before the leaderships are handed over. */
   readonly onStoreFailed?: (error: Error) => void
-  /** This node does not belong to the cluster any more. `hasLeft`: it wanted to go. */
+  /** Called when this node is no longer a member. `hasLeft` is true if it asked to leave. */
   readonly onRemoved?: (error: GlynError, options: { readonly hasLeft: boolean }) => void
-  /** How to say that no member can be reached, and after how long. In the log when left out. */
+  /** How and when to warn that no member is reachable. Defaults to a warning in the log. */
   readonly noContact?: { readonly tell: (text: string) => void; readonly tellAfterMs?: number }
-  /** Actors that rest in the cache at most. */
+  /** The maximum number of cached actors. */
   readonly actorsMax?: number
-  /** Entries of a part of the reactions' checkpoints. */
+  /** The maximum number of entries in one part of the reactions' checkpoints. */
   readonly checkpointsPerPartMax?: number
-  /** Stands between consensus and the parts: the simulator sees what is committed before anyone acts on it. */
+  /** Wraps each Raft listener, so that the simulator sees commits before any part acts on them. */
   readonly watch?: (partition: number, listener: GroupListener) => GroupListener
 }
 
 export interface NodeParts {
-  /** As it was given, with ways around links that do not work. */
+  /** The supplied RPC layer, extended to route around broken links. */
   readonly rpc: Detours
   readonly members: MemberCalls
   readonly memberContacts: MemberContacts
@@ -122,7 +125,7 @@ export interface NodeParts {
   readonly membership: Membership
   readonly reconciler: Reconciler
   readonly leaving: Leaving
-  /** With what was changed in the cluster through other nodes. */
+  /** Catches up with cluster changes that were made through other nodes. */
   readonly catchUp: CatchUp
   readonly table: LeaderTable
   readonly router: Router
@@ -131,9 +134,9 @@ export interface NodeParts {
   readonly announcer: Announcer
   readonly publisher: Publisher
   readonly feed: Feed
-  /** On a shared store: the same feed. */
+  /** The same object as `feed` on a shared store, and otherwise undefined. */
   readonly sharedFeed: SharedFeed | undefined
-  /** Undefined on a shared store, which has none. */
+  /** Undefined on a shared store, which has no global order. */
   readonly order: EventOrder | undefined
   readonly erasure: Erasure
   readonly inbox: MessageInbox
@@ -143,25 +146,25 @@ export interface NodeParts {
   readonly removalMarks: RemovalMarks
   readonly restorePoints: RestorePoints
   state(): ClusterState
-  /** 1..partitions; empty before the cluster is known. */
+  /** Returns 1 to the partition count, or nothing before the cluster is known. */
   dataPartitions(): readonly number[]
   /** See {@link ClusterLookup.revision}. */
   revision(): number
-  /** Where the aggregate is, or would be. */
+  /** Returns the aggregate's partition, whether or not the aggregate exists. */
   partitionOf(aggregate: AggregateKey): number
   isLocal(partition: number): boolean
-  /** Voters that this node cannot reach. Null for none. */
+  /** Returns the unreachable voters, or null if there are none. */
   missingOf(partition: number): MissingReplicas | null
   readonly slowDisks: SlowDisks
   /** Why this node is about to stop. */
   failure(): Error | undefined
-  /** That no member has been reached for some time, and what to do; null when all is well. */
+  /** Returns a warning if no member has been reachable for some time, and otherwise null. */
   noContact(): string | null
   /** Unique values that two aggregates hold. */
   twiceHeld(): readonly TwiceHeld[]
-  /** Opens what the store holds and starts every timer but those of membership. */
+  /** Opens the stored partitions and starts all timers except those of membership. */
   start(): void
-  /** Once the node belongs to a cluster. */
+  /** Starts the membership timers. Call it once the node belongs to a cluster. */
   startMembership(): void
   stop(): Promise<void>
 }

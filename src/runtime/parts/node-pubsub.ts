@@ -1,4 +1,4 @@
-// Introduces the topic to the other parts of a node: what is told there, what is heard there, and who reads events.
+// Assembles the pubsub components of a node: the publisher, the topic handler and the event feed.
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
@@ -18,13 +18,13 @@ import type { ClusterLookup } from './cluster-lookup.ts'
 
 export interface NodePubsub {
   readonly feed: Feed
-  /** On a shared store: the same feed. */
+  /** The same object as `feed` on a shared store, and otherwise undefined. */
   readonly sharedFeed: SharedFeed | undefined
   readonly publisher: Publisher
   readonly inbox: MessageInbox
-  /** Takes what comes on the topic. */
+  /** Validates and handles incoming topic messages. */
   readonly topicGate: TopicHandler
-  /** On a shared store: this node appended at this index of the partition, and it can be read. */
+  /** Reports that this node has appended to the shared store at this index, and that the entry is readable. */
   appended(partition: number, index: number): void
 }
 
@@ -42,7 +42,7 @@ export function assemblePubsub(init: {
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]
   readonly isLocal: (partition: number) => boolean
-  /** A partition of the shared store is further than before. */
+  /** Called when the head of a partition in the shared store advances. */
   readonly onSharedHead: (partition: number, index: number) => void
 }): NodePubsub {
   const { mesh, rpc, store, shared, clock, log, topic, engine, table, lookup, clusterId } = init
@@ -84,7 +84,7 @@ export function assemblePubsub(init: {
     log,
     topic,
     clusterId,
-    // On a shared store the entries of Raft hold no events: readers ask the store.
+    // On a shared store, Raft entries hold no events. Readers query the store.
     entries: (partition, { from, to, bytesMax }) =>
       shared === undefined ? (engine.group(partition)?.entries(from, to, bytesMax) ?? []) : [],
     isTold: (partition, peerId) =>
@@ -93,7 +93,7 @@ export function assemblePubsub(init: {
         true,
   })
   const inbox = createMessageInbox({ log })
-  /** On a shared store: how far others were told that a partition is. */
+  /** The last published head of each partition of a shared store. */
   const published = new Map<number, number>()
   sharedFeed?.onTruncated(({ partition }) => published.delete(partition))
   return {
@@ -121,7 +121,7 @@ export function assemblePubsub(init: {
   }
 }
 
-// The door of the topic: only members publish, and only of partitions that they hold.
+// The topic gate accepts messages only from members, and only about partitions that they hold.
 
 interface TopicGateInit {
   readonly clusterId: () => string
@@ -132,7 +132,7 @@ interface TopicGateInit {
 }
 
 function createTopicGate(init: TopicGateInit): TopicHandler {
-  /** The same bytes are validated and then handled: they are decoded once. */
+  /** Caches the decoded message between validation and handling. */
   const accepted = new WeakMap<Uint8Array, TopicMessage>()
 
   return {

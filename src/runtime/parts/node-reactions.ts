@@ -1,4 +1,4 @@
-// Introduces handlers and processes to the other parts of a node: which log they read, and how their commands travel.
+// Wires handlers and process managers into a node: it supplies the log that they read and the route for their commands.
 
 import { type RemoteAggregates, sendCommand } from '../../client/remote-aggregates.ts'
 import { invariant } from '../../core/assert.ts'
@@ -38,7 +38,7 @@ import { type EventUpcaster, upcastPage } from './upcast-events.ts'
 export function assembleReactions(init: {
   readonly store: LocalStore
   readonly shared?: SharedStore
-  /** Where there is a shared store. */
+  /** Undefined without a shared store. */
   readonly sharedFeed: SharedFeed | undefined
   readonly clock: Clock
   readonly log: Log
@@ -47,16 +47,16 @@ export function assembleReactions(init: {
   readonly checkpointsPerPartMax?: number
   readonly startThread?: StartThread
   readonly cipher: SubjectCipher
-  /** Data were forgotten. */
+  /** Registers a listener that is called when a subject is forgotten. */
   readonly onForgotten: (listener: () => void) => void
   readonly feed: Feed
-  /** Undefined where the store is shared. */
+  /** Returns undefined on a shared store. */
   readonly order: () => EventOrder | undefined
   /** Whether aggregates of this type have a `subject`. */
   readonly isPersonal: (type: string) => boolean
   readonly upcaster: EventUpcaster
   readonly aggregates: Pick<ReadonlyMap<string, unknown>, 'has'>
-  /** Files of aggregates that could not be loaded, a line each. */
+  /** One line per aggregate file that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
   readonly level: () => number
   readonly router: Router
@@ -69,7 +69,7 @@ export function assembleReactions(init: {
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]
   readonly partitionOf: (aggregate: AggregateKey) => number
-  /** It hosts the aggregates of the reactions, so it comes after them. */
+  /** A getter, because the host runs the reactions' aggregates and is created after them. */
   readonly host: () => AggregateHost
 }): Reactions {
   const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host } = init
@@ -125,10 +125,10 @@ export function assembleReactions(init: {
       ...(init.checkpointsPerPartMax === undefined
         ? {}
         : { checkpointsPerPartMax: init.checkpointsPerPartMax }),
-      whenReached: (place, signal) => init.order()?.whenReached(place, signal),
+      whenReached: (position, signal) => init.order()?.whenReached(position, signal),
       whenTold: createToldProcess({ ...init, reactions: () => reactions }),
       readEvent: (...event) => readEvent({ ...init, host: host() }, ...event),
-      // Rejects, and does not throw, while the partitions are not known.
+      // The function is async so that it rejects instead of throwing while the partitions are unknown.
       send: async (command, options) =>
         await sendCommand({ router, host, remote, partitionOf: init.partitionOf }, command, options),
     },
@@ -139,7 +139,7 @@ export function assembleReactions(init: {
   return reactions
 }
 
-/** For consumers that get all partitions in one order. */
+/** Creates the event source for consumers in the global order. */
 function readAll(init: {
   readonly feed: Feed
   readonly cipher: SubjectCipher
@@ -163,7 +163,7 @@ function readAll(init: {
   return {
     ...{ heads: feed.heads, partitionOf, forgotten: () => forgotten },
     readCuts: (afterIndex, options) => order().readCuts(afterIndex, options),
-    findPassed: (places, options) => order().findPassed(places, options),
+    findPassed: (positions, options) => order().findPassed(positions, options),
     async read(partition, { filter, ...range }, options) {
       const stored = filter === undefined ? {} : { filter: toStoredFilter(filter, upcaster.renamed) }
       const page = await feed.read(partition, { ...range, ...stored }, options)
@@ -178,7 +178,7 @@ function readAll(init: {
   }
 }
 
-// The log of a shared store, as reactions read it.
+// Adapts the log of a shared store for reactions.
 
 const createSharedReactionLog = (
   store: Pick<SharedStore, 'readStream'>,

@@ -1,4 +1,4 @@
-// In which order the parts of a node start, and in which they stop. Around them `../start-node.ts` opens and closes the data
+// Defines the order in which the parts of a node start and stop. Around that, `start-node.ts` opens and closes the data
 // directory, the shared store, the mesh and the queries.
 import type { Departures } from '../../cluster/decommission/departures.ts'
 import type { LeftReplicas } from '../../cluster/decommission/left-replicas.ts'
@@ -11,7 +11,7 @@ import type { NoContact } from './no-contact.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { ReactionLeads } from './reaction-leads.ts'
 
-type LivingParts = Omit<NodeParts, 'start' | 'startMembership' | 'stop' | 'noContact' | 'twiceHeld'> & {
+type ManagedParts = Omit<NodeParts, 'start' | 'startMembership' | 'stop' | 'noContact' | 'twiceHeld'> & {
   readonly mesh: Mesh
   readonly topic: string
   readonly topicGate: TopicHandler
@@ -26,9 +26,9 @@ type LivingParts = Omit<NodeParts, 'start' | 'startMembership' | 'stop' | 'noCon
   readonly noContact: NoContact
 }
 
-export function lifecycleOf(parts: LivingParts): Pick<NodeParts, 'start' | 'startMembership' | 'stop'> {
+export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'startMembership' | 'stop'> {
   return {
-    /** Before this node belongs to a cluster: it votes and hears, and can be found. */
+    /** Runs before the node belongs to a cluster. The node can then vote, receive messages and be discovered. */
     start() {
       parts.mesh.setRecordRules(parts.recordRules)
       parts.mesh.subscribe(parts.topic, parts.topicGate)
@@ -38,7 +38,7 @@ export function lifecycleOf(parts: LivingParts): Pick<NodeParts, 'start' | 'star
       parts.erasure.start()
     },
 
-    /** Once it belongs to one: it keeps in touch with the members, and moves what is to be elsewhere. */
+    /** Runs once the node belongs to a cluster. It starts monitoring the members and moving replicas. */
     startMembership() {
       parts.membership.start()
       parts.memberContacts.start()
@@ -53,7 +53,9 @@ export function lifecycleOf(parts: LivingParts): Pick<NodeParts, 'start' | 'star
       parts.memberReplacing.start()
     },
 
-    /** First whatever would begin something new, then what carries it, last what answers those who still wait. */
+    /**
+     * Stops the sources of new work first, then the parts that carry it, and last those that answer waiting callers.
+     */
     async stop() {
       parts.claimRules.stop()
       parts.removalMarks.stop()
@@ -76,7 +78,7 @@ export function lifecycleOf(parts: LivingParts): Pick<NodeParts, 'start' | 'star
       parts.erasure.stop()
       await parts.reactions.close()
       parts.router.stop()
-      // Waits for the writes under way, whose callers the host still answers.
+      // This waits for in-flight writes, whose callers the host still answers.
       await parts.engine.stop()
       parts.host.stop()
       parts.rpc.close()

@@ -1,4 +1,4 @@
-// What the DHT says of partitions: this node announces those that it leads, and judges what others announce.
+// Announces the partitions that this node leads in the DHT, and validates the records of other nodes.
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { limits } from '../../core/limits.ts'
@@ -12,7 +12,7 @@ import type { ClusterLookup } from './cluster-lookup.ts'
 
 export interface PlacementRecords {
   readonly announcer: Announcer
-  /** How this node judges records that others give it to keep. */
+  /** The validation rules for records that other nodes ask this node to store. */
   readonly rules: RecordRules
 }
 
@@ -58,7 +58,7 @@ export function createPlacementRecords(init: {
       scope,
       mesh,
       partitionsMax: limits.partitionsMax,
-      // While this node joins, it knows of no cluster and no members yet.
+      // A joining node does not know its cluster or the members yet.
       mayLead: ({ leader, clusterId: theirs }) =>
         clusterId() === '' ||
         state().nodes.size === 0 ||

@@ -1,4 +1,5 @@
-// Reactions run where their partition leads. On a shared store they begin when the store has said what is committed.
+// Starts and stops the reactions of a partition with its leadership. On a shared store, they start once the store has
+// confirmed the commit index.
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
@@ -7,12 +8,12 @@ import type { RoleChange } from '../../raft/raft.ts'
 import type { Reactions } from '../../reaction/reactions.ts'
 import { pause } from '../../time/waiting.ts'
 
-/** A shared store that cannot be reached is asked again after this long. */
-const askAgainMs = 500
+/** The retry delay for an unreachable shared store. */
+const retryDelayMs = 500
 
 export interface ReactionLeads {
   roleChanged(partition: number, change: RoleChange): void
-  /** Begins with no more partitions. */
+  /** Prevents reactions from starting on further partitions. */
   stop(): void
 }
 
@@ -37,17 +38,17 @@ export function createReactionLeads(init: {
         const commitIndex = await from.log.verify(partition)
         if (!isLeading()) return
         reactions.lead(partition, { term, commitIndex, truncation: from.log.truncationOf(partition) })
-        // What was appended while the answer was on its way was told when nobody listened yet.
+        // Appends during the request were announced before the reactions were listening.
         reactions.committed(partition, from.headOf(partition))
         return
       } catch (error) {
         log.debug({ partition, error: String(error) }, 'reactions: the store cannot be asked yet')
-        await pause(clock, askAgainMs)
+        await pause(clock, retryDelayMs)
       }
     }
   }
 
-  // They begin anew, and find out that they are stopped.
+  // Restart the reactions, so that they detect the truncation and halt.
   sharedFeed?.onTruncated(({ partition }) => {
     const status = engine.status(partition)
     if (status?.role !== 'leader' || !status.canServe) return

@@ -1,5 +1,5 @@
-// How far the handlers of a partition are, kept beside its log, which would keep every word of it for ever: each voter has the last note
-// of the leader, in place of the one before. A leader that begins asks the other voters, too: one that has just become a voter
+// Stores the checkpoints of a partition's handlers outside the log, which would keep every update permanently. Each
+// voter keeps only the leader's latest note. A new leader also asks the other voters, because a newly promoted voter
 // has no note.
 
 import { hasCode } from '../../core/errors.ts'
@@ -14,18 +14,18 @@ import type { LocalStore } from '../../store/store.ts'
 
 const keepMethod = 'reactions.keep'
 const keptMethod = 'reactions.kept'
-/** Handlers wait for it when a leadership begins. */
+/** Handlers wait for this request at the start of a leadership. */
 const askTimeoutMs = 1000
-/** So often a voter is asked that is in contact and does not answer, while nobody else has a note. */
+/** How often a connected but silent voter is asked while no other voter has a note. */
 const asksMax = 3
 
 interface Note {
-  /** Of the leader that wrote it, with its number among those of that leader: a late one replaces no newer one. */
+  /** The writing leader's term. Together with `number`, it prevents a delayed note from replacing a newer one. */
   readonly term: number
   readonly number: number
-  /** Index by reaction: everything through it is done. */
+  /** The last processed index of each reaction. */
   readonly positions: Readonly<Record<string, number>>
-  /** The last entry that the note is about, and its hash: it counts in no other history. */
+  /** The last entry that the note covers, and its hash. The note is invalid in any other history. */
   readonly index: number
   readonly hash: string
 }
@@ -37,7 +37,7 @@ export function createReactionPlaces(init: {
   readonly rpc: Rpc
   readonly store: Pick<LocalStore, 'settings' | 'write' | 'log' | 'fetch'>
   readonly engine: Pick<RaftEngine, 'status'>
-  /** Throws unless it is one. */
+  /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
   readonly isConnected: (peerId: string) => boolean
 }): ReactionPlaces {
@@ -49,8 +49,8 @@ export function createReactionPlaces(init: {
     return text === undefined ? undefined : (JSON.parse(text) as Note)
   }
 
-  async function keepHere(partition: number, note: Note): Promise<boolean> {
-    // Whoever leads next may have read the notes already: what its predecessor still says would be lost, and must not count.
+  async function saveLocally(partition: number, note: Note): Promise<boolean> {
+    // Reject a deposed leader's note: its successor may have read the notes already, so this one would be lost.
     if ((engine.status(partition)?.term ?? 0) > note.term) return false
     const known = noteOf(partition)
     const isLate =
@@ -65,7 +65,7 @@ export function createReactionPlaces(init: {
   rpc.serve(keepMethod, async (from, body) => {
     init.checkMember(from)
     const { partition, note } = decodeJson<{ readonly partition: number; readonly note: Note }>(body)
-    return encodeJson(await keepHere(partition, note))
+    return encodeJson(await saveLocally(partition, note))
   })
   rpc.serve(keptMethod, (from, body) => {
     init.checkMember(from)
@@ -75,23 +75,23 @@ export function createReactionPlaces(init: {
   const votersOf = (partition: number): readonly string[] =>
     engine.status(partition)?.configuration.voters.map(peerIdOf) ?? []
 
-  /** Null where nobody can be asked, or with an earlier release, which knows of no notes. */
+  /** Returns null if the peer is disconnected or its release does not support notes. */
   async function ask<Answer>(
     peerId: string,
     method: string,
-    question: object,
+    request: object,
   ): Promise<Answer | null | 'silent'> {
     if (!init.isConnected(peerId)) return null
     try {
       return decodeJson<Answer>(
-        await rpc.request(peerId, method, encodeJson(question), { timeoutMs: askTimeoutMs }),
+        await rpc.request(peerId, method, encodeJson(request), { timeoutMs: askTimeoutMs }),
       )
     } catch (error) {
       return hasCode(error, 'INVALID_ARGUMENT') ? null : 'silent'
     }
   }
 
-  /** The notes of other voters. One that does not answer at once may have the only one. */
+  /** Collects the notes of the other voters. It retries, because a slow voter may have the only note. */
   async function askOthers(partition: number): Promise<readonly Note[]> {
     const others = votersOf(partition).filter(peerId => peerId !== self)
     for (let asks = 1; ; asks += 1) {
@@ -106,13 +106,13 @@ export function createReactionPlaces(init: {
     async keep(partition, positions) {
       const { term, commitIndex = 0 } = engine.status(partition) ?? {}
       const indexes = Object.values(positions)
-      // That there is none any more has to be kept, too, in place of what was there before.
+      // An empty note must be stored too, to replace the previous one.
       let index = indexes.length === 0 ? commitIndex : Math.max(...indexes)
       const log = store.log(partition)
       const hashAt = async (): Promise<Uint8Array | undefined> =>
         await readElsewhere(store, () => log.hash(index))
       let hash = await hashAt()
-      // Within a run of removed entries: its last one has one.
+      // In a run of removed entries, only the last one has a hash.
       while (hash === undefined && index < commitIndex && isRemovedIn(log, index)) {
         index += 1
         hash = await hashAt()
@@ -121,7 +121,9 @@ export function createReactionPlaces(init: {
       number += 1
       const note: Note = { term, number, positions, index, hash: toText(hash) }
       const kept = votersOf(partition).map(peerId =>
-        peerId === self ? keepHere(partition, note) : ask<boolean>(peerId, keepMethod, { partition, note }),
+        peerId === self
+          ? saveLocally(partition, note)
+          : ask<boolean>(peerId, keepMethod, { partition, note }),
       )
       return (await Promise.all(kept)).every(isKept => isKept === true)
     },
@@ -131,7 +133,7 @@ export function createReactionPlaces(init: {
       for (const note of [noteOf(partition), ...notes]) {
         if (note === undefined) continue
         const hash = await readElsewhere(store, () => store.log(partition).hash(note.index))
-        // Of an entry whose events were removed since, nobody may know it any more. It is the same: what is committed stays.
+        // A removed entry may have lost its hash. It is still the same entry, because committed entries never change.
         const isSame =
           hash === undefined ? isRemovedIn(store.log(partition), note.index) : toText(hash) === note.hash
         if (!isSame) continue
@@ -143,7 +145,7 @@ export function createReactionPlaces(init: {
   }
 }
 
-/** Where the log has that entry, and not its hash. */
+/** Whether the log holds this entry only as a removed one. */
 const isRemovedIn = (log: LogReader, index: number): boolean =>
   log.entries(index, index, 1)[0]?.kind === 'removed'
 

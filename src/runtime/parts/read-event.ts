@@ -1,4 +1,4 @@
-// One event in the version of now, from the leader of its partition.
+// Reads one event from the leader of its partition and upcasts it.
 import type { RemoteAggregates } from '../../client/remote-aggregates.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventPlace, StoredEvent } from '../../core/record.ts'
@@ -6,7 +6,10 @@ import type { AggregateHost } from '../../partition/aggregate-host.ts'
 import type { Router } from '../../registry/router.ts'
 import type { EventUpcaster } from './upcast-events.ts'
 
-/** What it is now, or that part of it. Nothing when there is no such event. Throws as every call to a leader. */
+/**
+ * Returns the upcast event or the requested part of it, or nothing if it does not exist. Throws like any call to a
+ * leader.
+ */
 export async function readEvent(
   parts: {
     readonly router: Router

@@ -1,5 +1,6 @@
-// Events that are gone: each replica tells its store of every committed event that says so. That event is the only truth. How far the log was
-// looked through is kept now and then; after a crash the same is told again.
+// Applies removals: each replica scans its log for committed tombstones and marks the affected events in its store. The
+// tombstone is the only source of truth. The scan position is saved occasionally, and after a crash the same removals
+// are marked again.
 import type { Clock } from '../../core/clock.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
@@ -11,28 +12,28 @@ import { removalsOf, removingTypes } from '../../store/removed-events.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { createOneAtATime, nextTurn, pause, repeat } from '../../time/waiting.ts'
 
-const lookMethod = 'removals.look'
-/** Replicas that did not hear of a removal find it after this long. */
-const lookEveryMs = 60_000
-/** After a start: a node that was away, or is new, has heard of none, and catches up meanwhile. */
-const earlyLooksMs = [1000, 2000, 4000, 8000, 12_000, 16_000, 24_000, 32_000, 45_000]
-/** A replica hears of a removal a moment before it is committed there. */
+const scanMethod = 'removals.look'
+/** A replica that missed the notification of a removal finds it within this interval. */
+const scanIntervalMs = 60_000
+/** Extra scans after startup, while a new or restarted node catches up on removals that it was never notified of. */
+const earlyScansMs = [1000, 2000, 4000, 8000, 12_000, 16_000, 24_000, 32_000, 45_000]
+/** How long a replica waits for a notified removal to be committed locally. */
 const commitMsMax = 5000
-const commitLookMs = 20
-/** One look stops the node for some milliseconds. */
-const entriesPerLook = 5000
-/** The store takes some tens at a time. */
+const commitPollIntervalMs = 20
+/** One scan step blocks the node for a few milliseconds. */
+const entriesPerStep = 5000
+/** The store accepts a few dozen removals per call. */
 const marksAtOnce = 50
-/** So many entries are looked through again after a restart at most. */
-const unkeptEntriesMax = 50_000
+/** The maximum number of entries that are scanned again after a restart. */
+const unsavedEntriesMax = 50_000
 
-interface Place {
+interface ScanCheckpoint {
   readonly index: number
-  /** Of the entry there: it counts in no other history. */
+  /** The hash of that entry. The checkpoint is invalid in any other history. */
   readonly hash: string
 }
 
-interface LookRequest {
+interface ScanRequest {
   readonly partition: number
   readonly index: number
   /** Only the entry at `index` is urgent. Releases up to 0.4.0 ignore this and scan up to their commit index. */
@@ -40,11 +41,14 @@ interface LookRequest {
 }
 
 export interface RemovalMarks {
-  /** Resolves when the events that are gone through this entry are gone on every replica that answers; on the others it will be so soon. */
+  /** Resolves when every responding replica has applied the removals up to this entry. The others follow soon. */
   tell(partition: number, index: number): Promise<void>
-  /** The same for the removal in this one entry. It does not wait for a scan of the entries before it, which takes seconds on a busy node. */
+  /**
+   * Like `notify`, for the removal in this one entry. It skips the scan of earlier entries, which takes seconds on a
+   * busy node.
+   */
   tellEntry(partition: number, index: number): Promise<void>
-  /** Tells the store of all that is committed, and resolves with the index that it has come to. */
+  /** Applies all committed removals to the local store, and returns the index that the scan has reached. */
   look(partition: number): Promise<number>
   start(): void
   stop(): void
@@ -71,32 +75,37 @@ export function createRemovalMarks(init: {
   >
   readonly engine: Pick<RaftEngine, 'status'>
   readonly dataPartitions: () => readonly number[]
-  /** Peer ids of those that have, or get, the log of the partition. */
+  /** The peer ids of the nodes that hold or are receiving the partition's log. */
   readonly replicasOf: (partition: number) => readonly string[]
-  /** Throws unless it is one. */
+  /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
 }): RemovalMarks {
   const { self, rpc, clock, log, store, engine } = init
-  const places = new Map<number, number>()
-  const kept = new Map<number, number>()
+  const scanned = new Map<number, number>()
+  const saved = new Map<number, number>()
   const turns = createOneAtATime()
-  const over = new AbortController()
+  const stopped = new AbortController()
   let cancel = (): void => {}
 
-  /** Committed, and in the store: a replica hears of a commit before it has written the entry. */
+  /**
+   * The last index that is both committed and durable. A replica can learn of a commit before it has written the entry.
+   */
   function readableIndexOf(partition: number): number {
     const { commitIndex = 0, durableIndex = 0 } = engine.status(partition) ?? {}
     return Math.min(commitIndex, durableIndex)
   }
 
-  /** A log that was given up, or another one, is looked through from its beginning. What was left to an archive was looked through before. */
-  function placeOf(partition: number): number {
-    const known = places.get(partition)
+  /**
+   * Returns where to resume. A dropped or different log is scanned from the start, except for offloaded entries, which
+   * were scanned earlier.
+   */
+  function scanPositionOf(partition: number): number {
+    const known = scanned.get(partition)
     if (known !== undefined && known <= readableIndexOf(partition)) return known
     const first = store.archivable?.lastArchived(partition)?.lastIndex ?? 0
     const text = store.settings().get(settingOf(partition))
     if (text === undefined) return first
-    const { index, hash } = JSON.parse(text) as Place
+    const { index, hash } = JSON.parse(text) as ScanCheckpoint
     const isSame = index > first && index <= readableIndexOf(partition) && hashAt(partition, index) === hash
     return isSame ? index : first
   }
@@ -106,12 +115,12 @@ export function createRemovalMarks(init: {
     return hash === undefined ? undefined : Buffer.from(hash).toString('base64url')
   }
 
-  async function keep(partition: number, index: number): Promise<void> {
+  async function saveCheckpoint(partition: number, index: number): Promise<void> {
     const hash = hashAt(partition, index)
     if (hash === undefined) return
-    kept.set(partition, index)
-    const place: Place = { index, hash }
-    const settings = { [settingOf(partition)]: JSON.stringify(place) }
+    saved.set(partition, index)
+    const checkpoint: ScanCheckpoint = { index, hash }
+    const settings = { [settingOf(partition)]: JSON.stringify(checkpoint) }
     await store.write({ partitions: [], snapshots: [], settings })
   }
 
@@ -125,90 +134,93 @@ export function createRemovalMarks(init: {
     return { throughIndex: page.throughIndex, hasRemovals: removals.length > 0 }
   }
 
-  async function lookAt(partition: number): Promise<void> {
-    let afterIndex = placeOf(partition)
+  async function scanPartition(partition: number): Promise<void> {
+    let afterIndex = scanPositionOf(partition)
     let hasRemoved = false
     // The end is fixed now. On a busy node, a scan that followed the commit index might never finish.
     const endIndex = readableIndexOf(partition)
     for (;;) {
-      const throughIndex = Math.min(endIndex, readableIndexOf(partition), afterIndex + entriesPerLook)
-      if (throughIndex <= afterIndex || over.signal.aborted) break
+      const throughIndex = Math.min(endIndex, readableIndexOf(partition), afterIndex + entriesPerStep)
+      if (throughIndex <= afterIndex || stopped.signal.aborted) break
       const page = await markPage(partition, afterIndex, throughIndex)
       hasRemoved ||= page.hasRemovals
       if (page.throughIndex <= afterIndex) break
       afterIndex = page.throughIndex
-      places.set(partition, afterIndex)
+      scanned.set(partition, afterIndex)
       await nextTurn(clock)
     }
-    if (hasRemoved || afterIndex - (kept.get(partition) ?? 0) > unkeptEntriesMax)
-      await keep(partition, afterIndex)
+    if (hasRemoved || afterIndex - (saved.get(partition) ?? 0) > unsavedEntriesMax)
+      await saveCheckpoint(partition, afterIndex)
   }
 
-  async function lookAtAll(): Promise<void> {
+  async function scanAll(): Promise<void> {
     const hasAny = store.eventKinds().some(({ eventType }) => eventType === removedEventType)
     for (const partition of init.dataPartitions()) {
-      if (over.signal.aborted) return
-      // Nothing that is committed now is such an event.
-      if (!hasAny) places.set(partition, readableIndexOf(partition))
-      else await lookAt(partition)
+      if (stopped.signal.aborted) return
+      // No committed event is a tombstone.
+      if (!hasAny) scanned.set(partition, readableIndexOf(partition))
+      else await scanPartition(partition)
     }
   }
 
-  async function lookHere({ partition, index, isSingle }: LookRequest): Promise<void> {
+  async function handleScanRequest({ partition, index, isSingle }: ScanRequest): Promise<void> {
     for (const untilMs = clock.now() + commitMsMax; readableIndexOf(partition) < index; ) {
-      if (clock.now() >= untilMs || over.signal.aborted) return
-      await pause(clock, commitLookMs, over.signal)
+      if (clock.now() >= untilMs || stopped.signal.aborted) return
+      await pause(clock, commitPollIntervalMs, stopped.signal)
     }
     if (isSingle === true) await markPage(partition, index - 1, index)
-    else await turns.run(() => lookAt(partition))
+    else await turns.run(() => scanPartition(partition))
   }
 
-  rpc.serve(lookMethod, async (from, body) => {
+  rpc.serve(scanMethod, async (from, body) => {
     init.checkMember(from)
-    await lookHere(decodeJson<LookRequest>(body))
+    await handleScanRequest(decodeJson<ScanRequest>(body))
     return encodeJson(null)
   })
 
-  async function tellReplicas(request: LookRequest): Promise<void> {
+  async function notifyReplicas(request: ScanRequest): Promise<void> {
     const { partition, index } = request
-    const telling = init
+    const requests = init
       .replicasOf(partition)
       .map(peerId =>
         peerId === self
-          ? lookHere(request)
-          : rpc.request(peerId, lookMethod, encodeJson(request), { timeoutMs: commitMsMax }),
+          ? handleScanRequest(request)
+          : rpc.request(peerId, scanMethod, encodeJson(request), { timeoutMs: commitMsMax }),
       )
-    for (const told of await Promise.allSettled(telling))
-      if (told.status === 'rejected')
-        log.debug({ partition, index, error: String(told.reason) }, 'removed events: a replica follows later')
+    for (const result of await Promise.allSettled(requests))
+      if (result.status === 'rejected')
+        log.debug(
+          { partition, index, error: String(result.reason) },
+          'removed events: a replica follows later',
+        )
   }
 
   return {
-    tell: (partition, index) => tellReplicas({ partition, index }),
-    tellEntry: (partition, index) => tellReplicas({ partition, index, isSingle: true }),
+    tell: (partition, index) => notifyReplicas({ partition, index }),
+    tellEntry: (partition, index) => notifyReplicas({ partition, index, isSingle: true }),
     async look(partition) {
-      await turns.run(() => lookAt(partition))
-      return placeOf(partition)
+      await turns.run(() => scanPartition(partition))
+      return scanPositionOf(partition)
     },
     start() {
-      const look = async (): Promise<void> => {
+      const scanInBackground = async (): Promise<void> => {
         try {
-          await turns.run(lookAtAll)
+          await turns.run(scanAll)
         } catch (error) {
-          if (over.signal.aborted) return
+          if (stopped.signal.aborted) return
           const text = 'removed events: the log cannot be looked through; tried again in a minute'
           log.warn({ error: String(error) }, text)
         }
       }
-      clock.soon(() => void look())
+      clock.soon(() => void scanInBackground())
       const ends = [
-        ...earlyLooksMs.map(ms => clock.after(ms, () => void look())),
-        repeat(clock, lookEveryMs, look),
+        ...earlyScansMs.map(ms => clock.after(ms, () => void scanInBackground())),
+        repeat(clock, scanIntervalMs, scanInBackground),
       ]
       cancel = () => ends.forEach(end => void end())
     },
     stop() {
-      over.abort()
+      stopped.abort()
       cancel()
     },
   }

@@ -1,27 +1,32 @@
-// A restore point: a position in each partition, so that a cluster which begins there anew is one that could have been. Backups use it.
+// Creates restore points for backups. A restore point is a position in each partition such that a cluster restored to
+// it is in a consistent state.
 //
-// Partitions know of each other by what nodes send by themselves: commands of processes, reservations of unique values, and what handlers
-// and consumers do about events. So whoever makes a restore point asks the leaders of all partitions in three rounds: close, how far are
-// you, did you stay closed. To close, a leader tells its reactions of nothing new, writes their places into the log, holds back what nodes
-// send by themselves and what becomes of it, and says so when all that it had proposed is committed. What people send goes on.
+// Partitions affect each other through process commands, reservations of unique values, and the actions of handlers and
+// consumers. Call the commands that nodes generate "internal". The coordinator asks all partition leaders in three
+// rounds: close, report the position, and confirm having stayed closed. To close, a leader pauses delivery to its
+// reactions, writes their checkpoints to the log, holds back internal commands and their results, and answers once all
+// its proposals are committed. Client commands continue.
 //
-// Let C be a moment between the last answer of the first round and the first question of the third. Who says in the third round that it has
-// been closed since the first, and is confirmed by a majority, was the only leader meanwhile, and closed at C. Positions are asked for in
-// the second round. So what nodes have sent by themselves is in the point if and only if it was committed before C, in every partition.
-// People's commands may lie on either side of it. From this follows:
+// Let C be an instant between the last answer of round 1 and the first request of round 3. A leader that confirms in
+// round 3, backed by a quorum, was the only leader throughout and was closed at C. Positions are read in round 2. So in
+// every partition, an internal command is in the point if and only if it was committed before C. Client commands may
+// fall on either side. Three properties follow:
 //
-// - For everything in the point, its causes are in it. What a node sends by itself is caused by a committed event; both are before C, or the
-//   effect is not in the point. What a handler or a consumer does is a command of people, and may be in the point though it came after C.
-//   But the events that they are given are from before their partition closed, and those are in it.
-// - What counts as done is done. Places are written before a partition closes or after it has opened again, so those in the point are from
-//   before C. By then the effects had been acknowledged, and so they are in it. Everything else is done again after a restore: under the same
-//   command id, so that it counts once where it is in the point already, and nobody knows it where it is not.
-// - No unique value has two holders. A register names another aggregate only after its last one has given the value up, by a committed event.
-//   If the register in the point names A, that event was committed before C, and is in the point. And A takes the value only after its
-//   reservation is committed: if that was after C, the partition of A was past its position, which was fixed before any opened again. This
-//   holds also where the register and A share a partition, so reservations from there wait, too.
+// - The point contains the causes of everything in it. An internal command is caused by a committed event, so either
+//   both precede C or the effect is not in the point. A handler or consumer sends client commands, which may be in the
+//   point although they follow C. But the events that it received predate the closing of their partition, and are in
+//   the point.
+// - Whatever is checkpointed is done. Checkpoints are written before a partition closes or after it reopens, so those
+//   in the point precede C. Their effects had been acknowledged by then, and are in the point too. All other work is
+//   repeated after a restore under the same command id, so it is deduplicated if it is in the point and is new
+//   otherwise.
+// - No unique value has two holders. A register names a new aggregate only after a committed event of the previous
+//   holder has released the value. If the register in the point names A, that event precedes C and is in the point. A
+//   takes the value only after its reservation is committed. If that happened after C, A's partition was past its
+//   position, which was fixed before any partition reopened. This must also hold if the register and A share a
+//   partition, so local reservations wait too.
 //
-// A partition opens by itself after a second: nobody waits for a node that died while it made a restore point.
+// A partition reopens automatically after one second, so that a crashed coordinator cannot block it.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/format.ts'
@@ -43,31 +48,31 @@ const stepMethod = 'restore-point.step'
 const closedMsMax = 1000
 /** An election lasts a second or two. */
 const leaderTimeoutMs = 5000
-/** Leaderships change hands, and two may want a restore point at once. */
+/** An attempt can fail because leadership moves, or because two nodes want a restore point at once. */
 const attemptsMax = 5
-const againMs = 200
+const retryDelayMs = 200
 
 export type RestorePoint =
   | {
       readonly type: 'made'
-      /** Of all partitions. */
+      /** The position in each partition. */
       readonly positions: Positions
-      /** For so long partitions were closed. */
+      /** How long the partitions were closed. */
       readonly closedMs: number
     }
   | { readonly type: 'none'; readonly why: string }
 
 export interface RestorePoints {
-  /** Rejects only when the signal is aborted. Where there is none, no partition is closed any more. */
+  /** Rejects only if the signal is aborted. If no point could be made, the partitions are reopened. */
   make(partitions: readonly number[], signal: AbortSignal): Promise<RestorePoint>
 }
 
-/** `where` answers with positions, the others with 0. */
+/** The step `where` answers with positions, and the others with 0. */
 type Step = 'ready' | 'close' | 'where' | 'stayed' | 'open'
 
-interface Question {
+interface StepRequest {
   readonly step: Step
-  /** Of the restore point. */
+  /** The id of the restore point. */
   readonly name: string
   readonly partitions: readonly number[]
 }
@@ -89,18 +94,18 @@ export function createRestorePoints(init: {
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly router: Router
   readonly leaderWait: LeaderWait
-  /** Throws unless it is one. */
+  /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
 }): RestorePoints {
   const { self, rpc, clock, log, host, reactions, engine, table, router, leaderWait } = init
-  /** Partitions that are closed here, or about to be. */
+  /** The local partitions that are closed or closing. */
   const closings = new Map<number, Closing>()
   let count = 0
 
   function begin(partition: number, name: string): Closing {
     if (closings.has(partition))
       throw new GlynError('UNAVAILABLE', `partition ${partition} is closed for another restore point`)
-    const tell = reactions.hold(partition)
+    const resumeReactions = reactions.hold(partition)
     const closing: Closing = {
       name,
       closed: undefined,
@@ -109,7 +114,7 @@ export function createRestorePoints(init: {
         closings.delete(partition)
         cancel()
         closing.closed?.open()
-        tell()
+        resumeReactions()
       },
     }
     const cancel = clock.after(closedMsMax, closing.open)
@@ -156,11 +161,11 @@ export function createRestorePoints(init: {
     },
   }
 
-  const take = async ({
+  const runStep = async ({
     step,
     name,
     partitions,
-  }: Question): Promise<readonly (readonly [number, number])[]> =>
+  }: StepRequest): Promise<readonly (readonly [number, number])[]> =>
     await Promise.all(partitions.map(async id => [id, await steps[step](id, name)] as const))
 
   rpc.serve(leadsMethod, async (from, body) => {
@@ -170,10 +175,10 @@ export function createRestorePoints(init: {
   })
   rpc.serve(stepMethod, async (from, body) => {
     init.checkMember(from)
-    return encodeJson(await take(decodeJson<Question>(body)))
+    return encodeJson(await runStep(decodeJson<StepRequest>(body)))
   })
 
-  /** Waits for one. */
+  /** Waits until the partition has a leader. */
   const findLeader = (partition: number, signal: AbortSignal): Promise<string> =>
     router.route({
       partition,
@@ -184,7 +189,7 @@ export function createRestorePoints(init: {
         rpc.request(peerId, leadsMethod, encodeJson({ partition }), { timeoutMs, signal }).then(() => peerId),
     })
 
-  /** Those who lead, with their partitions. `isSure`: what this node believes is not enough. */
+  /** Groups the partitions by leader. With `isSure`, each leader is confirmed instead of taken from the local table. */
   async function findLeaders(
     partitions: readonly number[],
     { isSure, signal }: { readonly isSure: boolean; readonly signal: AbortSignal },
@@ -196,8 +201,8 @@ export function createRestorePoints(init: {
       }),
     )
     const found = new Map<string, number[]>()
-    for (const [place, partition] of partitions.entries()) {
-      const leader = leaders[place] ?? self
+    for (const [at, partition] of partitions.entries()) {
+      const leader = leaders[at] ?? self
       const led = found.get(leader)
       if (led === undefined) found.set(leader, [partition])
       else led.push(partition)
@@ -214,9 +219,9 @@ export function createRestorePoints(init: {
     const ask = async (step: Step): Promise<Positions> => {
       const answers = await Promise.all(
         [...leaders].map(async ([peerId, led]) => {
-          const question: Question = { step, name, partitions: led }
+          const request: StepRequest = { step, name, partitions: led }
           if (peerId === self)
-            return await withHardDeadline(clock, closedMsMax, () => take(question), {
+            return await withHardDeadline(clock, closedMsMax, () => runStep(request), {
               late: () =>
                 new GlynError(
                   'TIMEOUT',
@@ -225,13 +230,13 @@ export function createRestorePoints(init: {
               outer: signal,
             })
           const options = { timeoutMs: closedMsMax, signal }
-          const body = await rpc.request(peerId, stepMethod, encodeJson(question), options)
+          const body = await rpc.request(peerId, stepMethod, encodeJson(request), options)
           return decodeJson<readonly (readonly [number, number])[]>(body)
         }),
       )
       return new Map(answers.flat().sort(([one], [other]) => one - other))
     }
-    // Nothing is closed before all know what to do.
+    // Close nothing until all leaders are ready.
     await ask('ready')
     const beganMs = clock.now()
     try {
@@ -240,7 +245,7 @@ export function createRestorePoints(init: {
       await ask('stayed')
       return { type: 'made', positions, closedMs: Math.round((clock.now() - beganMs) * 10) / 10 }
     } catch (error) {
-      // Whoever does not hear it opens by itself.
+      // A leader that misses this request reopens automatically.
       ask('open').catch(() => {})
       throw error
     }
@@ -257,12 +262,12 @@ export function createRestorePoints(init: {
           signal.throwIfAborted()
           if (!isGlynError(error)) throw error
           log.debug({ attempt: number, error: error.message }, 'restore point: it could not be made')
-          // The answer of whoever does not know the question.
+          // An earlier release answers an unknown method with this code.
           const isOlder = error.code === 'INVALID_ARGUMENT'
           if (isOlder) return { type: 'none', why: 'a node runs an earlier release, which makes none' }
-          // Leaders were waited for already.
+          // `findLeaders` has already waited, so its failure is final.
           if (leaders === undefined || number >= attemptsMax) return { type: 'none', why: error.message }
-          await pause(clock, againMs, signal)
+          await pause(clock, retryDelayMs, signal)
         }
       }
     },

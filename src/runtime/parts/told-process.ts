@@ -1,5 +1,5 @@
-// Whether a process was told of everything that is stored: the leaders of all partitions say how far it is. A timer for a date asks, before it
-// fires: what the process has not heard of yet may cancel it.
+// Waits until a process manager has received all stored events, according to the partition leaders. A timer for a date
+// waits for that before it fires, because an undelivered event may cancel it.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
@@ -10,9 +10,9 @@ import { pause } from '../../time/waiting.ts'
 
 const method = 'reactions.told'
 const timeoutMs = 10_000
-const askAgainMs = 100
+const pollIntervalMs = 100
 
-type Told = NonNullable<ReturnType<Reactions['toldOf']>>
+type ProcessProgress = NonNullable<ReturnType<Reactions['toldOf']>>
 
 export function createToldProcess(init: {
   readonly rpc: Rpc
@@ -24,9 +24,9 @@ export function createToldProcess(init: {
 }): (process: string, signal: AbortSignal) => Promise<void> {
   const { rpc, router, clock, dataPartitions } = init
 
-  function here(process: string, partition: number): Told {
-    const told = init.reactions().toldOf(process, partition)
-    if (told !== undefined) return told
+  function localProgress(process: string, partition: number): ProcessProgress {
+    const progress = init.reactions().toldOf(process, partition)
+    if (progress !== undefined) return progress
     const text = `it is not known yet how far process ${process} is on partition ${partition}`
     throw new GlynError('UNAVAILABLE', text)
   }
@@ -34,32 +34,38 @@ export function createToldProcess(init: {
   rpc.serve(method, (from, body) => {
     init.checkMember(from)
     const { process, partition } = decodeJson<{ readonly process: string; readonly partition: number }>(body)
-    return Promise.resolve(encodeJson(here(process, partition)))
+    return Promise.resolve(encodeJson(localProgress(process, partition)))
   })
 
-  async function there(peerId: string, given: object, attemptMs: number): Promise<Told> {
+  async function remoteProgress(
+    peerId: string,
+    request: object,
+    attemptMs: number,
+  ): Promise<ProcessProgress> {
     try {
-      return decodeJson<Told>(await rpc.request(peerId, method, encodeJson(given), { timeoutMs: attemptMs }))
+      return decodeJson<ProcessProgress>(
+        await rpc.request(peerId, method, encodeJson(request), { timeoutMs: attemptMs }),
+      )
     } catch (error) {
-      // An earlier release cannot say it, and would let the timer fire.
+      // An earlier release cannot report its progress, and would let the timer fire anyway.
       if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
       return { position: 0, commitIndex: 0 }
     }
   }
 
-  /** Rejects as every call to a leader, and when the signal is aborted. */
+  /** Rejects like any call to a leader, and when the signal is aborted. */
   return async (process, signal) => {
     const waitFor = async (partition: number): Promise<void> => {
       let throughIndex: number | undefined
       for (;;) {
         const { position, commitIndex } = await router.route({
           ...{ partition, timeoutMs, signal },
-          here: () => Promise.resolve(here(process, partition)),
-          there: (peerId, attempt) => there(peerId, { process, partition }, attempt.timeoutMs),
+          here: () => Promise.resolve(localProgress(process, partition)),
+          there: (peerId, attempt) => remoteProgress(peerId, { process, partition }, attempt.timeoutMs),
         })
         throughIndex ??= commitIndex
         if (position >= throughIndex) return
-        await pause(clock, askAgainMs, signal)
+        await pause(clock, pollIntervalMs, signal)
         signal.throwIfAborted()
       }
     }

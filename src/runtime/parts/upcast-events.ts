@@ -1,6 +1,6 @@
-// Queries, handlers and processes see events in the version of now, as `apply` does: upcast by the chains of the aggregates
-// that are loaded here, when they are read. What is stored never changes, and whoever reads the history sees that, unless
-// they ask for the events of now.
+// Upcasts events on read with the chains of the loaded aggregates, so that queries, handlers and processes see the
+// current version, as `apply` does. Stored events never change, and readers of the history get the stored form unless
+// they ask for upcasting.
 import type { Clock } from '../../core/clock.ts'
 import type { RenamedTypes } from '../../core/event-filter.ts'
 import type { Log } from '../../core/log.ts'
@@ -11,29 +11,30 @@ import type { Feed } from '../../pubsub/feed.ts'
 import { nextTurn } from '../../time/waiting.ts'
 
 export interface EventUpcaster {
-  /** False: there is no chain, and every event is already as it should be seen. */
+  /** False if no aggregate has an upcast chain. */
   readonly isNeeded: boolean
-  /** What filters have to know. */
+  /** The renamed event types, which filters must take into account. */
   readonly renamed: RenamedTypes
-  /** The same rows where nothing is to be upcast. One becomes several, or none, where its type was split. Never throws. */
+  /** Returns the rows in their current version. A row of a split type becomes several rows or none. Never throws. */
   upcast(rows: readonly StoredEvent[]): readonly StoredEvent[]
-  /** The code of aggregates has changed. */
+  /** Call this after the aggregates' code was reloaded. */
   codeChanged(): void
 }
 
-/** Events that are read at a time behind some that are left out. */
-const leftOutPage = 500
-/** Kinds that a warning was written for; a chain that fails would write one for every event. */
-const toldMax = 1000
+/** The page size after a page whose events were all dropped by upcasting. */
+const skipPageEvents = 500
+/** The maximum number of event kinds to warn about. Each gets one warning instead of one per event. */
+const warnedMax = 1000
 
 /**
- * What cannot be upcast (its upcast throws, or it is newer than the file) comes as it is stored, and its version says so: an
- * event that is passed over would be missed for ever, and one that holds everything up would stop queries that do not mind.
+ * An event that cannot be upcast, because its upcaster throws or it is newer than the code, is delivered as stored,
+ * with its stored version. Skipping it would lose it permanently, and blocking on it would stall queries that could
+ * handle it.
  */
 export function createEventUpcaster(init: {
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly log: Log
-  /** The code may change while the node runs, and have a chain then. */
+  /** True if reloaded code may add a chain later. */
   readonly mayChange?: boolean | undefined
 }): EventUpcaster {
   const { aggregates, log } = init
@@ -49,7 +50,7 @@ export function createEventUpcaster(init: {
     for (const [type, names] of renamedTypes(definitions)) renamed.set(type, names)
   }
   findRenamed()
-  const told = new Set<string>()
+  const warned = new Set<string>()
 
   function upcast(row: StoredEvent): StoredEvent | readonly StoredEvent[] {
     const definition = aggregates.get(row.aggregateType)?.definition
@@ -58,11 +59,11 @@ export function createEventUpcaster(init: {
       return upcastRow(definition, row)
     } catch (error) {
       const kind = `${row.aggregateType}/${row.type} v${row.version}`
-      if (!told.has(kind) && told.size < toldMax) {
-        told.add(kind)
-        const place = { aggregate: `${row.aggregateType}/${row.aggregateId}`, sequence: row.sequence }
+      if (!warned.has(kind) && warned.size < warnedMax) {
+        warned.add(kind)
+        const fields = { aggregate: `${row.aggregateType}/${row.aggregateId}`, sequence: row.sequence }
         log.warn(
-          { ...place, error: messageOf(error) },
+          { ...fields, error: messageOf(error) },
           `history: ${kind} cannot be upcast; queries and reactions see it as it is stored`,
         )
       }
@@ -81,8 +82,8 @@ export function createEventUpcaster(init: {
 type Rows = readonly StoredEvent[] | Promise<readonly StoredEvent[]>
 
 /**
- * A page of one aggregate, read from this sequence on, as it is now: none that is empty before the end, though its events be left out. That
- * an aggregate has no more events would be wrong then. Behind a page of those, others have their turn: there may be millions.
+ * Reads and upcasts a page of one aggregate. An empty page means the end of the aggregate, so this reads on if
+ * upcasting drops all events of a page. It yields between such pages, because there may be millions of events.
  */
 export function upcastPage(
   {
@@ -95,23 +96,23 @@ export function upcastPage(
   async function readOn(after: number): Promise<readonly StoredEvent[]> {
     for (let from = after + 1; ; ) {
       await nextTurn(clock)
-      const rows = await read({ fromSequence: from, limit: Math.max(limit, leftOutPage) })
+      const rows = await read({ fromSequence: from, limit: Math.max(limit, skipPageEvents) })
       const last = rows.at(-1)
       const current = upcaster.upcast(rows)
       if (current.length > 0 || last === undefined) return current
       from = last.sequence + 1
     }
   }
-  const goOn = (rows: readonly StoredEvent[]): Rows => {
+  const upcastOrReadOn = (rows: readonly StoredEvent[]): Rows => {
     const last = rows.at(-1)
     const current = upcaster.upcast(rows)
     return current.length > 0 || last === undefined ? current : readOn(last.sequence)
   }
   const rows = read({ fromSequence, limit })
-  return rows instanceof Promise ? rows.then(goOn) : goOn(rows)
+  return rows instanceof Promise ? rows.then(upcastOrReadOn) : upcastOrReadOn(rows)
 }
 
-/** A feed of events as they are now. */
+/** Wraps a feed so that it upcasts events. */
 export const upcastingFeed = (feed: Feed, upcaster: EventUpcaster): Feed =>
   upcaster.isNeeded
     ? {

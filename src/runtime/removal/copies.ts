@@ -1,6 +1,6 @@
-// Backups and exports that are being made on this node. They read the history up to a place, and what is removed behind that place would leave a
-// hole in them, and nothing to say why. So a deletion asks every member for its copies before it is written, and waits for them. A copy that begins
-// just after that question waits for the deletion instead.
+// Tracks the backups and exports in progress on this node. They read the history up to a fixed position, and a deletion
+// beyond that position would leave an unexplained hole in them. So a deletion first asks every member for its copies
+// and waits for them. A copy that starts just after that request waits for the deletion instead.
 import type { Clock } from '../../core/clock.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
@@ -11,26 +11,29 @@ import type { Rpc } from '../../mesh/rpc.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 
 const method = 'removals.settled'
-/** An attempt to delete is over by then: members and replicas have five seconds each to answer. */
+/** The longest duration of a deletion attempt: members and replicas get five seconds each to answer. */
 const attemptMsMax = 15_000
 
 export interface Copy {
-  /** `a backup` */
+  /** The name in messages, such as `a backup`. */
   readonly name: string
   readonly filter: EventFilter
   readonly ends: Positions
 }
 
-/** One that begins now ends at these heads, or later. */
+/** Describes a backup that starts now, and so ends at these heads or later. */
 export const backupFrom = (heads: Positions): Copy => ({ name: 'a backup', filter: {}, ends: new Map(heads) })
 
 export interface Copies {
-  /** From now on it holds removals up. Resolves when the deletions that have not seen it are over, their node does not answer, or the signal is aborted. */
+  /**
+   * Registers a copy, which blocks removals from now on. Resolves when the deletions that missed it have finished,
+   * their nodes time out, or the signal is aborted.
+   */
   begin(copy: Copy, signal?: AbortSignal): Promise<void>
   end(copy: Copy): void
-  /** `deleter`: the peer id of a member that deletes if none of them is in the way. */
+  /** `deleter` is the peer id of a member that will delete if no copy blocks it. */
   list(deleter?: string): readonly Copy[]
-  /** On such a member: runs all from the question to the removal. */
+  /** Runs a deletion attempt on the deleting member, from asking for the copies to the removal. */
   deleting<Result>(attempt: () => Promise<Result>): Promise<Result>
 }
 
@@ -39,12 +42,12 @@ export function createCopies(init: {
   readonly rpc: Pick<Rpc, 'serve' | 'request'>
   readonly clock: Clock
   readonly log: Log
-  /** Throws unless it is one. */
+  /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
 }): Copies {
   const { self, rpc, clock, log } = init
   const copies = new Set<Copy>()
-  /** By peer id: when each has asked last. */
+  /** When each deleting member last asked, by peer id. */
   const deleters = new Map<string, number>()
   const attempts = new Set<Promise<unknown>>()
 

@@ -18,9 +18,12 @@ import { type Answers, askTimeoutMs, copiesInTheWay, type Holders } from './hold
 import { notReachedBy, withStoreLine } from './not-reached.ts'
 
 const method = 'aggregate.delete'
-/** Whoever is not through is asked again after this long. */
-const askAgainMs = 250
-/** What members have said of their copies is no older when a deletion is written: one that began since waits only so long. */
+/** The delay before a blocked deletion is tried again. */
+const retryDelayMs = 250
+/**
+ * The maximum age of the members' lists of copies when a deletion is written. A copy that started since then waits only
+ * for a limited time.
+ */
 const answersMsMax = 2000
 
 /** Members get a third of the timeout to answer, but at least this long, so that the result can name a member that hangs. */
@@ -39,12 +42,12 @@ interface Request extends AggregateKey {
   readonly leftMs?: number
 }
 
-/** What the leader has done. */
+/** The result of one attempt on the leader. */
 type Attempt = Omit<Deletion, 'aggregate'>
 
 /**
- * Throws ENTITY_NOT_FOUND for an aggregate without events, UNAVAILABLE until the level of the cluster is high enough, and what every call to a leader
- * throws.
+ * Throws ENTITY_NOT_FOUND for an aggregate without events, UNAVAILABLE until the cluster's feature level is high
+ * enough, and the errors of any call to a leader.
  */
 export type DeleteAggregate = (
   aggregate: AggregateKey,
@@ -61,13 +64,13 @@ export function createDeleteAggregate(init: {
   readonly holders: Holders
   readonly copies: Pick<Copies, 'deleting'>
 }): DeleteAggregate {
-  const { rpc, clock, parts, holders } = init
+  const { rpc, clock, parts, holders: blockerFinder } = init
   const { router, leaderWait, host, partitionOf } = parts
 
-  const deleteHere = (partition: number, request: Request): Promise<Attempt> =>
-    init.copies.deleting(() => attemptHere(partition, request))
+  const deleteLocally = (partition: number, request: Request): Promise<Attempt> =>
+    init.copies.deleting(() => attemptLocally(partition, request))
 
-  async function attemptHere(partition: number, request: Request): Promise<Attempt> {
+  async function attemptLocally(partition: number, request: Request): Promise<Attempt> {
     const { type, id, askMs = askTimeoutMs, leftMs = Number.POSITIVE_INFINITY } = request
     const aggregate = { type, id }
     const replyByMs = clock.now() + leftMs - replyMs
@@ -76,7 +79,7 @@ export function createDeleteAggregate(init: {
       throw new GlynError('ENTITY_NOT_FOUND', `${nameOf(aggregate)} has no events; look at how it is written`)
     const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
     const ask = (aggregates: readonly AggregateKey[]): Promise<Answers> =>
-      holders.ask(partition, { isDeleting: true, aggregates, timeoutMs: askMs })
+      blockerFinder.ask(partition, { isDeleting: true, aggregates, timeoutMs: askMs })
     const askedMs = clock.now()
     const answers = await ask([aggregate])
     const notReached = notReachedBy(aggregate, answers)
@@ -89,7 +92,7 @@ export function createDeleteAggregate(init: {
     let index: number | null = last.index
     if (!isDeletion(last)) {
       const target = { aggregate, partition, index }
-      const [held = []] = await holders.whoHolds([target], { answers, purpose: 'delete' })
+      const [held = []] = await blockerFinder.whoHolds([target], { answers, purpose: 'delete' })
       const isStale = held.length === 0 && clock.now() - askedMs > answersMsMax
       const blockers = isStale ? copiesInTheWay(await ask([]), target) : held
       if (blockers.length > 0) return blocked(blockers)
@@ -102,13 +105,13 @@ export function createDeleteAggregate(init: {
     return { isDeleted: true, waitsFor: [], notReached }
   }
 
-  async function deleteThere(peerId: string, request: Request, timeoutMs: number): Promise<Attempt> {
+  async function deleteRemotely(peerId: string, request: Request, timeoutMs: number): Promise<Attempt> {
     try {
       const body = await rpc.request(peerId, method, encodeJson(request), { timeoutMs })
       const attempt = decodeJson<Attempt>(body)
       return { ...attempt, notReached: withStoreLine(attempt.notReached) }
     } catch (error) {
-      // A node leads before its queries are there, and knows the question only then.
+      // A node can lead before its queries have started, and serves this method only after that.
       if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes(`rpc method is "${method}"`))
         throw error
       const nodes = [parts.state().nodes.get(peerId)?.name ?? peerId]
@@ -120,7 +123,7 @@ export function createDeleteAggregate(init: {
     checkMember(parts.state(), from)
     const request = decodeJson<Request>(body)
     const partition = partitionOf(request)
-    return encodeJson(await leaderWait.run(partition, () => deleteHere(partition, request)))
+    return encodeJson(await leaderWait.run(partition, () => deleteLocally(partition, request)))
   })
 
   return async (aggregate, { timeoutMs, signal }) => {
@@ -142,14 +145,15 @@ export function createDeleteAggregate(init: {
         // An attempt takes many round trips. If it were abandoned after the usual time, each retry would start over and fail in the same way.
         attemptMsMax,
         signal,
-        here: ({ timeoutMs: leftMs }) => deleteHere(partition, { ...aggregate, askMs, leftMs }),
+        here: ({ timeoutMs: leftMs }) => deleteLocally(partition, { ...aggregate, askMs, leftMs }),
         there: (peerId, { timeoutMs: leftMs }) =>
-          deleteThere(peerId, { ...aggregate, askMs, leftMs }, leftMs),
+          deleteRemotely(peerId, { ...aggregate, askMs, leftMs }, leftMs),
       })
-      // An attempt that runs out of time names nobody: there has to be time for one like the last, and some to spare.
-      const lastBeginMs = untilMs - (clock.now() - beganMs) - askAgainMs
-      if (attempt.isDeleted || clock.now() + askAgainMs >= lastBeginMs) return { aggregate, ...attempt }
-      await pause(clock, askAgainMs, signal)
+      // An attempt that times out names no blockers, so start one only if the previous one's duration fits, with a
+      // margin.
+      const lastBeginMs = untilMs - (clock.now() - beganMs) - retryDelayMs
+      if (attempt.isDeleted || clock.now() + retryDelayMs >= lastBeginMs) return { aggregate, ...attempt }
+      await pause(clock, retryDelayMs, signal)
       signal?.throwIfAborted()
       if (clock.now() >= lastBeginMs) return { aggregate, ...attempt }
     }
@@ -170,7 +174,7 @@ async function appendRemoved(
     const outcome = await host.execute(partition, {
       aggregate,
       command: { type: 'Remove', data: order },
-      // An end that comes first is not the outcome of a deletion.
+      // The reason is part of the id, so that an earlier end is not mistaken for the outcome of a deletion.
       commandId: `${removeIdPrefix}${sequence}${order.reason === undefined ? '' : `/${order.reason}`}`,
       expectedSequence: sequence,
       metadata: {},

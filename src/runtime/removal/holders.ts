@@ -30,18 +30,18 @@ const olderLeaderTimeoutMs = 2000
 const queryTimeShare = 0.5
 const pageEvents = 1000
 
-/** How far a query of one member is in a partition. */
+/** The progress of one member's query in a partition. */
 export interface QueryPlace extends Pick<QueryReads, 'form' | 'filter'> {
   readonly name: string
-  /** It has loaded, and does not say that it can be built again without what has ended. */
+  /** True if the query has loaded and does not declare that it can be rebuilt without ended aggregates. */
   readonly needsEnded: boolean
-  /** Everything through it is handled, also by a version that is being built. */
+  /** The last processed index. It also accounts for a version that is being built. */
   readonly index: number
-  /** Why it does not get further, as far as that is known. */
+  /** Why the query is not advancing, if that is known. */
   readonly standing: string
   /** Whether its lag is normal. Releases up to 0.4.0 leave this out. */
   readonly wait?: Reason['wait']
-  /** Of the aggregates in the question, or of all. */
+  /** The aggregates with parked events, limited to those in the request if it names any. */
   readonly parked: readonly AggregateKey[]
   /** The stored event types that can pass its filter, after renames on its node. Absent if any type can. */
   readonly storedTypes?: readonly string[] | undefined
@@ -49,46 +49,48 @@ export interface QueryPlace extends Pick<QueryReads, 'form' | 'filter'> {
 
 /** What a leader wants to remove. Releases up to 0.4.0 neither send nor read these fields. */
 export interface Wanted {
-  /** Absent: any aggregate. */
+  /** If absent, any aggregate may be removed. */
   readonly aggregates?: readonly AggregateKey[]
   /** How long the leader waits for the answer. */
   readonly timeoutMs?: number
 }
 
-/** Of one member. */
+/** The local information from which a member answers. */
 export interface HoldersHere {
   queries(partition: number, wanted: Wanted): Promise<readonly QueryPlace[]>
-  /** As `unclaimedReadModels` of its queries. None when left out. */
+  /** Returns the `unclaimedReadModels` of the member's queries. Defaults to none. */
   unclaimed?(): readonly string[]
-  /** Null: it has none. */
+  /** Returns null if the member has no archive. */
   archive(): Pick<ArchiveState, 'token'> | null
 }
 
 interface MemberAnswer {
   readonly queries: readonly QueryPlace[]
-  /** Files of read models whose queries are gone, and may come back. */
+  /** The read model files of deleted queries, which may be restored. */
   readonly unclaimed: readonly string[]
   readonly copies: readonly (Omit<Copy, 'ends'> & { readonly index: number })[]
-  /** How far the archive has the partition, as far as this member has read that back. Null: it has no archive. */
+  /** The last index that this member has verified in the archive, or null if it has no archive. */
   readonly archived: number | null
   /** The member overwrites removed events in its database. Releases up to 0.4.0 do not, and leave this out. */
   readonly erasesRows?: true
 }
 
-/** `answer`: a text says why there is none. */
+/** `answer` is the error message if the member did not answer. */
 export type Answers = readonly { readonly node: string; readonly answer: MemberAnswer | string }[]
 
-interface Question extends Wanted {
+interface ReadersRequest extends Wanted {
   readonly partition: number
   readonly isDeleting?: boolean
 }
 
 export interface Holders {
-  /** Of this member, as answers have it. */
+  /** Returns this member's name as it appears in answers. */
   ownName(): string
-  /** All members. `isDeleting`: from within {@link Copies.deleting}. */
-  ask(partition: number, options?: Omit<Question, 'partition'>): Promise<Answers>
-  /** For each of these, which are of one type and partition: who holds it up. Throws what calls to leaders throw. */
+  /** Asks all members. Set `isDeleting` when calling from {@link Copies.deleting}. */
+  ask(partition: number, options?: Omit<ReadersRequest, 'partition'>): Promise<Answers>
+  /**
+   * Returns the blockers of each aggregate. All must share a type and a partition. Throws like any call to a leader.
+   */
   whoHolds(
     lasts: readonly LastEvent[],
     facts: { readonly answers: Answers; readonly purpose: Purpose },
@@ -104,9 +106,9 @@ export interface HoldersInit {
   >
   readonly here: HoldersHere
   readonly copies: Copies
-  /** With all that was changed before. Throws where that is not known. */
+  /** Loads the up-to-date list of consumers. Throws if it is unavailable. */
   readonly consumers: () => Promise<readonly StoredConsumer[]>
-  /** Asked for those that get all events in one order: their places rest on another partition. */
+  /** Needed for consumers in the global order, whose checkpoints are stored in another partition. */
   readonly consumersApi: Pick<ConsumersApi, 'list' | 'parked'>
 }
 
@@ -117,11 +119,11 @@ export function createHolders(init: HoldersInit): Holders {
 
   const ownName = (): string => state().nodes.get(self)?.name ?? self
 
-  const answerHere = async (
+  const localAnswer = async (
     asker: string,
-    { partition, isDeleting, ...wanted }: Question,
+    { partition, isDeleting, ...wanted }: ReadersRequest,
   ): Promise<MemberAnswer> => ({
-    // In one turn with the queries: the file of one may come or go.
+    // Read this in the same turn as the queries, because a query's file may appear or disappear.
     unclaimed: here.unclaimed?.() ?? [],
     queries: (await here.queries(partition, wanted)).map(query => ({
       ...query,
@@ -136,18 +138,18 @@ export function createHolders(init: HoldersInit): Holders {
 
   rpc.serve(method, async (from, body) => {
     checkMember(state(), from)
-    return encodeJson(await answerHere(from, decodeJson<Question>(body)))
+    return encodeJson(await localAnswer(from, decodeJson<ReadersRequest>(body)))
   })
 
-  async function ask(partition: number, options: Omit<Question, 'partition'> = {}): Promise<Answers> {
+  async function ask(partition: number, options: Omit<ReadersRequest, 'partition'> = {}): Promise<Answers> {
     const { timeoutMs = askTimeoutMs } = options
-    const question: Question = { ...options, partition, timeoutMs }
+    const request: ReadersRequest = { ...options, partition, timeoutMs }
     const members = [...state().nodes.values()].filter(node => node.state !== 'removed')
     return await Promise.all(
       members.map(async ({ peerId, name: node }) => {
         try {
-          if (peerId === self) return { node, answer: await answerHere(self, question) }
-          const answer = await rpc.request(peerId, method, encodeJson(question), { timeoutMs })
+          if (peerId === self) return { node, answer: await localAnswer(self, request) }
+          const answer = await rpc.request(peerId, method, encodeJson(request), { timeoutMs })
           return { node, answer: decodeJson<MemberAnswer>(answer) }
         } catch (error) {
           return { node, answer: error instanceof Error ? error.message : String(error) }
@@ -163,13 +165,13 @@ export function createHolders(init: HoldersInit): Holders {
         const { token, parked = 0 } = known.find(one => one.name === name) ?? {}
         if (token === undefined)
           return last => (mayRead(filter, last) ? [`consumer ${name}: its position is not known yet`] : [])
-        const aside = parked === 0 ? [] : await init.consumersApi.parked(name)
+        const parkedEvents = parked === 0 ? [] : await init.consumersApi.parked(name)
         return last => {
           const { aggregate, partition, index } = last
           if (!mayRead(filter, last)) return []
           if ((parseToken(token).get(partition) ?? 0) < index)
             return [`consumer ${name} has not handled all events of ${nameOf(aggregate)}`]
-          if (!aside.some(one => isSame(one.aggregate, aggregate))) return []
+          if (!parkedEvents.some(one => isSame(one.aggregate, aggregate))) return []
           return [
             `consumer ${name} has put events of ${nameOf(aggregate)} aside: glyn-node consumers parked ${name}, then retry or drop them`,
           ]
@@ -199,7 +201,7 @@ export function createHolders(init: HoldersInit): Holders {
     return { ...last, history: { eventTypes: [...eventTypes], renamed: upcaster.renamed } }
   }
 
-  async function whoHolds(
+  async function findBlockers(
     lasts: readonly LastEvent[],
     { answers, purpose }: Parameters<Holders['whoHolds']>[1],
   ): ReturnType<Holders['whoHolds']> {
@@ -225,18 +227,18 @@ export function createHolders(init: HoldersInit): Holders {
       ...(await Promise.all(processes.map(listedBy))),
     ]
     const own = ownName()
-    const isTold = process === undefined && processes.length > 0
+    const isReadByProcess = process === undefined && processes.length > 0
     return await Promise.all(
       targets.map(async (last, at) => {
         const texts = [...(behind[at] ?? []), ...checks.flatMap(check => check(last))]
         const lines = [
-          ...linesOf(answers, last, { purpose, reads }),
+          ...reasonsIn(answers, last, { purpose, reads }),
           ...texts.map(
             (text): Line =>
               isOnlyLag(text, last.aggregate) ? { node: own, text, wait: 'lag' } : { node: own, text },
           ),
         ]
-        if (lines.length > 0 || !isTold) return byText(lines)
+        if (lines.length > 0 || !isReadByProcess) return byText(lines)
         const needed = await neededByInstances(last, purpose).catch((error: unknown) => [
           { text: whyUnloaded(last.aggregate, error) },
         ])
@@ -245,7 +247,7 @@ export function createHolders(init: HoldersInit): Holders {
     )
   }
 
-  return { ownName, ask, whoHolds }
+  return { ownName, ask, whoHolds: findBlockers }
 }
 
 function storedTypesOf(filter: EventFilter, renamed: RenamedTypes): readonly string[] | undefined {
@@ -259,10 +261,10 @@ const archivedOf = (archive: ReturnType<HoldersHere['archive']>, partition: numb
 
 /** Checks only the members' answers. For a deletion whose other checks have passed already. */
 export const copiesInTheWay = (answers: Answers, last: LastEvent): readonly Blocker[] =>
-  byText(linesOf(answers, last, { purpose: 'delete', reads: () => false }))
+  byText(reasonsIn(answers, last, { purpose: 'delete', reads: () => false }))
 
 /** The blockers in the members' answers. */
-function linesOf(
+function reasonsIn(
   answers: Answers,
   { aggregate, partition, index, history }: LastEvent,
   { purpose, reads }: { readonly purpose: Purpose; readonly reads: (filter: EventFilter) => boolean },
@@ -275,14 +277,14 @@ function linesOf(
           text: `how far its queries are is not known (${answer}): start it, or remove it from the cluster`,
         },
       ]
-    // A query that returns receives the deletion. Only its file can say whether it needs events that have ended.
+    // A restored query will receive a deletion. Only its file can say whether it needs the events of ended aggregates.
     const unclaimed = purpose !== 'delete' && reads({}) ? answer.unclaimed : []
     const planned = [
       ...unclaimed.map(
         path =>
           `a query whose file is gone may come back and need them: its read model is kept for a day, unless you remove ${path}`,
       ),
-      ...answer.copies.filter(isInTheWay).map(({ name }) => `${name} is being made`),
+      ...answer.copies.filter(isBlocking).map(({ name }) => `${name} is being made`),
     ]
     return [
       ...answer.queries
@@ -321,7 +323,7 @@ function linesOf(
   }
 
   /** The `glyn.Removed` of a deletion is not written yet, so no copy in progress will contain it. */
-  function isInTheWay(copy: MemberAnswer['copies'][number]): boolean {
+  function isBlocking(copy: MemberAnswer['copies'][number]): boolean {
     return (
       readsType(copy.filter, aggregate) &&
       (purpose === 'delete' || (purpose === 'release' && copy.index < index))
@@ -337,17 +339,19 @@ export async function placesOfQueries(
 ): Promise<readonly QueryPlace[]> {
   const reads = new Map(queries.reads().map(one => [one.name, one]))
 
-  async function withParked(place: QueryPlace): Promise<QueryPlace> {
-    const among = aggregates?.filter(one => processOf(one.type) === undefined && readsType(place.filter, one))
-    if (among?.length === 0) return place
+  async function withParked(progress: QueryPlace): Promise<QueryPlace> {
+    const among = aggregates?.filter(
+      one => processOf(one.type) === undefined && readsType(progress.filter, one),
+    )
+    if (among?.length === 0) return progress
     const options = { kind: 'parked-aggregates', timeoutMs: Math.ceil(timeoutMs * queryTimeShare) } as const
     try {
-      const parked = await queries.ask(place.name, 'parked', among === undefined ? {} : { among }, options)
-      return { ...place, parked: parked as readonly AggregateKey[] }
+      const parked = await queries.ask(progress.name, 'parked', among === undefined ? {} : { among }, options)
+      return { ...progress, parked: parked as readonly AggregateKey[] }
     } catch (error) {
       // Index 0 blocks whatever this query reads, and nothing else. Leaders of older releases understand that, too.
       const standing = `it has parked events and cannot list them (${messageOf(error)})`
-      return { ...place, index: 0, standing, wait: undefined }
+      return { ...progress, index: 0, standing, wait: undefined }
     }
   }
 
@@ -358,7 +362,7 @@ export async function placesOfQueries(
       const why = reason === undefined ? '' : `: ${reason}`
       const isHealthy = ['running', 'catching-up', 'loading'].includes(building?.state ?? state)
       const wait = building === null ? 'lag' : 'planned'
-      const place: QueryPlace = {
+      const progress: QueryPlace = {
         name,
         form,
         filter: next === undefined ? filter : unionOf(filter, next.filter),
@@ -369,7 +373,7 @@ export async function placesOfQueries(
         wait: isHealthy ? wait : undefined,
         parked: [],
       }
-      return parked + held === 0 ? place : withParked(place)
+      return parked + held === 0 ? progress : withParked(progress)
     }),
   )
 }

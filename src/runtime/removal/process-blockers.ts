@@ -75,9 +75,9 @@ export function createProcessBlockers(
   }
 
   /** The instances that received the events to be removed, and the last sequence of those events. */
-  async function toldOf({ aggregate, partition, index }: LastEvent, purpose: Purpose) {
+  async function recipientsOf({ aggregate, partition, index }: LastEvent, purpose: Purpose) {
     const instances = new Map<string, Instance>()
-    // `glyn.Removed` stays, and so does the event that closed the books.
+    // `glyn.Removed` stays, and so does the event that carries the state forward.
     const throughIndex = purpose === 'release' ? index - 1 : index
     let through = 0
     for (let isAll = false; !isAll; ) {
@@ -98,19 +98,19 @@ export function createProcessBlockers(
   /** An event that is queued in an instance is not always on the list of its process. A timer with `again()` needs the event that set it. */
   async function neededByInstances(last: LastEvent, purpose: Purpose): Promise<readonly Reason[]> {
     const { aggregate } = last
-    const { instances, through } = await toldOf(last, purpose)
-    const goes = (place: EventPlace): boolean =>
-      isSame(place.aggregate, aggregate) && place.sequence <= through
+    const { instances, through } = await recipientsOf(last, purpose)
+    const isRemoved = (event: EventPlace): boolean =>
+      isSame(event.aggregate, aggregate) && event.sequence <= through
     for await (const { name, key, state } of loadInstances(instances)) {
       const { timers, waiting = [] } = state
-      if (waiting.some(one => one.type === 'event' && goes(one)))
+      if (waiting.some(one => one.type === 'event' && isRemoved(one)))
         return [
           {
             text: `process ${name} has not handled all events of ${nameOf(aggregate)}: they wait in ${key.id}`,
           },
         ]
       for (const [timer, { again }] of Object.entries(timers))
-        if (purpose !== 'delete' && again !== undefined && goes(again))
+        if (purpose !== 'delete' && again !== undefined && isRemoved(again))
           return [
             {
               text: `process ${name} needs an event of ${nameOf(aggregate)} for the timer ${timer} of ${key.id}`,

@@ -1,35 +1,39 @@
-// What the leaders of a partition know of events that wait for their time: an aggregate of glyn-node's own, one in each partition.
+// The built-in aggregate, one per partition, in which leaders track the events that wait to expire.
 //
-// No date counts here: imports bring old ones, and a clock may be a year ahead. A partition has an age, to which each leader adds the time that it
-// has led, by a clock that nobody sets. It notes now and then at which age it has seen the log up to where.
+// Retention does not use dates, because imports bring old ones and a clock may be a year ahead. Instead a partition has
+// an age, to which each leader adds its time as leader, measured by a monotonic clock. Leaders periodically record
+// which log index they saw at which age.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { AggregateKey, Command } from '../../core/command.ts'
 import type { DomainEvent } from '../../core/event.ts'
 import { systemPrefix } from '../../core/system-types.ts'
 
-/** How far one rule is. */
+/** The progress of one rule. */
 export interface RuleProgress {
-  /** Everything through this index is dealt with. */
+  /** All entries up to this index are processed. */
   readonly through: number
-  /** The log was there up to this index at this age. In order, and behind `through`. */
+  /** The log's head at various ages, in ascending order and all after `through`. */
   readonly seen: readonly (readonly [index: number, ageMs: number])[]
 }
 
 export interface RetentionState {
   readonly ageMs: number
-  /** By the key of the rule. */
+  /** The progress by rule key. */
   readonly rules: Readonly<Record<string, RuleProgress>>
 }
 
 export interface RuleNews {
   readonly through: number
-  /** The last of `seen` whose time is over: earlier ones say nothing more. It stays, because the rule may keep events longer tomorrow. */
+  /**
+   * The index of the last expired sample in `seen`. Earlier samples are dropped. This one stays, because the rule's
+   * retention time may grow.
+   */
   readonly due: number
-  /** The log is there up to this index now. */
+  /** The current head of the log, to add as a sample. */
   readonly seen?: number
 }
 
-/** The data of the event {@link lookedType}. */
+/** The data of the event {@link scannedEventType}. */
 export interface Looked {
   readonly ageMs: number
   readonly rules: Readonly<Record<string, RuleNews>>
@@ -44,17 +48,17 @@ export const retentionKey = (partition: number): AggregateKey => ({
   id: String(partition),
 })
 
-/** A command is the event that it wants. */
+/** Each command is emitted unchanged as an event. */
 export const retentionAggregate: AnyAggregate = {
   type: retentionType,
   emptyState: { ageMs: 0, rules: {} } satisfies RetentionState,
   snapshotEvery: 500,
   handle: (_: RetentionState, command: Command) => command,
   apply: (state: RetentionState, { type, data }: DomainEvent) =>
-    type === lookedType ? applyLooked(state, data as Looked) : state,
+    type === lookedType ? applyScanned(state, data as Looked) : state,
 }
 
-function applyLooked(state: RetentionState, { ageMs, rules }: Looked): RetentionState {
+function applyScanned(state: RetentionState, { ageMs, rules }: Looked): RetentionState {
   const changed = Object.entries(rules).map(([key, { through, due, seen }]) => {
     const before = (state.rules[key] ?? noProgress).seen.filter(([index]) => index > through && index >= due)
     return [

@@ -1,7 +1,10 @@
-// What `ends` and `carry` of aggregates, and `keepFor` of processes, come to: which events are looked for, and what is done when their time is over.
+// Turns `ends` and `carry` of aggregates, and `keepFor` of processes, into retention rules: which events to find, and
+// what to do when they expire.
 //
-// Events go in two steps. First `glyn.Removed` says in the aggregate that they count no more: at once where the books are closed, after `keepFor` where
-// it has ended. When everybody is past that word, `glyn.Released` lets the replicas remove them. So no backup, export or archive has a hole without it.
+// Events are removed in two steps. First the tombstone `glyn.Removed` is appended to the aggregate: immediately if its
+// state was carried forward, or after `keepFor` if it has ended. When all readers have passed the tombstone,
+// `glyn.Released` lets the replicas remove the events. No backup, export or archive therefore has a hole without a
+// tombstone.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { durationMs } from '../../core/delay.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
@@ -33,28 +36,33 @@ import { remove } from './delete-aggregate.ts'
 import { type Answers, byText, type Holders, whyUnloaded } from './holders.ts'
 import { retentionKey } from './retention-aggregate.ts'
 
-/** Of instances of processes that say nothing, where their room is given back. */
+/**
+ * The default retention time of ended process instances, on nodes that compress events and so reclaim the disk space.
+ */
 const instancesKeptFor = '30d'
-/** More than one command yields. */
+/** This is more events than one command can emit. */
 const lastEventsMax = 2000
 
-/** An event whose time is over, and that could not be dealt with. */
+/** An expired event whose removal is blocked. */
 export interface Held {
   readonly event: StoredEvent
-  /** Empty: it is tried again, and nobody needs to hear of it here. */
+  /** If empty, the event is retried without being reported. */
   readonly by: readonly NotReached[]
 }
 
 export interface Rule {
-  /** Names its progress in each partition. Under another one, the log is looked through anew, and `keepFor` begins anew. */
+  /** Identifies the rule's progress in each partition. A new key restarts both the scan and `keepFor`. */
   readonly key: string
-  /** Whose events these are, for people: `order`, `process payment`. */
+  /** The events' owner as shown to operators, such as `order` or `process payment`. */
   readonly owner: string
-  /** Null: its events are written by another rule, and dealt with in the next round. */
+  /** Null if another rule writes the matching events, which are then processed in the next round. */
   readonly keepMs: number | null
   readonly filter: EventFilter
   isMeant(event: StoredEvent): boolean
-  /** With events of one partition, in their order. Returns those that stay for now. Throws what calls to leaders throw. */
+  /**
+   * Processes expired events of one partition, in order, and returns the blocked ones. Throws like any call to a
+   * leader.
+   */
   act(partition: number, events: readonly StoredEvent[]): Promise<readonly Held[]>
 }
 
@@ -62,17 +70,17 @@ export interface RulesInit {
   readonly parts: Pick<NodeParts, 'host' | 'reactions' | 'removalMarks'>
   readonly holders: Holders
   readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
-  /** Old events of this node are compressed. */
+  /** True if this node compresses old events. */
   readonly compresses: boolean
   readonly eventKinds: () => readonly EventKind[]
 }
 
-/** The last event of an aggregate that has ended. Null: it has gone on, or is dealt with. */
+/** Finds the last event of an ended aggregate. Returns null if the aggregate has continued or was already processed. */
 type FindEnd = (end: StoredEvent) => Promise<(LastEvent & { readonly sequence: number }) | null>
 
 /**
- * Of an event whose stored type may be an end. Which parts one of a split type has, only its data say: where they are forgotten, it is an end only if
- * every part would be. Throws AGGREGATE_FAILED.
+ * Whether an event ends its aggregate. The parts of a split event depend on its data, so a forgotten event counts as an
+ * end only if every possible part would. Throws AGGREGATE_FAILED.
  */
 function isEnd(definition: AnyAggregate, storedType: string, { type, version, data }: StoredEvent): boolean {
   const ends = (now: string): boolean => definition.ends?.events.includes(now) === true
@@ -83,12 +91,12 @@ function isEnd(definition: AnyAggregate, storedType: string, { type, version, da
   )
 }
 
-/** Returns those of the code of now. */
+/** Returns a function that lists the rules of the currently loaded code. */
 export function createRules(init: RulesInit): () => readonly Rule[] {
-  const { holders, aggregates } = init
+  const { holders: blockerFinder, aggregates } = init
   const { host, reactions, removalMarks } = init.parts
 
-  /** While a query needs these events, nothing else is looked at: all of them stay. */
+  /** While a query needs these events, all of them stay and no other check runs. */
   const unlessNeeded =
     (
       act: (partition: number, events: readonly StoredEvent[], answers: Answers) => Promise<readonly Held[]>,
@@ -96,15 +104,15 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     async (partition, events) => {
       const type = events[0]?.aggregateType
       if (type === undefined) return []
-      const answers = await holders.ask(partition, { aggregates: events.map(keyOf) })
+      const answers = await blockerFinder.ask(partition, { aggregates: events.map(keyOf) })
       const needing = answers.flatMap(({ node, answer }) =>
         (typeof answer === 'string' || type.startsWith(processPrefix) ? [] : answer.queries)
           .filter(({ needsEnded, filter }) => needsEnded && readsType(filter, { type, id: '' }))
           .map(({ name }) => ({ node, name })),
       )
       if (needing.length === 0) return await act(partition, events, answers)
-      // This node tells of its own queries anyway. Another one may lack the file of the aggregate, and know of no end.
-      const own = new Set(needing.flatMap(({ node, name }) => (node === holders.ownName() ? name : [])))
+      // This node reports its own queries anyway. Another node may lack the aggregate's file and not know about `ends`.
+      const own = new Set(needing.flatMap(({ node, name }) => (node === blockerFinder.ownName() ? name : [])))
       const lines = needing.flatMap(({ node, name }) =>
         own.has(name)
           ? []
@@ -130,7 +138,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
       : { aggregate, partition, index: last.index, sequence: last.sequence }
   }
 
-  /** Steps may follow the end, such as a command that found no room on the list. */
+  /** Steps may follow the end, for example for a command that did not fit on the list. */
   const lastOfInstance: FindEnd = async end => {
     const { partition } = end
     const aggregate = keyOf(end)
@@ -141,40 +149,40 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     return last === undefined ? null : { aggregate, partition, index: last.index, sequence }
   }
 
-  const ending = (findEnd: FindEnd): Rule['act'] =>
+  const endAction = (findEnd: FindEnd): Rule['act'] =>
     unlessNeeded(async (_, events, answers) => {
-      const held: Held[] = []
-      const orHeld = <Result>(event: StoredEvent, action: Promise<Result>): Promise<Result | null> =>
+      const blocked: Held[] = []
+      const orBlocked = <Result>(event: StoredEvent, action: Promise<Result>): Promise<Result | null> =>
         action.catch((error: unknown) => {
-          held.push({ event, by: [{ text: whyUnloaded(keyOf(event), error), nodes: [] }] })
+          blocked.push({ event, by: [{ text: whyUnloaded(keyOf(event), error), nodes: [] }] })
           return null
         })
       const found = await Promise.all(
-        events.map(async event => ({ event, last: await orHeld(event, findEnd(event)) })),
+        events.map(async event => ({ event, last: await orBlocked(event, findEnd(event)) })),
       )
       const ended = found.flatMap(({ event, last }) => (last === null ? [] : { event, last }))
-      const holds = await holders.whoHolds(
+      const blockers = await blockerFinder.whoHolds(
         ended.map(({ last }) => last),
         { answers, purpose: 'end' },
       )
       await Promise.all(
         ended.map(async ({ event, last }, at) => {
-          const by = holds[at] ?? []
-          const isDone = by.length === 0 && (await orHeld(event, remove(host, last, { reason: 'ended' })))
-          if (isDone === false) held.push({ event, by })
+          const by = blockers[at] ?? []
+          const isDone = by.length === 0 && (await orBlocked(event, remove(host, last, { reason: 'ended' })))
+          if (isDone === false) blocked.push({ event, by })
         }),
       )
-      return held.sort((a, b) => a.event.index - b.event.index)
+      return blocked.sort((a, b) => a.event.index - b.event.index)
     })
 
-  const releasing = unlessNeeded(async (partition, events, answers) => {
+  const releaseAction = unlessNeeded(async (partition, events, answers) => {
     const lasts = events.map(event => ({ aggregate: keyOf(event), partition, index: event.index }))
-    const holds = await holders.whoHolds(lasts, { answers, purpose: 'release' })
-    const all = events.map((event, at) => ({ event, by: holds[at] ?? [] }))
+    const blockers = await blockerFinder.whoHolds(lasts, { answers, purpose: 'release' })
+    const all = events.map((event, at) => ({ event, by: blockers[at] ?? [] }))
     const free = all.flatMap(({ event, by }) => (by.length === 0 ? event : []))
     const [first] = free
     if (first !== undefined) {
-      // Who leads next must not look for a step that is gone, to learn that a timer is no more.
+      // Checkpoint first, so that the next leader does not need a removed step to learn that a timer is gone.
       if (first.aggregateType.startsWith(processPrefix)) await reactions.logPlaces(partition)
       const data: Released = {
         type: first.aggregateType,
@@ -182,7 +190,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
       }
       const outcome = await host.execute(partition, {
         ...{ aggregate: retentionKey(partition), command: { type: releasedEventType, data }, metadata: {} },
-        // Others are free by the time that it is tried again.
+        // The id includes the head, because a retry may release other aggregates.
         commandId: `${ownIdPrefix}release/${first.index}/${await host.head(partition)}`,
       })
       if (outcome.type === 'accepted') await removalMarks.tell(partition, outcome.position.index)
@@ -195,13 +203,13 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     reason: NonNullable<Removed['reason']>,
     keepMs: number | null,
   ): Rule => ({
-    ...{ key: `${reason}/${type}`, owner, keepMs, act: releasing },
+    ...{ key: `${reason}/${type}`, owner, keepMs, act: releaseAction },
     filter: { aggregateTypes: [type], eventTypes: [removedEventType] },
     isMeant: event =>
       event.type === removedEventType && (JSON.parse(event.data) as Removed).reason === reason,
   })
 
-  /** What is released comes first: the word that was written just now has reached nobody yet. */
+  /** The release rule runs first, because no reader has seen a tombstone that was written in the same round. */
   function rulesOfType(definition: AnyAggregate): readonly Rule[] {
     const { type, ends, carry } = definition
     const own = { type, owner: type }
@@ -215,7 +223,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
       },
       filter: { aggregateTypes: [type] },
       isMeant: event => currentTypes(definition, event.type).some(now => ends.events.includes(now)),
-      act: ending(event => lastOfAggregate(definition, event)),
+      act: endAction(event => lastOfAggregate(definition, event)),
     }
     return [...carried, release(own, 'ended', null), end]
   }
@@ -228,14 +236,17 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
       ...{ key: `ends/${own.type}`, owner: own.owner, keepMs: durationMs(keepFor) },
       filter: { aggregateTypes: [own.type] },
       isMeant: ({ type, data }) => type === reactedType && (JSON.parse(data) as Reacted).ended === true,
-      act: ending(lastOfInstance),
+      act: endAction(lastOfInstance),
     }
     return [release(own, 'ended', null), end]
   }
 
-  /** Who takes `ends` out may want to keep the events, so the second step is not taken. But nothing takes the first one back. */
-  const naming: Rule['act'] = async (partition, events) => {
-    const held: Held[] = []
+  /**
+   * An operator who removes `ends` may want to keep the events, so they are not released. The tombstone cannot be
+   * undone, so it is reported.
+   */
+  const reportAction: Rule['act'] = async (partition, events) => {
+    const blocked: Held[] = []
     for (const event of events) {
       const { aggregateType: type, aggregateId: id, sequence } = event
       const [before] = await host.loadEvents(
@@ -245,19 +256,19 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
       )
       if (before === undefined || before.sequence >= sequence) continue
       const text = `it has ended and takes no commands, but its type no longer says ends: put that back, or glyn-node delete ${type} ${id}`
-      held.push({ event, by: [{ text, nodes: [holders.ownName()] }] })
+      blocked.push({ event, by: [{ text, nodes: [blockerFinder.ownName()] }] })
     }
-    return held
+    return blocked
   }
 
-  /** They go on from where the rule that releases them was. */
+  /** These rules resume from the progress of the former release rule. */
   function rulesOfFormerEnds(): readonly Rule[] {
     const types = init
       .eventKinds()
       .flatMap(({ aggregateType, eventType }) => (eventType === removedEventType ? aggregateType : []))
     return [...new Set(types)]
       .filter(type => !isSystemType(type) && aggregates.get(type)?.definition.ends === undefined)
-      .map(type => ({ ...release({ type, owner: type }, 'ended', null), act: naming }))
+      .map(type => ({ ...release({ type, owner: type }, 'ended', null), act: reportAction }))
   }
 
   return () => [

@@ -1,4 +1,4 @@
-// All that removes events on one node, put together: for real nodes, and for simulated ones.
+// Assembles deletion and retention for a real or simulated node.
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -10,30 +10,30 @@ import { type HeldUp, keptByStore, startSweeper } from './sweeper.ts'
 
 export interface Removals {
   readonly deleteAggregate: DeleteAggregate
-  /** Of the partitions that this node leads. */
+  /** Returns the blocked removals in the partitions that this node leads. */
   heldUp(): readonly HeldUp[]
 }
 
-/** From now on this node answers who holds up a removal here, so its queries have to be started. Sweeps until `closed`. */
+/** Starts reporting this node's blockers, so its queries must already be started. Sweeps until `closed` is aborted. */
 export function startRemovals(
   init: Omit<HoldersInit, 'parts'> & {
     readonly clock: Clock
     readonly log: Log
     readonly parts: NodeParts
     readonly aggregates: RulesInit['aggregates']
-    /** Null: the events rest in a shared store. */
+    /** Null on a shared store. */
     readonly store: Pick<LocalStore, 'readPartition' | 'fetch' | 'compresses' | 'eventKinds'> | null
     readonly closed: AbortSignal
   },
 ): Removals {
   const { clock, store } = init
-  const holders = createHolders(init)
+  const blockerFinder = createHolders(init)
   const rules = createRules({
-    ...{ ...init, holders, compresses: store?.compresses === true },
+    ...{ ...init, holders: blockerFinder, compresses: store?.compresses === true },
     eventKinds: () => store?.eventKinds() ?? [],
   })
   return {
-    deleteAggregate: createDeleteAggregate({ ...init, holders }),
+    deleteAggregate: createDeleteAggregate({ ...init, holders: blockerFinder }),
     heldUp: store === null ? () => keptByStore(rules(), clock) : startSweeper({ ...init, store, rules }),
   }
 }

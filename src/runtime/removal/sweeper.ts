@@ -1,5 +1,5 @@
-// Goes through the partitions that this node leads, and applies the rules of retention to events whose time is over. What is held up stays in memory,
-// and is tried again with each round; the log has how far all is dealt with, and the next leader goes on from there.
+// Applies the retention rules to expired events in the partitions that this node leads. Blocked events stay in memory
+// and are retried every round. Progress is recorded in the log, so that the next leader resumes there.
 import { levelForRemovals } from '../../cluster/cluster-state.ts'
 import { type Clock, runningTime } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
@@ -25,58 +25,64 @@ import type { Held, Rule } from './retention-rules.ts'
 
 const roundMsMin = 1000
 const roundMsMax = 60_000
-/** Without any rule: a file may bring one. */
+/** The pause between rounds when there are no rules. A reloaded file may add one. */
 const idleMs = 10_000
 /** A reader that is only about to save its checkpoint blocks a removal for less than this. */
 const briefBlockMs = 15_000
-/** Of `keepFor`: so much later than that an event may go. */
+/** The fraction of `keepFor` by which a removal may be late. */
 const precision = 1 / 100
-/** While something waits, the age of a partition is written down so often at least. The rest is lost with the leadership. */
+/**
+ * While events wait to expire, the partition's age is recorded at least this often. Unrecorded age is lost with the
+ * leadership.
+ */
 const ageMsMax = 3_600_000
-/** One look stops the node for some milliseconds. */
-const entriesPerLook = 5000
-const eventsPerLook = 1000
+/** One scan step blocks the node for a few milliseconds. */
+const entriesPerStep = 5000
+const eventsPerStep = 1000
 const eventsAtOnce = 50
-/** Of one rule in one partition. Later events wait for them. */
-const heldMax = 200
-/** So many entries without news are looked through again by the next leader at most. */
+/** The maximum number of blocked events per rule and partition. Later events wait behind them. */
+const blockedMax = 200
+/** The maximum number of entries without matches that the next leader scans again. */
 const unwrittenEntriesMax = 50_000
 
-/** Events whose time is over, and that stay. */
+/** Expired events whose removal is blocked. */
 export interface HeldUp {
-  /** See {@link Rule}. */
+  /** See {@link RetentionRule}. */
   readonly owner: string
-  /** The aggregate that has waited longest; null where the partition cannot be looked through. */
+  /** The aggregate that has waited longest, or null if the partition cannot be scanned. */
   readonly id: string | null
   readonly by: readonly Blocker[]
   /** Wall time. */
   readonly sinceMs: number
 }
 
-/** Of one rule in one partition. */
+/** The scan state of one rule in one partition. */
 interface Scan {
-  /** What is meant through this index is dealt with, or held. */
+  /** Matching events up to this index are processed or blocked. */
   scanned: number
-  /** What is meant through this index is covered by what was seen. */
+  /** Matching events up to this index are covered by a sample in `seen`. */
   covered: number
   held: readonly Held[]
   /** Why the last round failed. */
   failure: string | null
-  /** Since when the entry with this index stands in the way, by the clock's `now`. */
+  /** The blocked entry and the monotonic time since which it has been blocked. */
   standing: { readonly index: number; readonly sinceMs: number } | null
   readonly owner: string
 }
 
 interface Leadership {
   readonly term: number
-  /** The age of the partition when this leadership was first looked at, and the `runningTime` then. */
+  /** The partition's age and the `runningTime` at the first round of this leadership. */
   readonly began: { readonly ageMs: number; readonly atMs: number }
-  /** Undefined: it is loaded anew. */
+  /** Undefined if the state must be reloaded. */
   state: RetentionState | undefined
   readonly scans: Map<string, Scan>
 }
 
-/** Until `closed`. Returns who holds up what, of each owner what has waited longest. */
+/**
+ * Sweeps until `closed` is aborted. The returned function reports the most urgent, oldest blocked removal of each
+ * owner.
+ */
 export function startSweeper(init: {
   readonly clock: Clock
   readonly log: Log
@@ -88,7 +94,7 @@ export function startSweeper(init: {
   const { clock, log, store, closed } = init
   const { engine, host, state, dataPartitions } = init.parts
   const leaderships = new Map<number, Leadership>()
-  /** Partitions whose rounds fail as a whole: what their leaders know cannot be read, or not be written. */
+  /** The partitions whose whole round fails, because their retention state cannot be read or written. */
   const failing = new Map<number, { readonly text: string; readonly sinceMs: number }>()
 
   function termOf(partition: number): number | undefined {
@@ -98,12 +104,12 @@ export function startSweeper(init: {
 
   const ageOf = ({ began }: Leadership): number => Math.floor(began.ageMs + runningTime(clock) - began.atMs)
 
-  /** One step of the way from `afterIndex` to `end`. */
-  async function look(partition: number, rule: Rule, afterIndex: number, end: number) {
+  /** Scans one step from `afterIndex` towards `end`. */
+  async function scanStep(partition: number, rule: Rule, afterIndex: number, end: number) {
     await nextTurn(clock)
     closed.throwIfAborted()
-    const throughIndex = Math.min(end, afterIndex + entriesPerLook)
-    const range = { afterIndex, throughIndex, limit: eventsPerLook, filter: rule.filter }
+    const throughIndex = Math.min(end, afterIndex + entriesPerStep)
+    const range = { afterIndex, throughIndex, limit: eventsPerStep, filter: rule.filter }
     const page = await readElsewhere(store, () => store.readPartition(partition, range))
     if (page.throughIndex <= afterIndex) throw new Error(`nothing beyond entry ${afterIndex} can be read`)
     return { events: page.events.filter(rule.isMeant), throughIndex: page.throughIndex }
@@ -117,21 +123,21 @@ export function startSweeper(init: {
     const held: Held[] = []
     for (let at = 0; at < events.length; at += eventsAtOnce) {
       const some = events.slice(at, at + eventsAtOnce)
-      const isFull = held.length >= heldMax || closed.aborted
+      const isFull = held.length >= blockedMax || closed.aborted
       held.push(...(isFull ? some.map(event => ({ event, by: [] })) : await rule.act(partition, some)))
     }
     return held
   }
 
-  /** Deals with what is meant through `due`. True: something was. */
+  /** Processes the matching events up to `due`. Returns true if any was processed. */
   async function work(partition: number, rule: Rule, scan: Scan, due: number): Promise<boolean> {
-    // The rule may keep them longer by now.
+    // The rule's retention time may have grown since they were blocked.
     const again = scan.held.flatMap(({ event }) => (event.index <= due ? event : []))
     const early = scan.held.slice(again.length).map(({ event }) => ({ event, by: [] }))
     let open = scan.held.length
     scan.held = [...(await actOn(partition, rule, again)), ...early]
-    while (scan.scanned < due && scan.held.length < heldMax) {
-      const { events, throughIndex } = await look(partition, rule, scan.scanned, due)
+    while (scan.scanned < due && scan.held.length < blockedMax) {
+      const { events, throughIndex } = await scanStep(partition, rule, scan.scanned, due)
       open += events.length
       scan.held = [...scan.held, ...(await actOn(partition, rule, events))]
       scan.scanned = throughIndex
@@ -139,17 +145,17 @@ export function startSweeper(init: {
     return open > scan.held.length
   }
 
-  /** Whether something is meant through `head` that has not been seen. */
+  /** Whether a matching event up to `head` is not covered by a sample yet. */
   async function hasUnseen(partition: number, rule: Rule, scan: Scan, head: number): Promise<boolean> {
     while (scan.covered < head) {
-      const { events, throughIndex } = await look(partition, rule, scan.covered, head)
+      const { events, throughIndex } = await scanStep(partition, rule, scan.covered, head)
       if (events.length > 0) return true
       scan.covered = throughIndex
     }
     return false
   }
 
-  /** Returns what is worth writing down. */
+  /** Returns an update if the progress is worth recording. */
   async function sweep(
     partition: number,
     rule: Rule,
@@ -161,13 +167,13 @@ export function startSweeper(init: {
     const due = keepMs === 0 ? head : (progress.seen.findLast(([, atMs]) => ageMs - atMs >= keepMs)?.[0] ?? 0)
     const hasActed = await work(partition, rule, scan, due)
     scan.covered = Math.max(scan.covered, scan.scanned, lastSeen)
-    // Of a rule that kept nothing until now, what is held was never seen.
+    // If the rule's retention time was zero until now, its blocked events have no sample.
     const holdsUnseen = scan.held.some(({ event }) => event.index > lastSeen)
     const isSeen =
       ageMs - lastSeenMs >= stepMsOf(rule) &&
       keepMs > 0 &&
       (holdsUnseen || (await hasUnseen(partition, rule, scan, head)))
-    // Nothing that is meant lies in between.
+    // No matching event lies in between.
     if (scan.scanned >= lastSeen) scan.scanned = scan.covered
     const through = (scan.held[0]?.event.index ?? scan.scanned + 1) - 1
     if (isSeen) return { through, due, seen: head }
@@ -186,18 +192,18 @@ export function startSweeper(init: {
     leaderships.set(partition, led)
     const ageNow = (): number => ageOf(led)
     for (const key of led.scans.keys()) if (!rules.some(rule => rule.key === key)) led.scans.delete(key)
-    const news: Record<string, RuleNews> = {}
+    const updates: Record<string, RuleNews> = {}
     let isAgeDue = false
     for (const rule of rules) {
       const progress = before.rules[rule.key] ?? noProgress
       const scan = led.scans.get(rule.key) ?? newScan(rule, progress)
       led.scans.set(rule.key, scan)
-      // Followers may commit what the leader has not written yet.
+      // Followers may commit entries that the leader has not written yet.
       const { commitIndex = 0, durableIndex = 0 } = engine.status(partition) ?? {}
       const head = Math.min(commitIndex, durableIndex)
       try {
         const found = await sweep(partition, rule, scan, { progress, ageMs: ageNow(), head })
-        if (found !== undefined) news[rule.key] = found
+        if (found !== undefined) updates[rule.key] = found
         scan.failure = null
       } catch (error) {
         if (closed.aborted || termOf(partition) !== term) return
@@ -206,17 +212,17 @@ export function startSweeper(init: {
       const index = scan.failure === null ? firstToReport(scan.held)?.event.index : 0
       if (index !== scan.standing?.index)
         scan.standing = index === undefined ? null : { index, sinceMs: clock.now() }
-      // Soon at first, so that short leaderships count, too.
+      // Record often at first, so that short leaderships count too.
       const everyMs = Math.min(stepMsOf(rule), ageMsMax, Math.max(roundMsMax, before.ageMs - led.began.ageMs))
       const isWaiting = progress.seen.some(([, atMs]) => before.ageMs - atMs < (rule.keepMs ?? 0))
       isAgeDue ||= isWaiting && ageNow() - before.ageMs >= everyMs
     }
-    if ((!isAgeDue && Object.keys(news).length === 0) || termOf(partition) !== term) return
+    if ((!isAgeDue && Object.keys(updates).length === 0) || termOf(partition) !== term) return
     led.state = undefined
     await host.execute(partition, {
       aggregate: retentionKey(partition),
-      command: { type: lookedType, data: { ageMs: ageNow(), rules: news } satisfies Looked },
-      // Not counted here: this node may begin anew within a term, and an id that was used writes nothing.
+      command: { type: lookedType, data: { ageMs: ageNow(), rules: updates } satisfies Looked },
+      // Do not use a counter: this node may restart within a term, and a reused id writes nothing.
       commandId: `${ownIdPrefix}looked/${term}/${engine.status(partition)?.commitIndex}`,
       metadata: {},
     })
@@ -232,7 +238,7 @@ export function startSweeper(init: {
         return [...expiriesMs, ...nextNoteMs].map(atMs => atMs - ageOf(led))
       }),
     )
-    // What became due after the last round began has not been dealt with yet.
+    // Anything that became due after the last round began is still unprocessed.
     const sinceRoundMs = runningTime(clock) - roundBeganMs
     return Math.max(1, Math.min(...delaysMs.filter(ms => ms > -sinceRoundMs)))
   }
@@ -265,7 +271,7 @@ export function startSweeper(init: {
         } catch (error) {
           const sinceMs = failing.get(partition)?.sinceMs ?? clock.now()
           failing.set(partition, { text: failureOf(partition, error), sinceMs })
-          // An election is enough for it. `status` tells what lasts.
+          // An election is enough to cause this. `status` reports lasting failures.
           log.debug({ partition, error: String(error) }, 'retention: tried again with the next round')
         }
       }
@@ -276,7 +282,7 @@ export function startSweeper(init: {
     unregister?.()
   }
 
-  const heldByFailure = (owner: string, text: string, sinceMs: number): HeldUp => ({
+  const blockedByFailure = (owner: string, text: string, sinceMs: number): HeldUp => ({
     ...{ owner, id: null, by: [{ text, nodes: [] }] },
     sinceMs: toWallTime(sinceMs),
   })
@@ -289,13 +295,13 @@ export function startSweeper(init: {
     )
     const all = scans.flatMap(({ owner, standing, failure, held }): readonly HeldUp[] => {
       if (standing === null) return []
-      if (failure !== null) return [heldByFailure(owner, failure, standing.sinceMs)]
+      if (failure !== null) return [blockedByFailure(owner, failure, standing.sinceMs)]
       const sinceMs = toWallTime(standing.sinceMs)
       const first = firstToReport(held)
       return first === undefined ? [] : [{ owner, id: first.event.aggregateId, by: first.by, sinceMs }]
     })
     const failed = [...failing.values()].flatMap(({ text, sinceMs }) =>
-      init.rules().map(({ owner }) => heldByFailure(owner, text, sinceMs)),
+      init.rules().map(({ owner }) => blockedByFailure(owner, text, sinceMs)),
     )
     const urgentLast = [...all, ...failed].sort(
       (a, b) => urgencyOf(a.by) - urgencyOf(b.by) || b.sinceMs - a.sinceMs,
@@ -304,7 +310,7 @@ export function startSweeper(init: {
   }
 }
 
-/** On a shared store, in place of a sweeper. */
+/** Replaces the sweeper's report on a shared store, from which nothing is removed. */
 export const keptByStore = (rules: readonly Rule[], clock: Clock): readonly HeldUp[] =>
   [...new Set(rules.map(({ owner }) => owner))].map(owner => ({
     ...{ owner, id: null, sinceMs: clock.wallTime() },

@@ -1,6 +1,6 @@
-// Events that are found by what their metadata say, and not by their aggregate: what a handler has sent because of an event, and the events
-// of a command or a correlation id. Nothing is written down for that. The log is read backwards as far as somebody asks, and what was
-// found is remembered; so it costs nothing while nobody asks, and works wherever old events rest.
+// Finds events by their metadata: those that a handler caused, and those of a command or a correlation id. There is no
+// index. The log is scanned backwards on demand and the results are cached, so the search costs nothing while unused
+// and works wherever old events are stored.
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../../core/clock.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
@@ -8,54 +8,56 @@ import { causationName, ownIdPrefix, pastIdPrefix } from '../../core/system-type
 import { type Feed, readPage } from '../../pubsub/feed.ts'
 import { nextTurn } from '../../time/waiting.ts'
 
-/** Entries that are read, from the newest on, before older ones. */
+/** The number of entries per step of the backward scan. */
 const chunkEntries = 2000
 const pageEvents = 500
-/** Names that are remembered; then all is looked for anew. */
+/** The maximum number of cached links. Beyond that, the cache is cleared. */
 const linksMax = 200_000
 const idsMax = 1000
-/** Events of one id: the newest. */
+/** The maximum number of events per id. The newest are kept. */
 const foundMax = 1000
-/** Where more has come since somebody looked, it is looked for anew from the end: nobody waits until all of that was read. */
-const sinceMax = 20_000
-/** A caller waits no longer: it is told how far that was. */
-const lookMsMax = 3000
-/** The clock of whoever made the id of a command may be wrong by so much. */
-const clockOffMsMax = 60_000
-/** Its first event comes within so long after its id was made: it may have been tried again and again. */
+/**
+ * If more entries than this were added since the last scan, the scan restarts at the end instead of reading them all.
+ */
+const newEntriesMax = 20_000
+/** The time limit of a scan. The result says how far back it got. */
+const scanMsMax = 3000
+/** The tolerated clock skew of the client that created a command id. */
+const clockSkewMsMax = 60_000
+/** The longest assumed delay between the creation of a command id and its first event, including retries. */
 const commandMsMax = 600_000
 
 export interface FoundEvents {
   readonly ids: readonly string[]
-  /** ISO 8601: before that nobody has looked, though there may be some. Null: it is all. */
+  /** The ISO 8601 time that the scan got back to; earlier matches may exist. Null if the result is complete. */
   readonly lookedBackTo: string | null
 }
 
 export interface EventFinder {
-  /** What was sent because of these events, and not by a process: by event, for all after this moment. */
+  /** Maps events to the effects that senders other than processes caused since this time. */
   effects(
     sinceMs: number,
   ): Promise<{ readonly of: (eventId: string) => readonly string[] } & Pick<FoundEvents, 'lookedBackTo'>>
-  /** Events of a command, or with this correlation id; oldest first. */
+  /** Finds the events with this command id or correlation id, oldest first. */
   byId(id: string): Promise<FoundEvents>
 }
 
-interface Looked {
-  /** Entries after `low` and up to `high` are known. */
+interface ScannedRange {
+  /** The entries after `low` and up to `high` are scanned. */
   low: number
   high: number
-  /** Of the oldest event there. */
+  /** The time of the oldest scanned event. */
   lowMs: number
 }
 
-/** What was found of one id, and where. */
+/** The scanned ranges and the results for one id. */
 interface Search {
-  readonly looked: Map<number, Looked>
+  readonly looked: Map<number, ScannedRange>
   readonly found: Map<string, StoredEvent['timeMs']>
 }
 
-/** A replica of the partition cannot be read now. */
-class NotThere extends Error {}
+/** Thrown when no replica of the partition is readable. */
+class PartitionUnreadable extends Error {}
 
 export function createEventFinder(init: {
   readonly feed: Pick<Feed, 'heads' | 'read'>
@@ -63,24 +65,24 @@ export function createEventFinder(init: {
   readonly closed: AbortSignal
 }): EventFinder {
   const { feed, clock, closed } = init
-  let known = { looked: new Map<number, Looked>(), effects: new Map<string, Set<string>>(), links: 0 }
+  let known = { looked: new Map<number, ScannedRange>(), effects: new Map<string, Set<string>>(), links: 0 }
   const searches = new LRUCache<string, Search>({ max: idsMax })
 
   async function readOne(partition: number, range: { readonly afterIndex: number; readonly limit: number }) {
     const page = await readPage(feed, { partition, ...range, signal: closed })
-    if (page === undefined) throw new NotThere()
+    if (page === undefined) throw new PartitionUnreadable()
     return page
   }
 
-  /** Rows of these entries, in pages, with others in between. */
+  /** Visits the rows of these entries, and yields between pages. */
   async function read(
     partition: number,
     { after, through }: { readonly after: number; readonly through: number },
-    see: (row: StoredEvent) => void,
+    visit: (row: StoredEvent) => void,
   ): Promise<void> {
     for (let afterIndex = after; afterIndex < through; ) {
       const page = await readOne(partition, { afterIndex, limit: pageEvents })
-      for (const row of page.events) if (row.index <= through) see(row)
+      for (const row of page.events) if (row.index <= through) visit(row)
       if (page.throughIndex <= afterIndex) return
       afterIndex = page.throughIndex
       await nextTurn(clock)
@@ -88,11 +90,11 @@ export function createEventFinder(init: {
   }
 
   /**
-   * Up to this entry: what has come since somebody looked, then backwards until `isEnough`, or until the time is up. Returns to when; 0 for all
-   * that is wanted.
+   * Scans the entries that are new since the last scan, up to `through`, and then backwards until `isEnough` or the
+   * deadline. Returns the time reached, or 0 if the scan is complete.
    */
-  async function look(
-    looked: Map<number, Looked>,
+  async function scan(
+    looked: Map<number, ScannedRange>,
     partition: number,
     options: {
       readonly through: number
@@ -101,31 +103,31 @@ export function createEventFinder(init: {
       readonly see: (row: StoredEvent) => void
     },
   ): Promise<number> {
-    const { through, untilMs, isEnough, see } = options
+    const { through, untilMs, isEnough, see: visit } = options
     const last = looked.get(partition)
-    const before = last !== undefined && through - last.high <= sinceMax ? last : undefined
+    const before = last !== undefined && through - last.high <= newEntriesMax ? last : undefined
     let { low, lowMs } = before ?? { low: through, lowMs: clock.wallTime() }
     try {
-      if (before !== undefined) await read(partition, { after: before.high, through }, see)
+      if (before !== undefined) await read(partition, { after: before.high, through }, visit)
       while (low > 0 && !isEnough(lowMs) && clock.now() < untilMs) {
         const after = Math.max(0, low - chunkEntries)
         await read(partition, { after, through: low }, row => {
-          // Old records have old times, wherever they stand.
+          // Imported records have old times regardless of their position.
           if (!row.commandId.startsWith(pastIdPrefix)) lowMs = Math.min(lowMs, row.timeMs)
-          see(row)
+          visit(row)
         })
         low = after
       }
     } catch (error) {
-      if (!(error instanceof NotThere)) throw error
+      if (!(error instanceof PartitionUnreadable)) throw error
       return clock.wallTime()
     }
     looked.set(partition, { low, lowMs, high: Math.max(through, before?.high ?? 0) })
     return low === 0 || isEnough(lowMs) ? 0 : lowMs
   }
 
-  /** Where the log was at this moment, or a little later. */
-  async function placeAt(partition: number, head: number, timeMs: number): Promise<number> {
+  /** Finds the log's index at this time, or a slightly later one, by binary search. */
+  async function indexAt(partition: number, head: number, timeMs: number): Promise<number> {
     let low = 0
     let high = head
     while (high - low > chunkEntries) {
@@ -137,13 +139,13 @@ export function createEventFinder(init: {
     return high
   }
 
-  const toMoment = (ms: number): string | null =>
+  const toTimestamp = (ms: number): string | null =>
     ms <= 0 || !Number.isFinite(ms) ? null : new Date(ms).toISOString()
 
   return {
     async effects(sinceMs) {
       if (known.links > linksMax) known = { looked: new Map(), effects: new Map(), links: 0 }
-      // Another call may begin anew meanwhile.
+      // Another call may replace the cache meanwhile.
       const mine = known
       const learn = (row: StoredEvent): void => {
         if (!row.metadata.includes(causationName) || row.commandId.startsWith(`${ownIdPrefix}out/`)) return
@@ -153,16 +155,16 @@ export function createEventFinder(init: {
         mine.links += found.has(eventIdOf(row)) ? 0 : 1
         mine.effects.set(cause, found.add(eventIdOf(row)))
       }
-      const untilMs = clock.now() + lookMsMax
+      const untilMs = clock.now() + scanMsMax
       const isEnough = (oldestMs: number): boolean => oldestMs < sinceMs
       const reached = await Promise.all(
         [...feed.heads()].map(([partition, through]) =>
-          look(mine.looked, partition, { through, untilMs, isEnough, see: learn }),
+          scan(mine.looked, partition, { through, untilMs, isEnough, see: learn }),
         ),
       )
       return {
         of: eventId => [...(mine.effects.get(eventId) ?? [])],
-        lookedBackTo: toMoment(Math.max(0, ...reached)),
+        lookedBackTo: toTimestamp(Math.max(0, ...reached)),
       }
     },
 
@@ -170,25 +172,25 @@ export function createEventFinder(init: {
       const { looked, found } = searches.get(id) ?? { looked: new Map(), found: new Map() }
       searches.set(id, { looked, found })
       const madeMs = timeOfId(id)
-      const untilMs = clock.now() + lookMsMax
-      const see = (row: StoredEvent): void => {
+      const untilMs = clock.now() + scanMsMax
+      const visit = (row: StoredEvent): void => {
         if (row.commandId !== id && !(row.metadata.includes(id) && correlationOf(row) === id)) return
         if (found.size < foundMax) found.set(eventIdOf(row), row.timeMs)
       }
-      const isEnough = (oldestMs: number): boolean => madeMs !== null && oldestMs < madeMs - clockOffMsMax
+      const isEnough = (oldestMs: number): boolean => madeMs !== null && oldestMs < madeMs - clockSkewMsMax
       const reached = await Promise.all(
         [...feed.heads()].map(async ([partition, head]) => {
           try {
-            const through = madeMs === null ? head : await placeAt(partition, head, madeMs + commandMsMax)
-            return await look(looked, partition, { through, untilMs, isEnough, see })
+            const through = madeMs === null ? head : await indexAt(partition, head, madeMs + commandMsMax)
+            return await scan(looked, partition, { through, untilMs, isEnough, see: visit })
           } catch (error) {
-            if (!(error instanceof NotThere)) throw error
+            if (!(error instanceof PartitionUnreadable)) throw error
             return clock.wallTime()
           }
         }),
       )
       const ids = [...found].toSorted(([, a], [, b]) => a - b).map(([event]) => event)
-      return { ids, lookedBackTo: toMoment(Math.max(0, ...reached)) }
+      return { ids, lookedBackTo: toTimestamp(Math.max(0, ...reached)) }
     },
   }
 }
@@ -196,7 +198,7 @@ export function createEventFinder(init: {
 const correlationOf = ({ metadata }: StoredEvent): string | undefined =>
   (JSON.parse(metadata) as Readonly<Record<string, string>>)['correlationId']
 
-/** A UUIDv7 says when it was made: https://www.rfc-editor.org/rfc/rfc9562#name-uuid-version-7 */
+/** Returns the creation time of a UUIDv7: https://www.rfc-editor.org/rfc/rfc9562#name-uuid-version-7 */
 export function timeOfId(id: string): number | null {
   const match = /^([0-9a-f]{8})-([0-9a-f]{4})-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/i.exec(id)
   return match === null ? null : Number.parseInt(`${match[1]}${match[2]}`, 16)

@@ -1,16 +1,16 @@
-// What a text can mean that somebody types: an aggregate, an event, a type of events, a command or a correlation.
+// Resolves search text to aggregates, events, event types, commands or correlations.
 import type { Found, FoundList } from '../../api/story-api.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { parseEventId } from '../../core/record.ts'
 import type { EventKind } from '../../store/store.ts'
 import type { StorySources } from './tell-story.ts'
 
-/** What is there to be found. */
+/** The names that a search can match. */
 export interface Names {
-  /** Of aggregates. */
+  /** The aggregate types. */
   readonly types: readonly string[]
   readonly kinds: readonly EventKind[]
-  /** Aggregates of a type whose id begins so, in what rests here. */
+  /** Returns the locally stored aggregates of a type whose id has this prefix. */
   readonly beginningWith: (type: string, text: string) => readonly AggregateKey[]
 }
 
@@ -22,18 +22,18 @@ export async function findText(
   const slash = text.indexOf('/')
   const named = slash > 0 ? [{ type: text.slice(0, slash), id: text.slice(slash + 1) }] : []
   const keys = [...types.map(type => ({ type, id: text })), ...named]
-  const place = parseEventId(text)
+  const parsed = parseEventId(text)
   const [sequence, ...there] = await Promise.all([
-    place === null ? 0 : sources.sequenceOf(place.aggregate),
+    parsed === null ? 0 : sources.sequenceOf(parsed.aggregate),
     ...keys.map(async key => ((await sources.sequenceOf(key)) > 0 ? [key] : [])),
   ])
-  const begun = text === '' ? [] : types.flatMap(type => beginningWith(type, text))
+  const prefixMatches = text === '' ? [] : types.flatMap(type => beginningWith(type, text))
   const wanted = text.toLowerCase()
   const found: readonly Found[] = [
-    ...(place !== null && sequence >= place.sequence
-      ? [{ kind: 'event' as const, aggregate: place.aggregate, event: text }]
+    ...(parsed !== null && sequence >= parsed.sequence
+      ? [{ kind: 'event' as const, aggregate: parsed.aggregate, event: text }]
       : []),
-    ...[...there.flat(), ...begun].map(aggregate => ({ kind: 'aggregate' as const, aggregate })),
+    ...[...there.flat(), ...prefixMatches].map(aggregate => ({ kind: 'aggregate' as const, aggregate })),
     ...kinds
       .filter(({ eventType }) => wanted !== '' && eventType.toLowerCase().includes(wanted))
       .map(({ aggregateType, eventType, events }) => ({
@@ -42,7 +42,7 @@ export async function findText(
   ]
   const notAsked = [...sources.silent.values()]
   if (found.length > 0) return { found, notAsked, lookedBackTo: null }
-  // That takes longer, and nobody types such ids by half.
+  // Search by id last, because it is slow and such ids are only entered in full.
   const { ids, lookedBackTo } = await sources.finder.byId(text)
   const events = ids.flatMap(id => {
     const of = parseEventId(id)

@@ -1,4 +1,4 @@
-// Where a node gets a story from: the leaders of what it is about.
+// Implements `story` and `find` on a node, by asking the leaders of the aggregates involved.
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -17,10 +17,10 @@ import { findText } from './find-text.ts'
 import { askingOnce, type CommandResult, orNothing, type StorySources, tellStory } from './tell-story.ts'
 
 const timeoutMsDefault = 10_000
-/** Elections are over sooner: where nobody leads after that, the rest of the story is told. */
+/** Elections finish sooner. A partition that still has no leader after this time is left out of the story. */
 const askMsMax = 1500
-/** Of one type. */
-const beginningsMax = 5
+/** The maximum number of prefix matches per type. */
+const prefixMatchesMax = 5
 
 export function createStoryApi(init: {
   readonly parts: Pick<
@@ -31,7 +31,7 @@ export function createStoryApi(init: {
   readonly loadEvents: NodeApi['loadEvents']
   readonly explain: NodeApi['explain']
   readonly store: Pick<LocalStore, 'aggregates' | 'eventKinds'>
-  /** Aggregates that are loaded. */
+  /** The loaded aggregate types. */
   readonly types: () => readonly string[]
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
@@ -60,7 +60,7 @@ export function createStoryApi(init: {
   }
 
   function sourcesFor(options: ReadOptions & { readonly timeoutMs: number }): Omit<StorySources, 'silent'> {
-    /** Of the partition of `near`, which may be that of another aggregate. */
+    /** Reads a command's events from the partition of `near`, which may be a different aggregate. */
     const readCommand = (
       near: AggregateKey,
       command: { readonly aggregate: AggregateKey; readonly commandId: string },
@@ -102,14 +102,14 @@ export function createStoryApi(init: {
     }
   }
 
-  /** How an id begins, in what rests here: a few of each type. */
-  const beginningWith = (type: string, text: string): readonly AggregateKey[] =>
+  /** Finds a few locally stored aggregates of a type by id prefix. */
+  const findByPrefix = (type: string, text: string): readonly AggregateKey[] =>
     init.store
-      .aggregates({ type, after: { type, id: text }, limit: beginningsMax })
+      .aggregates({ type, after: { type, id: text }, limit: prefixMatchesMax })
       .filter(({ id }) => id.startsWith(text))
       .map(({ id }) => ({ type, id }))
 
-  /** Where nobody leads, nobody is waited for again. */
+  /** Creates sources that wait only once for each leaderless partition. */
   const sourcesUntil = (timeoutMs: number, signal: AbortSignal | undefined): StorySources =>
     askingOnce(
       sourcesFor({ timeoutMs: Math.min(timeoutMs, askMsMax), ...(signal === undefined ? {} : { signal }) }),
@@ -121,7 +121,11 @@ export function createStoryApi(init: {
       checkPositive('timeoutMs', timeoutMs)
       const kinds = init.store.eventKinds().filter(({ aggregateType }) => !isSystemType(aggregateType))
       const types = [...new Set([...init.types(), ...kinds.map(({ aggregateType }) => aggregateType)])].sort()
-      return await findText(sourcesUntil(timeoutMs, signal), text, { types, kinds, beginningWith })
+      return await findText(sourcesUntil(timeoutMs, signal), text, {
+        types,
+        kinds,
+        beginningWith: findByPrefix,
+      })
     },
     async story(of, { timeoutMs = timeoutMsDefault, signal } = {}) {
       if (typeof of !== 'string' || of === '')
@@ -130,9 +134,9 @@ export function createStoryApi(init: {
           `of is ${JSON.stringify(of)}; allowed: an aggregate, such as order/o-300, or the id of an event, a command or a correlation`,
         )
       checkPositive('timeoutMs', timeoutMs)
-      const tell = (deadline: AbortSignal) =>
+      const build = (deadline: AbortSignal) =>
         tellStory(sourcesUntil(timeoutMs, deadline), of, { nowMs: clock.wallTime() })
-      const story = await withHardDeadline(clock, timeoutMs, tell, {
+      const story = await withHardDeadline(clock, timeoutMs, build, {
         late: () => new GlynError('TIMEOUT', `the story of ${of} could not be read within ${timeoutMs} ms`),
         outer: signal,
       })

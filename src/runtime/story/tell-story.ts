@@ -1,6 +1,6 @@
-// Tells the story of a business case: from what was asked for back to what led to it, and on to all that came of it. Ids of commands of
-// processes follow from their cause, and what a process did rests in its instance, so that each step leads to the next one by name. Only
-// what handlers and other programs have sent because of an event has to be looked for.
+// Builds the story of a business case: the causes and the effects of the requested aggregate, event or command. A
+// process's command ids derive from their cause, and its steps are stored in its instance, so each step links to the
+// next by id. Only the effects of handlers and other clients need a search.
 import type { Story, StoryBox, StoryCommand, StoryLane, StoryTimer } from '../../api/story-api.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -12,47 +12,50 @@ import { outputId } from '../../reaction/derived-id.ts'
 import { instanceType, processOf, type Reacted, reactedType } from '../../reaction/process-aggregate.ts'
 import type { EventFinder } from './find-events.ts'
 
-/** Nobody reads more at once. */
+/** A larger story would be unreadable. */
 const boxesMax = 300
-/** Of an aggregate that was asked for, and of an instance: the newest ones. */
+/** The number of newest events that are loaded for the requested aggregate and for each instance. */
 const eventsMax = 100
 
 export interface Instance {
-  /** Of the process, now and in what is stored. */
+  /** The current name of the process. `stored` is the name in stored data. */
   readonly name: string
   readonly stored: string
   readonly id: string
 }
 
-/** What became of a command of a process. */
+/** The outcome of a process's command. */
 export type CommandResult =
   | { readonly type: 'accepted'; readonly events: readonly EventEnvelope[] }
   | { readonly type: 'refused'; readonly reason: string }
   | { readonly type: 'unknown' }
 
 export interface StorySources {
-  /** By sequence, as the code has them now; none for an aggregate without events, whatever its type. */
+  /** Returns upcast events by sequence. An aggregate without events returns none, even if its type is unknown. */
   events(
     aggregate: AggregateKey,
     range: { readonly from: number; readonly limit: number },
   ): Promise<readonly EventEnvelope[]>
-  /** 0 for none. */
+  /** Returns 0 for an aggregate without events. */
   sequenceOf(aggregate: AggregateKey): Promise<number>
   resultOf(aggregate: AggregateKey, commandId: string): Promise<CommandResult>
-  /** Instances of processes that this event belongs to. */
+  /** Returns the process instances that this event correlates to. */
   instancesOf(event: EventEnvelope): readonly Instance[]
-  /** The name of a process as it is now, by that in what is stored. */
+  /** Maps the stored name of a process to its current name. */
   nameOf(process: string): string
-  /** Commands that the aggregate refused, of people. */
+  /** Returns the client commands that the aggregate refused. */
   refusalsOf(aggregate: AggregateKey): Promise<readonly Refusal[]>
   readonly finder: EventFinder
-  /** Aggregates that could not be asked, because nobody leads their partition who can be reached: by the name that people read. */
+  /** The aggregates whose partition has no reachable leader, by display name. */
   readonly silent: Map<string, AggregateKey>
 }
 
 const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
-/** The step that decided a command of a process; null for other commands, and where only a hash of its cause is left. */
+/**
+ * Finds the step that sent a process's command. Returns null for other commands, and if the id holds only a hash of its
+ * cause.
+ */
 export function stepOfCommand(
   commandId: string,
 ): { readonly process: string; readonly instance: string; readonly sequence: number } | null {
@@ -62,17 +65,17 @@ export function stepOfCommand(
   return { process: sent ?? again ?? '', instance, sequence: Number(sequence) }
 }
 
-/** What was asked for, and the events that the story begins with. */
-interface Beginning {
+/** The subject of the story and its initial events. */
+interface StoryStart {
   readonly about: Story['about']
   readonly events: readonly EventEnvelope[]
   readonly notes: readonly string[]
-  /** Whose refusals belong to it. */
+  /** The aggregate whose refusals belong in the story. */
   readonly aggregate?: AggregateKey
 }
 
-/** Null when nothing has this name. Throws TIMEOUT as long as that is not known. */
-async function findBeginning(sources: StorySources, of: string): Promise<Beginning | null> {
+/** Returns null if nothing has this name. Throws TIMEOUT while the search is incomplete. */
+async function findStart(sources: StorySources, of: string): Promise<StoryStart | null> {
   const slash = of.indexOf('/')
   if (slash > 0 && !of.startsWith(ownIdPrefix)) {
     const aggregate = { type: of.slice(0, slash), id: of.slice(slash + 1) }
@@ -84,14 +87,14 @@ async function findBeginning(sources: StorySources, of: string): Promise<Beginni
       return { about: { kind: 'aggregate', id: of }, events, notes, aggregate }
     }
     const events = await loadEvent(sources, of)
-    // An aggregate with the name of the event was asked for in vain.
+    // The name is an event id, so the failed lookup of an aggregate with that name does not matter.
     if (events.length > 0) sources.silent.clear()
     if (events.length > 0) return { about: { kind: 'event', id: of }, events, notes: [] }
-    checkAsked(sources)
+    checkAllReachable(sources)
   }
   const { ids, lookedBackTo } = await sources.finder.byId(of)
   const events = (await Promise.all(ids.slice(0, eventsMax).map(id => loadEvent(sources, id)))).flat()
-  if (events.length === 0) checkAsked(sources)
+  if (events.length === 0) checkAllReachable(sources)
   if (events.length === 0 && lookedBackTo !== null)
     throw new GlynError(
       'TIMEOUT',
@@ -107,28 +110,31 @@ async function findBeginning(sources: StorySources, of: string): Promise<Beginni
 }
 
 async function loadEvent(sources: StorySources, id: string): Promise<readonly EventEnvelope[]> {
-  const place = parseEventId(id)
-  if (place === null) return []
-  const found = await sources.events(place.aggregate, { from: place.sequence, limit: 1 })
-  // In place of one that is removed comes the first that is left.
-  const events = found.filter(({ sequence }) => sequence === place.sequence)
-  return place.part === undefined ? events : events.filter(event => event.id === id)
+  const parsed = parseEventId(id)
+  if (parsed === null) return []
+  const found = await sources.events(parsed.aggregate, { from: parsed.sequence, limit: 1 })
+  // For a removed event, the first remaining one is returned instead.
+  const events = found.filter(({ sequence }) => sequence === parsed.sequence)
+  return parsed.part === undefined ? events : events.filter(event => event.id === id)
 }
 
-/** What could not be asked may be there. */
-function checkAsked({ silent }: StorySources): void {
-  if (silent.size > 0) throw new GlynError('UNAVAILABLE', notAsked(silent))
+/** Throws if an aggregate was unreachable, because it may hold the missing events. */
+function checkAllReachable({ silent }: StorySources): void {
+  if (silent.size > 0) throw new GlynError('UNAVAILABLE', describeUnreachable(silent))
 }
 
 const namedMax = 5
 
-function notAsked(silent: ReadonlyMap<string, AggregateKey>): string {
+function describeUnreachable(silent: ReadonlyMap<string, AggregateKey>): string {
   const named = [...silent.keys()].slice(0, namedMax).join(', ')
   const more = silent.size > namedMax ? ` and ${silent.size - namedMax} more` : ''
   return `${named}${more} could not be asked, because no leader can be reached`
 }
 
-/** Whoever cannot be asked is named, and holds up the others once and not again. */
+/**
+ * Wraps the sources so that unreachable aggregates are recorded, and each leaderless partition delays the story only
+ * once.
+ */
 export function askingOnce(
   sources: Omit<StorySources, 'silent'>,
   partitionOf: (aggregate: AggregateKey) => number,
@@ -165,13 +171,13 @@ export function askingOnce(
   }
 }
 
-/** Null when nothing has this name. `nowMs`: wall time. */
+/** Returns null if nothing has this name. `nowMs` is the wall time. */
 export async function tellStory(
   sources: StorySources,
   of: string,
   { nowMs }: { readonly nowMs: number },
 ): Promise<Story | null> {
-  const beginning = await findBeginning(sources, of)
+  const beginning = await findStart(sources, of)
   if (beginning === null) return null
   const boxes = new Map<string, Omit<StoryBox, 'lane'> & { readonly of: StoryLane }>()
   const notes = new Set(beginning.notes)
@@ -214,10 +220,10 @@ export async function tellStory(
       of: { kind: 'aggregate', name: nameOf(aggregate), aggregate },
     })
     const caused = effects.of(id).filter(effect => !boxes.has(effect))
-    // There may be one for each customer.
+    // An event may have many effects, such as one per customer.
     const loaded = isFull(caused.length) ? caused.slice(0, boxesMax - boxes.size) : caused
     const led = loaded.map(async effect => visitAll(await loadEvent(sources, effect)))
-    const told = sources.instancesOf(event).map(async instance => {
+    const reactions = sources.instancesOf(event).map(async instance => {
       const steps = await stepsOf(instance)
       const found = steps.find(({ data }) => {
         const { input } = data as Reacted
@@ -226,7 +232,7 @@ export async function tellStory(
       if (found !== undefined) await visitStep(instance, found)
     })
     const before = step === null ? causeOf(cause) : visitStepAt(step)
-    await Promise.all([...led, ...told, before])
+    await Promise.all([...led, ...reactions, before])
   }
 
   const visitAll = async (events: readonly EventEnvelope[]): Promise<void> =>
@@ -281,11 +287,11 @@ export async function tellStory(
     )
     const commands = waiting.map((command, ordinal) => withResult(command, results[ordinal]))
     boxes.set(step.id, { ...box, commands })
-    // A timer that fires, and news of a refusal, follow from this step.
+    // Fired timers and rejections are consequences of this step.
     const next = reacted.filter(
-      ({ data: { input: told } }) =>
-        (told.type === 'timer' && told.setBy === sequence) ||
-        (told.type === 'rejection' && ids.includes(told.commandId)),
+      ({ data: { input: trigger } }) =>
+        (trigger.type === 'timer' && trigger.setBy === sequence) ||
+        (trigger.type === 'rejection' && ids.includes(trigger.commandId)),
     )
     await Promise.all([
       ...results.map(async result => result.type === 'accepted' && visitAll(result.events)),
@@ -321,7 +327,7 @@ export async function tellStory(
   const { aggregate } = beginning
   if (aggregate !== undefined)
     for (const refusal of await sources.refusalsOf(aggregate)) {
-      // Those of processes stand where they were decided.
+      // The refusals of process commands are shown at the step that sent them.
       if (refusal.commandId.startsWith(ownIdPrefix) || Date.parse(refusal.time) > nowMs) continue
       const id = `${nameOf(aggregate)} refused ${refusal.commandId}`
       boxes.set(id, {
@@ -330,7 +336,7 @@ export async function tellStory(
         of: { kind: 'aggregate', name: nameOf(aggregate), aggregate },
       })
     }
-  if (sources.silent.size > 0) notes.add(`Without what others know: ${notAsked(sources.silent)}.`)
+  if (sources.silent.size > 0) notes.add(`Without what others know: ${describeUnreachable(sources.silent)}.`)
   return { about: beginning.about, ...arrange([...boxes.values()], aggregate), notes: [...notes] }
 }
 
@@ -353,7 +359,10 @@ function withResult(command: StoryCommand, result: CommandResult = { type: 'unkn
   return { ...command, state: 'refused', reason: result.reason }
 }
 
-/** Boxes by time, but none before what led to it: the clocks of leaders differ. Processes come first, then what was asked for. */
+/**
+ * Orders boxes by time, but never before their cause, because the leaders' clocks differ. Process lanes come first,
+ * then the requested aggregate.
+ */
 export function arrange(
   found: readonly (Omit<StoryBox, 'lane'> & { readonly of: StoryLane })[],
   aggregate: AggregateKey | undefined,
@@ -361,17 +370,17 @@ export function arrange(
   const known = new Map(found.map(box => [box.id, box]))
   const ordered = new Set<(typeof found)[number]>()
   const open = new Set<string>()
-  const place = (box: (typeof found)[number]): void => {
-    // No cause is its own effect, but a broken history must not hold up the others.
+  const addAfterCauses = (box: (typeof found)[number]): void => {
+    // Guard against cycles, which only a broken history can contain.
     if (ordered.has(box) || open.has(box.id)) return
     open.add(box.id)
     for (const id of [box.because, box.told]) {
       const cause = id === null ? undefined : known.get(id)
-      if (cause !== undefined) place(cause)
+      if (cause !== undefined) addAfterCauses(cause)
     }
     ordered.add(box)
   }
-  for (const box of found.toSorted((a, b) => a.time.localeCompare(b.time))) place(box)
+  for (const box of found.toSorted((a, b) => a.time.localeCompare(b.time))) addAfterCauses(box)
   const lanes = new Map<string, StoryLane>()
   for (const { of } of ordered) lanes.set(`${of.kind} ${nameOf(of.aggregate)}`, of)
   const rankOf = ({ kind, aggregate: own }: StoryLane): number =>
@@ -380,7 +389,7 @@ export function arrange(
   const boxes = [...ordered].map(
     ({ of, ...box }): StoryBox => ({
       ...box,
-      // What led to it may be left out. What a process was told of says who may read of that.
+      // The cause may be missing from the story. `told` stays, because it determines who may read the step.
       because: box.because !== null && known.has(box.because) ? box.because : null,
       lane: columns.findIndex(
         lane => lane.kind === of.kind && nameOf(lane.aggregate) === nameOf(of.aggregate),
@@ -390,7 +399,7 @@ export function arrange(
   return { lanes: columns, boxes }
 }
 
-/** An aggregate that nobody has heard of has no events. */
+/** Returns `nothing` for an unknown aggregate, which has no events. */
 export const orNothing = async <Result>(reading: Promise<Result>, nothing: Result): Promise<Result> => {
   try {
     return await reading
