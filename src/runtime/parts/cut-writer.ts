@@ -25,7 +25,7 @@ import { backoffMs, nextTurn, within } from '../../time/waiting.ts'
 /** The interval between cuts while a reader waits for them. */
 const awaitedPaceMs = 50
 /** The interval otherwise. Cuts stay in the log permanently, and later readers need no finer order. */
-const idleIntervalMs = 1000
+const idlePaceMs = 1000
 /** An active reader announces itself at least this often. */
 const awaitedMs = 5000
 const failureBackoff = { backoffMsMin: awaitedPaceMs, backoffMsMax: 5000 }
@@ -107,7 +107,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     const list = init.list()
     if (list === undefined || isWriting || stopped.signal.aborted) return
     const nowMs = clock.now()
-    const dueMs = pauseFromMs + (nowMs < awaitedUntilMs ? awaitedPaceMs : idleIntervalMs)
+    const dueMs = pauseFromMs + (nowMs < awaitedUntilMs ? awaitedPaceMs : idlePaceMs)
     // This runs on every commit, so return early.
     if (nextPollAtMs <= dueMs) return
     const by = lead(list)

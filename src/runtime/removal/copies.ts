@@ -57,7 +57,7 @@ export function createCopies(init: {
     return encodeJson(null)
   })
 
-  /** Gives up without an error, because a backup is needed most when a node is in trouble. overlap.ts catches what slips through. */
+  /** Gives up without an error, because a backup is needed most when a node is in trouble. `deletion-overlap.ts` catches what slips through. */
   async function waitFor(
     peerId: string,
     { name, timeoutMs, outer }: { name: string; timeoutMs: number; outer: AbortSignal | undefined },

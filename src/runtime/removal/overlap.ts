@@ -1,4 +1,4 @@
-// The last line of defence against a copy that holds only part of an aggregate. Deletions wait for copies (see copies.ts), but that fails if
+// The last line of defence against a copy that holds only part of an aggregate. Deletions wait for copies (see `running-copies.ts`), but that fails if
 // the deleting node is unreachable at the wrong moment, and the archive never blocks a deletion. So a copy also checks, after reading, whether a
 // deletion was committed beyond its end. Retention needs no such check: it removes events only after every copy has their `glyn.Removed`.
 import type { AggregateKey } from '../../core/command.ts'
