@@ -1,4 +1,4 @@
-// The caller's end of POST /v1/append: the appends of one call, and their results in order.
+// The client side of POST /v1/append. It sends the appends of one call and returns their results in order.
 import { ndjson } from '../api/media-types.ts'
 import type { GivenAppend, GivenAppendResult } from '../api/node-api.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
@@ -8,7 +8,7 @@ import { fromJsonToWrite } from '../core/json.ts'
 import { toStoredEvent } from '../store/event-envelope.ts'
 import { type HttpCalls, inBodies } from './http-calls.ts'
 
-/** A node answers within the deadline of an append; a little more for the way. */
+/** A node responds within the append's deadline. This allows extra time for the network. */
 const graceMs = 1000
 
 type Answer = { readonly key: number | null } & (
@@ -32,7 +32,7 @@ export async function sendAppends(
     line: `${JSON.stringify({ key, ...toLine(append), timeoutMs })}\n`,
   }))
   try {
-    // One after the other: those of one aggregate keep their order.
+    // Requests are sequential, so that the appends of an aggregate keep their order.
     for (const part of inBodies(lines)) {
       const answers = await calls.stream({
         method: 'POST',
@@ -56,7 +56,7 @@ export async function sendAppends(
     signal?.throwIfAborted()
     throw calls.explain(error)
   }
-  // One that cannot be cured says more than those that wait for a cure.
+  // A permanent error is more informative than a retryable one.
   const error = errors.find(({ retryable }) => !retryable) ?? errors[0]
   if (error !== undefined) throw error
   return results.map(result => {

@@ -22,7 +22,7 @@ export interface AppendRequest {
   readonly appends: readonly GivenAppend[]
 }
 
-/** The same bytes as in the log. */
+/** Encodes an append in the log's record format. */
 export const encodeAppend = ({ expectedSequence, ...rest }: GivenAppend): Uint8Array =>
   encodeRecord({ ...rest, firstSequence: expectedSequence + 1 })
 
@@ -34,7 +34,7 @@ export function encodeAppendRequest(partition: number, records: readonly Uint8Ar
   return pbf.finish()
 }
 
-/** Throws INVALID_ARGUMENT for bytes that are no such request. */
+/** Throws INVALID_ARGUMENT for a malformed request. */
 export function decodeAppendRequest(bytes: Uint8Array): AppendRequest {
   return readProtobuf('an append request', bytes, readRequest)
 }
@@ -53,11 +53,11 @@ const kinds = ['appended', 'conflict', 'duplicate', 'failed'] as const
 
 export function encodeAppendAnswers(answers: readonly AppendAnswer[]): Uint8Array {
   const pbf = new PbfWriter()
-  for (const answer of cut(answers)) pbf.writeMessage(1, writeAnswer, answer)
+  for (const answer of fitToFrame(answers)) pbf.writeMessage(1, writeAnswer, answer)
   return pbf.finish()
 }
 
-/** Throws INVALID_ARGUMENT for bytes that are no such answers. */
+/** Throws INVALID_ARGUMENT for a malformed response. */
 export const decodeAppendAnswers = (bytes: Uint8Array, partition: number): readonly AppendAnswer[] =>
   readProtobuf('a list of append answers', bytes, pbf =>
     pbf.readFields((tag, result: AppendAnswer[]) => {
@@ -100,22 +100,25 @@ function encodeEvents(events: readonly StoredEvent[]): Uint8Array {
   })
 }
 
-/** Bytes of records that one frame of answers carries, but for one that is larger by itself. */
+/** The maximum bytes of records per response frame. A single larger record is still sent. */
 const recordBytesMax = 2 * 1024 * 1024
 
-/** Duplicates carry what is there. What does not fit the frame is asked again, and then has less beside it. */
-function cut(answers: readonly AppendAnswer[]): readonly WireAnswer[] {
+/**
+ * A duplicate's answer carries the stored events. Answers that do not fit the frame become OVERLOADED, and are retried
+ * in a smaller batch.
+ */
+function fitToFrame(answers: readonly AppendAnswer[]): readonly WireAnswer[] {
   let bytes = 0
   return answers.map(answer => {
     const wire = toWire(answer)
     const size = wire.record?.length ?? 0
-    if (size > 0 && bytes > 0 && bytes + size > recordBytesMax) return notNow
+    if (size > 0 && bytes > 0 && bytes + size > recordBytesMax) return overloaded
     bytes += size
     return wire
   })
 }
 
-const notNow: WireAnswer = toWire({
+const overloaded: WireAnswer = toWire({
   type: 'failed',
   error: new GlynError('OVERLOADED', 'the answers fit no frame together'),
 })

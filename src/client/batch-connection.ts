@@ -1,5 +1,5 @@
-// The caller's end of POST /v1/batch: many commands under way, answers by key. Each request has an end before its answers are waited
-// for, and is not large: a proxy may gather requests, and then hands nothing on before their end.
+// The client side of POST /v1/batch. Many commands are in flight, and responses are matched by key. Each request is
+// small and is sent completely before its responses are awaited, because a proxy may buffer whole requests.
 import type { BatchRequest } from '../api/command-request.ts'
 import { inOrder, ndjson, signOfLifeMs } from '../api/media-types.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
@@ -10,26 +10,27 @@ import { systemClock } from '../platform/system-clock.ts'
 import { bodyBytesMax, type HttpCalls, inBodies } from './http-calls.ts'
 
 const silenceMsMax = 2 * signOfLifeMs
-/** A server begins to answer at once, also where the answers come late. */
+/** A server sends the response headers at once, even if the outcomes take long. */
 const beginMsMax = 5000
-/** A server answers within the command's own deadline; a little more for the way. */
+/** A server responds within the command's deadline. This allows extra time for the network. */
 const graceMs = 1000
-/** While so many are under way, commands gather for the next request: many in one cost less than one in each. */
+/** With this many requests in flight, commands are batched for the next request, which is cheaper. */
 const requestsMax = 4
 /**
- * But not for longer than this for each of them: a request is under way as long as the slowest of its commands. So those that hang
- * for ten seconds, for want of a majority, do not take all connections, and hold up the others by a third of a second at most.
+ * The batching delay per request in flight. A request lasts as long as its slowest command. With this delay, commands
+ * that hang for ten seconds without a quorum do not use up all connections, and delay others by at most a third of a
+ * second.
  */
 const gatherMs = 5
 
 export interface BatchConnection {
-  /** False when the last request was lost. The next one tries again. */
+  /** False if the last request failed. The next request tries again. */
   isReachable(): boolean
-  /** Throws what the server said about the command, TIMEOUT, or UNAVAILABLE / NODE_NOT_RUNNING for a lost connection. */
+  /** Throws the server's error for the command, TIMEOUT, or UNAVAILABLE or NODE_NOT_RUNNING for a lost connection. */
   send(request: SentRequest): Promise<Outcome>
   /**
-   * Commands of one aggregate, in one request: those behind one that may not have been executed fail as that does. Undefined where that is too
-   * much for one, and while it is not known that the server keeps the order.
+   * Sends commands of one aggregate in one request. If a command may not have been executed, later ones fail with its
+   * error. Returns undefined if they do not fit one request, or the server has not confirmed that it keeps the order.
    */
   sendInOrder(requests: readonly SentRequest[]): readonly Promise<Outcome>[] | undefined
   /** Commands without an answer reject with SHUTTING_DOWN. Idempotent. */
@@ -38,7 +39,7 @@ export interface BatchConnection {
 
 type SentRequest = BatchRequest & { readonly timeoutMs: number }
 
-/** Lines that are not parted. */
+/** Lines that must be sent in the same request. */
 interface Gathered {
   readonly keys: readonly number[]
   readonly line: string
@@ -53,10 +54,10 @@ export function openBatchConnection(calls: HttpCalls): BatchConnection {
   const stop = new AbortController()
   const { signal } = stop
   const waiting = new Map<number, Waiting>()
-  /** Not sent yet. */
+  /** The lines that have not been sent yet. */
   let gathered: Gathered[] = []
   let stopGathering: Cancel | undefined
-  let underWay = 0
+  let inFlight = 0
   let lastKey = 0
   let isReachable = true
   let isInOrder = false
@@ -76,7 +77,7 @@ export function openBatchConnection(calls: HttpCalls): BatchConnection {
   }
   const post = async (commands: readonly Gathered[]): Promise<void> => {
     const keys = commands.flatMap(command => command.keys)
-    underWay += 1
+    inFlight += 1
     try {
       const answers = await calls.stream({
         method: 'POST',
@@ -100,21 +101,21 @@ export function openBatchConnection(calls: HttpCalls): BatchConnection {
       const reason = signal.aborted ? signal.reason : calls.explain(error)
       for (const key of keys) settle(key)?.reject(reason)
     } finally {
-      underWay -= 1
+      inFlight -= 1
       if (stopGathering !== undefined) flush()
     }
   }
   const flush = (): void => {
     stopGathering?.()
     stopGathering = undefined
-    // Without those whose time is up.
+    // Skip commands that have timed out.
     const commands = gathered.filter(({ keys }) => keys.some(key => waiting.has(key)))
     gathered = []
     for (const part of inBodies(commands)) void post(part)
   }
   const flushSoon = (): void => {
-    if (underWay < requestsMax) flush()
-    else stopGathering = systemClock.after(underWay * gatherMs, flush)
+    if (inFlight < requestsMax) flush()
+    else stopGathering = systemClock.after(inFlight * gatherMs, flush)
   }
 
   const toLine = (request: SentRequest): Gathered => {
@@ -158,7 +159,7 @@ export function openBatchConnection(calls: HttpCalls): BatchConnection {
       if (Buffer.byteLength(line) > bodyBytesMax) return undefined
       const keys = lines.flatMap(one => one.keys)
       gather({ keys, line })
-      return requests.map(({ timeoutMs }, place) => answerTo(keys[place] ?? 0, timeoutMs))
+      return requests.map(({ timeoutMs }, index) => answerTo(keys[index] ?? 0, timeoutMs))
     },
     close() {
       stopGathering?.()

@@ -1,11 +1,11 @@
-// The calls of a node in another process: one for each operation that is a call of the node.
+// Generates a client method for each operation that calls a node method.
 import { argumentsOf, type Call, type Operation } from '../api/operation.ts'
 import { type CalledApi, operations } from '../api/operations.ts'
 import { hasCode } from '../core/errors.ts'
 import type { HttpCalls } from './http-calls.ts'
 
 const defaultTimeoutMs = 10_000
-/** The node keeps the deadline, and says what is in the way; a little more for the way. */
+/** The node enforces the deadline and explains a timeout. This allows extra time for the network. */
 export const graceMs = 1000
 
 interface Options {
@@ -13,7 +13,7 @@ interface Options {
   readonly signal?: AbortSignal
 }
 
-/** Only what {@link operations} has a `call` for is there. */
+/** Builds a method for each entry of {@link operations} that has a `call`. */
 export function createCalledApi(calls: HttpCalls): CalledApi {
   const api: Record<string, Record<string, unknown> | unknown> = {}
   for (const [route, operation] of Object.entries(operations)) {
@@ -37,7 +37,7 @@ function createSend(
     readonly call: Call
     readonly isRaw?: true
   },
-): (...given: readonly unknown[]) => Promise<unknown> {
+): (...input: readonly unknown[]) => Promise<unknown> {
   const { operation, call } = described
   const { parameters = [], body } = operation
   const [method = '', path = ''] = described.route.split(' ')
@@ -45,24 +45,27 @@ function createSend(
   const count = argumentsOf(path, operation)
   const isInQuery = (name: string): boolean => parameters.some(parameter => parameter.name === name)
 
-  return async (...given) => {
-    const args = given.slice(0, count)
+  return async (...input) => {
+    const args = input.slice(0, count)
     const {
       signal,
       timeoutMs = call.timeoutMs ?? defaultTimeoutMs,
       ...others
-    } = (given[count] ?? {}) as Options
+    } = (input[count] ?? {}) as Options
     const options = Object.entries({ ...others, timeoutMs }).filter(([, value]) => value !== undefined)
     const inQuery = options
       .filter(([name]) => isInQuery(name))
       .map(([name, value]) => [name, String(value)] as const)
     const inPath = args.slice(0, pathArguments)
-    const place = path.replaceAll(/:\w+/g, () => encodeURIComponent(String(inPath.shift())))
+    const filledPath = path.replaceAll(/:\w+/g, () => encodeURIComponent(String(inPath.shift())))
     const inBody = args.slice(pathArguments)
     try {
       const answer = await calls.call({
         method: method as 'GET' | 'POST' | 'DELETE',
-        path: inQuery.length === 0 ? place : `${place}?${new URLSearchParams(Object.fromEntries(inQuery))}`,
+        path:
+          inQuery.length === 0
+            ? filledPath
+            : `${filledPath}?${new URLSearchParams(Object.fromEntries(inQuery))}`,
         ...(body === undefined
           ? {}
           : {

@@ -1,10 +1,10 @@
-// What members answer to clients of the mesh, and how they are asked. The body of a request and of an answer is JSON.
+// The RPC methods that members serve to mesh clients. Requests and responses are JSON.
 //
-//   client.call    { method, args, options }: one method of `MemberApi`, whichever operation calls it
-//   client.events  a page of events, see EventsCall
+// - `client.call` takes `{ method, args, options }`, and calls one method of `MemberApi`.
+// - `client.events` returns a page of events. See EventsCall.
 //
-// Members of 0.1.0 have a request of its own for each of four methods. Every later release knows these, too, and they are still
-// what is sent, so that a client may ask any member of a cluster that is being upgraded.
+// Release 0.1.0 has a separate RPC method for each of four calls. Later releases serve them too, and clients still use
+// them, so that they can ask any member during an upgrade.
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
 import { type Call, callNode, type MemberMethod } from '../api/operation.ts'
 import { confirm, fromSent } from '../api/subscribe-options.ts'
@@ -30,7 +30,7 @@ export interface MemberCall {
 }
 
 /** The requests of 0.1.0. */
-const firstForms: Readonly<Partial<Record<MemberMethod, RequestForm>>> = {
+const legacyForms: Readonly<Partial<Record<MemberMethod, RequestForm>>> = {
   query: {
     name: 'client.query',
     jsonMethod: 'queryJson',
@@ -61,43 +61,46 @@ interface RequestForm extends Pick<Call, 'jsonMethod'> {
   toCall(body: Readonly<Record<string, unknown>>): Omit<MemberCall, 'method'>
 }
 
-/** Events of one page. */
+/** The maximum number of events per page. */
 const pageEventsMax = 500
 /** Bytes of event data in one page, so that an answer fits a frame also with one more event of the largest size. */
 const pageBytesMax = 1024 * 1024
-/** After the first event of a page, others are waited for so long. */
+/** How long to wait for more events after the first event of a page. */
 const lingerMs = 20
-/** The longest that a page without events is waited for, whatever a client asks for. */
+/** The longest wait for an empty page, regardless of what the client requests. */
 const waitMsMax = 30_000
 
-/** Beside these: all other options of a subscription by their names, of the filter, too. A member passes over what it does not know. */
+/** The request also carries all other subscription and filter options by name. A member ignores unknown ones. */
 export interface EventsCall {
   /** `start`, `now`, a token, or where the page before ended. */
   readonly from: string
-  /** `now`, a token, or what the first page said; null: without an end. */
+  /** `now`, a token, or the `until` of the first page. Null for an unbounded subscription. */
   readonly until: string | null
   readonly filter: EventFilter
-  /** A page without events comes after this long. */
+  /** How long to wait before returning an empty page. */
   readonly waitMs: number
 }
 
-/** Beside these: `true` by the name of each option that 0.1.0 does not know, and the member heeds. */
+/** The response also has `true` for each option newer than 0.1.0 that the member honours. */
 export interface EventsPage {
   readonly events: readonly EventEnvelope[]
-  /** Where this page begins: what it was asked for, with `start` and `now` as a token. */
+  /** The requested start, with `start` and `now` resolved to a token. */
   readonly from: string
   /** Where the next page begins. */
   readonly next: string
-  /** `now` as a token: what was committed when the first page was asked for; null: without an end. */
+  /** The end, with `now` resolved to what was committed at the first request. Null for an unbounded subscription. */
   readonly until: string | null
-  /** All up to `until` has been told. */
+  /** True if everything up to `until` has been delivered. */
   readonly isEnd: boolean
 }
 
-/** What serving needs of a node. */
+/** The part of a node that is needed to serve clients. */
 export type ServedNode = MemberApi & Pick<NodeApi, 'subscribe' | 'queryJson'>
 
-/** Answers clients, with UNAVAILABLE as long as no node is attached. Whoever can connect may ask: the secret of the mesh is what keeps others out. */
+/**
+ * Serves clients, and throws UNAVAILABLE until a node is attached. Any connected peer may call, so the mesh secret is
+ * the only access control.
+ */
 export function serveClients(
   rpc: Rpc,
   clock: Clock,
@@ -111,7 +114,7 @@ export function serveClients(
   rpc.serve(callMethod, async (from, body) => {
     const { method, args, options } = decodeJson<MemberCall>(body)
     const node = ready()
-    // The operations bring schemas along: they are loaded with the first call.
+    // The operations import their schemas, so they are loaded on first use.
     const { memberCalls } = await import('../api/operations.ts')
     const known = memberCalls.get(method)
     if (known === undefined) throw unknownMethod(method, [...memberCalls.keys()])
@@ -123,12 +126,12 @@ export function serveClients(
       )
     }
     const { id, audited } = known.operation
-    // As the HTTP API does it. All of these name in the first argument what they change.
+    // Audit like the HTTP API. The first argument of each audited call names what it changes.
     if (audited !== undefined)
       log.warn({ audit: id, caller: from, name: args[0] }, `audit: the client ${from} calls ${id}`)
     return await answer(node, known.call, { args, options: { ...options } })
   })
-  for (const [method, { name, toCall, ...form }] of Object.entries(firstForms))
+  for (const [method, { name, toCall, ...form }] of Object.entries(legacyForms))
     rpc.serve(name, async (_from, body) =>
       answer(ready(), { ...form, method: method as MemberMethod }, toCall(decodeJson(body))),
     )
@@ -143,13 +146,13 @@ export function serveClients(
 async function answer(
   node: ServedNode,
   call: Pick<Call, 'method' | 'jsonMethod' | 'needsEvents'>,
-  given: Omit<MemberCall, 'method'>,
+  input: Omit<MemberCall, 'method'>,
 ): Promise<Uint8Array> {
-  if (call.jsonMethod === undefined) return encodeJson((await callNode(node, call, given)) ?? null)
-  return (await callNode(node, { method: call.jsonMethod }, given)) as Uint8Array
+  if (call.jsonMethod === undefined) return encodeJson((await callNode(node, call, input)) ?? null)
+  return (await callNode(node, { method: call.jsonMethod }, input)) as Uint8Array
 }
 
-/** Begins as the refusal of an older release, which does not know `client.call` at all: see {@link isUnknownThere}. */
+/** The message starts like the error of an older release without `client.call`. See {@link isUnknownThere}. */
 const unknownMethod = (method: unknown, allowed: readonly string[]): GlynError =>
   new GlynError(
     'INVALID_ARGUMENT',
@@ -160,7 +163,7 @@ const unknownMethod = (method: unknown, allowed: readonly string[]): GlynError =
 export const isUnknownThere = (error: unknown): error is GlynError =>
   hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith(`rpc method is "${callMethod}`)
 
-/** How a client asks. */
+/** The client side of these RPC methods. */
 export interface ClientCalls {
   call(peerId: string, call: MemberCall, options: AskOptions): Promise<unknown>
   events(peerId: string, call: EventsCall, options: AskOptions): Promise<EventsPage>
@@ -183,7 +186,7 @@ export function createClientCalls(rpc: Rpc): ClientCalls {
   }
   return {
     call(peerId, call, options) {
-      const form = firstForms[call.method]
+      const form = legacyForms[call.method]
       if (form === undefined) return ask(peerId, callMethod, { body: call, options })
       return ask(peerId, form.name, { body: form.toBody(call), options })
     },
@@ -191,7 +194,7 @@ export function createClientCalls(rpc: Rpc): ClientCalls {
   }
 }
 
-/** As many events as come at once, or none after `waitMs`. */
+/** Returns the events that are available together, or an empty page after `waitMs`. */
 async function readPage(
   node: Pick<NodeApi, 'subscribe'>,
   call: EventsCall,
@@ -209,8 +212,8 @@ async function readPage(
   })
   const batches = subscription.batches?.()
   if (batches === undefined) throw new InvariantError('only a node serves clients, and it has batches')
-  const isPlace = from !== 'start' && from !== 'now'
-  const begin = isPlace ? from : subscription.token()
+  const isCursor = from !== 'start' && from !== 'now'
+  const begin = isCursor ? from : subscription.token()
   const events: EventEnvelope[] = []
   let next = begin
   let bytes = 0
@@ -218,18 +221,18 @@ async function readPage(
   let cancel = clock.after(Math.min(Math.max(1, waitMs), waitMsMax), leave)
   try {
     for await (const batch of batches) {
-      for (const [place, event] of batch.events.entries()) {
+      for (const [offset, event] of batch.events.entries()) {
         events.push(event)
         bytes += JSON.stringify(event).length
-        isFull = (events.length >= pageEventsMax || bytes >= pageBytesMax) && !isCutAfter(batch, place)
+        isFull = (events.length >= pageEventsMax || bytes >= pageBytesMax) && !isCutAfter(batch, offset)
         if (!isFull) continue
-        next = behind(event, batch.places[place] ?? batch.end)
+        next = cursorAfter(event, batch.places[offset] ?? batch.end)
         break
       }
       if (isFull) break
       next = batch.end
       if (events.length === 0) continue
-      // Others come right behind the first.
+      // Wait briefly for the events that follow the first.
       cancel()
       cancel = clock.after(lingerMs, leave)
     }
@@ -246,9 +249,9 @@ async function readPage(
   }
 }
 
-/** The next event is another part of the same one. */
-function isCutAfter({ events }: EventBatch, place: number): boolean {
-  const [last, next] = events.slice(place, place + 2)
+/** Returns whether the next event is another part of the same split event. */
+function isCutAfter({ events }: EventBatch, offset: number): boolean {
+  const [last, next] = events.slice(offset, offset + 2)
   const { partition, index } = last?.position ?? {}
   return (
     next !== undefined &&
@@ -258,17 +261,20 @@ function isCutAfter({ events }: EventBatch, place: number): boolean {
   )
 }
 
-/** Parts of the event that are left are those that the filter keeps out. Clients of 0.3.0 read no places between parts. */
-function behind({ position: { partition } }: EventEnvelope, place: string): string {
-  const { token, open } = parsePlace(place)
+/**
+ * Returns the cursor after the whole event. Its remaining parts are excluded by the filter, and clients of 0.3.0 cannot
+ * read a cursor between parts.
+ */
+function cursorAfter({ position: { partition } }: EventEnvelope, cursor: string): string {
+  const { token, open } = parsePlace(cursor)
   const entry = open.get(partition)
-  if (entry === undefined || entry.parts === 0) return place
+  if (entry === undefined || entry.parts === 0) return cursor
   const whole = { ...entry, seen: entry.seen + 1, parts: 0 }
   return `${token}${formatOpen(new Map([...open, [partition, whole]]))}`
 }
 
-/** Clients of 0.1.0 read no packed tokens. */
-function toListed(place: string): string {
-  const { token } = parsePlace(place)
-  return `${formatToken(parseToken(token))}${orderOf(token)}${place.slice(token.length)}`
+/** Unpacks the token, because clients of 0.1.0 cannot read packed tokens. */
+function toListed(cursor: string): string {
+  const { token } = parsePlace(cursor)
+  return `${formatToken(parseToken(token))}${orderOf(token)}${cursor.slice(token.length)}`
 }

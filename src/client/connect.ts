@@ -1,4 +1,4 @@
-// A client without a node: one door for whatever leads to a cluster.
+// `connect`: the single entry point for clients, over the mesh, HTTP or a control socket.
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { checkPositive } from '../api/check-arguments.ts'
@@ -19,23 +19,25 @@ import { callRetrying } from './retrying.ts'
 const connectTimeoutMs = 10_000
 const graceMs = 200
 
-/** What leads to a cluster beside the target. */
+/** Options of `connect`. */
 export interface ConnectOptions {
-  /** For an address that begins with http: what the node was started with (GLYN_HTTP_TOKEN, --http-token-file). */
+  /**
+   * For HTTP targets: the access token, such as the one the node was started with (GLYN_HTTP_TOKEN, --http-token-file).
+   */
   readonly token?: string
-  /** For an address that begins with https: a certificate of the caller, and the authority of the nodes. */
+  /** For HTTPS targets: the client certificate, and the CA of the nodes. */
   readonly tls?: ClientTls
-  /** For members: the scope of the cluster. `default` when left out. */
+  /** For members: the scope of the cluster. Defaults to `default`. */
   readonly scope?: string
   /** For members: the bytes of the swarm key file, when the mesh has one. */
   readonly secret?: Uint8Array
   /** How long to try to reach the node. Default 10 000. */
   readonly timeoutMs?: number
-  /** Resolves at once, also while nobody is there: a call connects when it is made, and is tried until its time is up. */
+  /** Resolves at once, even if no node is reachable. Each call connects on demand, and retries until its timeout. */
   readonly lazy?: boolean
-  /** Gives up connecting. */
+  /** Aborts the connection attempt. */
   readonly signal?: AbortSignal
-  /** Silent when left out. */
+  /** Defaults to no logging. */
   readonly log?: Log
 }
 
@@ -53,8 +55,8 @@ const connectOptions: OptionNames<ConnectOptions> = {
 }
 
 /**
- * A program's way to a cluster that it is no part of. Commands are sent again with their command id until their outcome is
- * known or their time is up, reads likewise; messages are not. What a call throws is a GlynError with the code of a node.
+ * A client of a cluster. Commands are retried with the same id until their outcome is known or they time out. Reads are
+ * retried too, but messages are not. Calls throw GlynError with the same codes as a node.
  */
 export interface Client
   extends Omit<MemberApi, keyof TypedCalls | keyof TypedInspection>,
@@ -62,18 +64,23 @@ export interface Client
     TypedInspection {
   /** As on a node. */
   readonly consume: NodeApi['consume']
-  /** What it was connected to. */
+  /** The target that the client was connected to. */
   readonly target: string
-  /** Hangs up. Calls under way fail; a command among them may have been carried out. */
+  /** Disconnects. Calls in flight fail, although a command among them may have been executed. */
   close(): Promise<void>
 }
 
 /**
- * Connects to a cluster through one of its nodes. `target` is a member (`node-1:4001`, or a multiaddr; commands then go straight to
- * leaders, and another member stands in for one that dies), the address of an HTTP API (`https://…`, with `token`), or a socket
- * (`data/control.sock`, or the data directory that it lies in). A list has several members, or the addresses of several nodes: where one
- * does not answer, another one does, and commands go to the one of them that leads. Resolves when a node has answered. Throws INVALID_ARGUMENT for any other target, NODE_NOT_RUNNING or
- * PEER_UNREACHABLE when nobody is there, UNAUTHORIZED, and CLUSTER_MISMATCH for another scope.
+ * Connects to a cluster, and resolves when a node has responded. `target` is one of:
+ *
+ * - A member: `node-1:4001` or a multiaddr. Commands go straight to leaders, with failover to other members.
+ * - An HTTP API: `https://…`, with `token`.
+ * - A socket: `data/control.sock`, or its data directory.
+ * - A list of members or HTTP addresses. The client fails over between them, and sends commands to the leader among
+ *   them.
+ *
+ * Throws INVALID_ARGUMENT for any other target, NODE_NOT_RUNNING or PEER_UNREACHABLE if no node responds, UNAUTHORIZED,
+ * or CLUSTER_MISMATCH for another scope.
  */
 export async function connect(
   target: string | readonly string[],
@@ -87,7 +94,7 @@ export async function connect(
   refuseOptions(targets, kind, options)
   const { signal, lazy = false } = options
   signal?.throwIfAborted()
-  // The attempts end by themselves a moment earlier, with a better reason.
+  // The attempts time out slightly earlier, with a more specific error.
   const inTime = <Result>(work: () => Promise<Result>): Promise<Result> =>
     withHardDeadline(systemClock, timeoutMs + graceMs, work, {
       late: () => new GlynError('TIMEOUT', `${name} did not answer within ${timeoutMs} ms`),
@@ -100,13 +107,13 @@ export async function connect(
     try {
       return toClient(name, await inTime(() => opening))
     } catch (error) {
-      // Why it failed is known; a connection that comes of it all the same is of no use to anybody.
+      // The error is already reported. Close a connection that succeeds late.
       opening.then(late => late.close()).catch(() => undefined)
       throw error
     }
   }
   const { token, tls } = options
-  // Not before it is needed: whoever embeds a node loads no HTTP.
+  // Imported lazily, so that embedding a node does not load HTTP code.
   const { createHttpClient } = await import('./http-client.ts')
   const opened = createHttpClient(
     kind.type === 'socket'
@@ -117,7 +124,7 @@ export async function connect(
   try {
     await inTime(() => opened.status(signal === undefined ? { timeoutMs } : { timeoutMs, signal }))
   } catch (error) {
-    // A node that knows its caller has answered, whatever else that one may do.
+    // FORBIDDEN means that the node responded and authenticated the caller.
     const isKnown = hasCode(error, 'FORBIDDEN')
     if (!isKnown) {
       await opened.close()
@@ -177,7 +184,7 @@ async function kindOf(target: unknown): Promise<Kind> {
     const found = await stat(path).catch(() => null)
     if (found?.isSocket() === true) return { type: 'socket', path }
     if (found?.isDirectory() === true) return { type: 'socket', path: join(path, controlSocketName) }
-    // Where a node is not running its socket is not there: that is another mistake than a target of no kind.
+    // A stopped node has no socket file. That is a different error from an invalid target.
     if (found === null && /[/\\]|\.sock$/.test(target) && !/^[a-z][a-z0-9+.-]*:/i.test(target))
       return { type: 'socket', path }
   }

@@ -1,5 +1,5 @@
-// The program of a named consumer: a function that gets each event, as a handler does. Pulls events, keeps their lease while it works,
-// and tells the cluster what became of them.
+// The client loop of a named consumer. It pulls events, calls a function for each, renews the lease, and acknowledges
+// the results.
 import { checkPositive } from '../api/check-arguments.ts'
 import type { ConsumeOptions, ConsumersApi, PulledEvents } from '../api/consumers-api.ts'
 import type { Clock, Random } from '../core/clock.ts'
@@ -12,19 +12,19 @@ import { idempotencyKeyOf } from '../reaction/restores.ts'
 import { runHandler } from '../reaction/run-handler.ts'
 import { backoffMs, pause, repeat } from '../time/waiting.ts'
 
-/** While the function works, the cluster hears of it so often, and keeps its place. */
+/** How often the lease is renewed and progress is checkpointed while the function runs. */
 const renewMs = 5000
 const leaseMs = 30_000
-/** How long no event can be had from anybody before it gives up. */
+/** How long pulls may keep failing before the loop gives up. */
 const unreachedMsMax = 60_000
 const backoff = { backoffMsMin: 100, backoffMsMax: 5000 }
-/** Of the reason that is sent. */
+/** The maximum length of the reported error message. */
 const messageCharactersMax = 2000
 
 /**
- * Calls `handle` for each event of the consumer, those of a partition in order, at least once. Resolves when `signal` is aborted. Throws
- * ENTITY_NOT_FOUND for a consumer that does not exist, INVALID_ARGUMENT for one that was created otherwise, and what a cluster says that
- * cannot be reached for a minute.
+ * Calls `handle` for each event, at least once and in order per partition. Resolves when `signal` aborts. Throws
+ * ENTITY_NOT_FOUND for an unknown consumer, INVALID_ARGUMENT if its definition differs, or the last error if the
+ * cluster is unreachable for a minute.
  */
 export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   consumers: ConsumersApi,
@@ -46,7 +46,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   }
   const concurrency = checkPositive('concurrency', options.concurrency ?? 1)
   if (options.create !== undefined) await consumers.create(name, options.create, { signal })
-  /** One that fails for good ends the others. */
+  /** A permanent failure of one worker stops the others. */
   const failed = new AbortController()
   const over = AbortSignal.any([signal, failed.signal])
 
@@ -61,8 +61,8 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
         sinceMs = clock.now()
       } catch (error) {
         if (over.aborted) return
-        const isPassing = isGlynError(error) && error.retryable
-        if (!isPassing || clock.now() - sinceMs > unreachedMsMax) throw error
+        const isTransient = isGlynError(error) && error.retryable
+        if (!isTransient || clock.now() - sinceMs > unreachedMsMax) throw error
         failures += 1
         onError(error, null)
         await pause(clock, backoffMs(failures, backoff, random), over)
@@ -75,39 +75,39 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   }
 
   async function handleAll({ events, attempt }: PulledEvents, lease: string): Promise<void> {
-    /** The lease is lost: somebody else handles these events. */
+    /** Aborts when the lease is lost and another client gets these events. */
     const lost = new AbortController()
     let done = 0
-    let told = 0
-    let telling: Promise<void> = Promise.resolve()
-    /** What the cluster does not hear comes again, and is handled again. */
-    const tell = (call: () => Promise<void>): Promise<void> => {
-      telling = telling.then(call).catch((error: unknown) => {
+    let reported = 0
+    let reporting: Promise<void> = Promise.resolve()
+    /** Sends reports in order. If a report is lost, its events are redelivered. */
+    const report = (call: () => Promise<void>): Promise<void> => {
+      reporting = reporting.then(call).catch((error: unknown) => {
         if (hasCode(error, 'LEASE_ENDED')) lost.abort(error)
         onError(error, null)
       })
-      return telling
+      return reporting
     }
     const stop = repeat(clock, renewMs, () => {
-      const through = done > told ? events[done - 1]?.id : undefined
-      told = done
-      return tell(() =>
+      const through = done > reported ? events[done - 1]?.id : undefined
+      reported = done
+      return report(() =>
         through === undefined || done === events.length
           ? consumers.extend(name, lease, { leaseMs })
           : consumers.ack(name, lease, { through }),
       )
     })
-    /** The last that is said about the lease: nothing follows it. */
+    /** Stops renewing, and sends the final report for the lease. */
     const end = (call: () => Promise<void>): Promise<void> => {
       stop()
-      return tell(call)
+      return report(call)
     }
     try {
-      for (const [place, event] of events.entries()) {
+      for (const [index, event] of events.entries()) {
         if (lost.signal.aborted) return
         if (over.aborted) return await end(() => consumers.nack(name, lease, { event: event.id }))
         const idempotencyKey = idempotencyKeyOf(name, event.id, event.metadata[restoreName])
-        const call = { event, idempotencyKey, attempt: place === 0 ? attempt : 1 }
+        const call = { event, idempotencyKey, attempt: index === 0 ? attempt : 1 }
         try {
           await runHandler(handler, call, { signal: lost.signal, clock })
         } catch (error) {
@@ -121,7 +121,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
             }),
           )
         }
-        done = place + 1
+        done = index + 1
       }
       await end(() => consumers.ack(name, lease))
     } finally {

@@ -1,4 +1,4 @@
-// A node that lives in another process, through its control server.
+// A client for a node in another process, through its control server.
 import { v7 as uuidv7 } from 'uuid'
 import { pickSent } from '../api/execute-options.ts'
 import type { InspectionApi, SnapshotRebuildProgress, SnapshotRebuildSummary } from '../api/inspection.ts'
@@ -22,7 +22,7 @@ import { createHttpSource } from './server-sent-events.ts'
 import { subscribeResuming } from './subscribe-resuming.ts'
 
 const defaultTimeoutMs = 10_000
-/** A node that leaves says several times a second how far it is; before the first time the controller has to take it. */
+/** A leaving node reports progress several times a second, but only after the controller has accepted the request. */
 const leaveSilenceMsMax = 15_000
 
 export type RemoteNode = Pick<
@@ -73,16 +73,16 @@ export type RemoteNode = Pick<
 >
 
 export interface ControlClient extends RemoteNode {
-  /** For people: the socket's path or the URL. */
+  /** The socket path or URL, for messages. */
   readonly name: string
   openBatch(): BatchConnection
-  /** Of its {@link HttpCalls}. */
+  /** See {@link HttpCalls}. */
   readonly onSilence: HttpCalls['onSilence']
   isClosed(): boolean
   close(): Promise<void>
 }
 
-/** Connects when it is first needed. Throws INVALID_ARGUMENT for a URL that is none. */
+/** Connects on first use. Throws INVALID_ARGUMENT for an invalid URL. */
 export function createControlClient(target: HttpTarget): ControlClient {
   const calls = createHttpCalls(target)
   return {
@@ -103,7 +103,7 @@ export function createControlClient(target: HttpTarget): ControlClient {
       try {
         return await send({ ...body, retry })
       } catch (error) {
-        // A node of the release before this one does not know the field, and refuses it before it does anything.
+        // An older node does not know the field, and refuses the request before executing anything.
         if (!isRefusedField(error, 'retry')) throw error
         return await send(body)
       }
@@ -178,12 +178,12 @@ async function readEnvelopes(body: HttpBody, name: string): Promise<EventEnvelop
   throw new GlynError('UNAVAILABLE', `the answer of ${name} was cut after ${events.length} events`)
 }
 
-// The caller's end of GET /v1/backup.
+// The client side of GET /v1/backup.
 
-/** A node gives a partition that it cannot read up after half a minute, and says so. */
+/** A node reports an unreadable partition after half a minute, so this must be longer. */
 const silenceMsMax = 60_000
 
-/** The bytes as they come. Throws what the node said when it refused, UNAVAILABLE for a lost connection, and the signal's reason. */
+/** Streams the backup. Throws the node's error, UNAVAILABLE for a lost connection, or the signal's reason. */
 async function* readBackupBytes(calls: HttpCalls, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const call = { method: 'GET', path: '/v1/backup', headers: {}, silenceMsMax, signal } as const
   try {
@@ -194,13 +194,13 @@ async function* readBackupBytes(calls: HttpCalls, signal: AbortSignal): AsyncGen
   }
 }
 
-// Calls that say how far they are, see src/server/progress-routes.ts.
+// Calls that report progress. See src/server/progress-routes.ts.
 
 type ProgressLine =
   | { readonly event: string; readonly error?: undefined }
   | { readonly event?: undefined; readonly error: ErrorBody }
 
-/** The last line. Throws what the node says it failed with, and UNAVAILABLE for an answer that ends too early. */
+/** Returns the final line. Throws the node's error, or UNAVAILABLE if the response ends early. */
 async function followProgress<Progress>(
   calls: HttpCalls,
   call: {
@@ -211,7 +211,7 @@ async function followProgress<Progress>(
     /** The event of the last line. */
     readonly end: string
     readonly onProgress: (progress: Progress) => void
-    /** What had not happened yet, and what to do: after "ended before". */
+    /** Completes the error message "ended before …" with what is unfinished and what to do. */
     readonly cutOff: string
   },
 ): Promise<object> {
@@ -241,7 +241,7 @@ async function followProgress<Progress>(
   throw new GlynError('UNAVAILABLE', `${calls.name} ended before ${call.cutOff}`)
 }
 
-/** While one aggregate is replayed it says about once a second how far it is. */
+/** A node reports progress about once a second while it replays an aggregate. */
 const replaySilenceMsMax = 30_000
 
 async function rebuildSnapshots(

@@ -1,4 +1,4 @@
-// Calls to a control server: every one with a deadline, every failure of the connection as a GlynError.
+// HTTP calls to a control server. Every call has a deadline, and every connection failure becomes a GlynError.
 import { createSecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
 import { reachSocket } from '../api/control-socket.ts'
@@ -9,27 +9,27 @@ import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 
 const connectMsMax = 3000
-/** Calls at once over one pool; further ones queue. */
+/** The maximum number of concurrent calls per pool. Further calls queue. */
 const connectionsMax = 64
 
-/** Proxies refuse larger requests, nginx those of more than 1 MiB, when they are not told otherwise. */
+/** Proxies refuse larger requests by default. The limit of nginx is 1 MiB. */
 export const bodyBytesMax = 1_000_000
 
 const streamTypes = [ndjson, eventStream, octets]
 
-/** Texts in PEM. */
+/** TLS settings of a client, as PEM strings. */
 export interface ClientTls {
-  /** The certificate of the caller, which can replace the token, and its key. */
+  /** The client certificate, which can replace the access token, and its key. */
   readonly cert?: string
   readonly key?: string
-  /** The authority of the nodes, where the system does not know it. */
+  /** The CA of the nodes, if the system does not trust it already. */
   readonly ca?: string
 }
 
 export interface HttpTarget {
-  /** A unix socket, or … */
+  /** The path of a unix socket. Set either this or `url`. */
   readonly socketPath?: string
-  /** … the address of a control server, or those of several of one cluster: where one fails, the next is asked. */
+  /** The URL of a control server, or several URLs of one cluster for failover. */
   readonly url?: string | readonly string[]
   readonly token?: string
   readonly tls?: ClientTls
@@ -41,7 +41,7 @@ export interface HttpCall {
   readonly body?: unknown
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
-  /** The answer as it comes, JSON in UTF-8. */
+  /** Returns the response as unparsed UTF-8 JSON. */
   readonly isRaw?: true | undefined
 }
 
@@ -50,39 +50,40 @@ export interface HttpStream {
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly body?: Dispatcher.DispatchOptions['body']
-  /** Longest silence of the server. */
+  /** How long the server may send nothing. */
   readonly silenceMsMax: number
-  /** For servers that begin to answer at once. One that does not is a TIMEOUT. As `silenceMsMax` when left out. */
+  /** How long to wait for the response headers before throwing TIMEOUT. Defaults to `silenceMsMax`. */
   readonly beginMsMax?: number
   readonly signal: AbortSignal
 }
 
 export interface HttpBody extends AsyncIterable<Uint8Array> {
-  /** The answer promises an {@link endMark}. */
+  /** True if the server confirmed that it sends an {@link endMark}. */
   readonly hasEndMark: boolean
-  /** It keeps the promise of {@link inOrder}. */
+  /** True if the server confirmed {@link inOrder}. */
   readonly isInOrder: boolean
 }
 
 export interface HttpCalls {
-  /** For people: the socket's path or the URL. */
+  /** The socket path or URL, for messages. */
   readonly name: string
-  /** The JSON answer. Statuses in `alsoFine` are answers too. Throws the GlynError that the server described. */
+  /** Returns the JSON response. Statuses in `alsoFine` count as success. Otherwise throws the server's GlynError. */
   call(call: HttpCall, alsoFine?: readonly number[]): Promise<unknown>
   /** The body as it comes in. Throws as `call` when the server refuses. */
   stream(call: HttpStream): Promise<HttpBody>
-  /** What a failure of the connection means. */
+  /** Converts a connection failure to a GlynError. */
   explain(error: unknown): unknown
   /**
-   * No answer has come to what was sent then: later calls get new connections, unless those of now are newer. Behind a load balancer they
-   * lead to another node. Undefined for a unix socket: its node is on this machine, and at work.
+   * Reports that a request sent at `sinceMs` got no response. Later calls use new connections, unless the current ones
+   * are newer. Behind a load balancer they may reach another node. Undefined for a unix socket, whose node is local and
+   * merely busy.
    */
   readonly onSilence: ((sinceMs: number) => void) | undefined
   isClosed(): boolean
   close(): Promise<void>
 }
 
-/** Lines for one request after the other. A line that is too long for any shares its own with no other. */
+/** Splits lines into request bodies. An oversized line gets a request of its own. */
 export function* inBodies<Item extends { readonly line: string }>(items: readonly Item[]): Generator<Item[]> {
   let body: Item[] = []
   let bytes = 0
@@ -112,22 +113,25 @@ function usableTls(tls: ClientTls): ClientTls {
   }
 }
 
-/** Connects when it is first needed. Throws INVALID_ARGUMENT for a URL that is none, INVALID_CONFIGURATION for a certificate. */
+/**
+ * Connects on first use. Throws INVALID_ARGUMENT for an invalid URL, or INVALID_CONFIGURATION for an unusable
+ * certificate.
+ */
 export function createHttpCalls(target: HttpTarget): HttpCalls {
   const tls = target.tls === undefined ? undefined : usableTls(target.tls)
-  const places: readonly Place[] =
+  const endpoints: readonly Endpoint[] =
     target.socketPath === undefined
       ? [target.url ?? ''].flat().map(parseUrl)
       : [{ name: target.socketPath, origin: 'http://localhost', prefix: '' }]
   let turn = 0
-  const here = (): Place => places[turn % places.length] as Place
+  const current = (): Endpoint => endpoints[turn % endpoints.length] as Endpoint
   const authorization: Record<string, string> =
     target.token === undefined ? {} : { authorization: `Bearer ${target.token}` }
   let opened: { readonly pool: Pool; readonly atMs: number } | null = null
-  /** With calls that still wait for an answer. */
-  const left = new Set<Pool>()
+  /** Retired pools that still have calls in flight. */
+  const retired = new Set<Pool>()
   let isClosed = false
-  /** Somebody there speaks HTTP. */
+  /** True once the server has sent an HTTP response. */
   let hasAnswered = false
   const open = (): Pool => {
     const options = {
@@ -139,34 +143,34 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     }
     const { socketPath } = target
     return new Pool(
-      here().origin,
+      current().origin,
       socketPath === undefined ? options : { ...options, connect: connectTo(socketPath) },
     )
   }
   const pool = (): Pool => {
-    // Nobody would close another one.
+    // A pool opened after `close` would leak.
     if (isClosed) throw new GlynError('SHUTTING_DOWN', 'this client is closed')
     opened ??= { pool: open(), atMs: systemClock.now() }
     return opened.pool
   }
-  const leave = async (old: Pool): Promise<void> => {
-    left.add(old)
+  const retire = async (old: Pool): Promise<void> => {
+    retired.add(old)
     await old.close()
-    left.delete(old)
+    retired.delete(old)
   }
   const onSilence = (sinceMs: number): void => {
     if (opened === null || opened.atMs > sinceMs || isClosed || target.socketPath !== undefined) return
-    void leave(opened.pool)
+    void retire(opened.pool)
     opened = null
   }
-  /** The next address is asked from now on, unless that is so already. */
-  const moveOn = (from: Place): void => {
-    if (places.length === 1 || here() !== from || isClosed) return
+  /** Fails over to the next endpoint, unless another call already has. */
+  const failOver = (from: Endpoint): void => {
+    if (endpoints.length === 1 || current() !== from || isClosed) return
     turn += 1
-    if (opened !== null) void leave(opened.pool)
+    if (opened !== null) void retire(opened.pool)
     opened = null
   }
-  const explain = (error: unknown, { name, origin } = here()): unknown => {
+  const explain = (error: unknown, { name, origin } = current()): unknown => {
     const isSocket = target.socketPath !== undefined
     const found = explainFailure(error, name, isSocket)
     if (hasAnswered || isSocket || !origin.startsWith('http:') || !hasCode(found, 'UNAVAILABLE')) return found
@@ -174,23 +178,23 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     return new GlynError('UNAVAILABLE', text, { cause: error })
   }
 
-  /** Of a call to this place. Another node may be there, and not be stopping. */
-  const failed = (error: unknown, place: Place): unknown => {
-    const found = explain(error, place)
-    if (hasCode(found, 'NODE_NOT_RUNNING', 'UNAVAILABLE', 'SHUTTING_DOWN', 'TIMEOUT')) moveOn(place)
+  /** Explains a failed call, and fails over if another node might succeed. */
+  const failed = (error: unknown, endpoint: Endpoint): unknown => {
+    const found = explain(error, endpoint)
+    if (hasCode(found, 'NODE_NOT_RUNNING', 'UNAVAILABLE', 'SHUTTING_DOWN', 'TIMEOUT')) failOver(endpoint)
     return found
   }
 
   return {
     get name() {
-      return here().name
+      return current().name
     },
     explain,
     onSilence: target.socketPath === undefined ? onSilence : undefined,
     call(call, alsoFine = []) {
       const sentMs = systemClock.now()
-      const place = here()
-      const { name, prefix } = place
+      const endpoint = current()
+      const { name, prefix } = endpoint
       const send = async (signal: AbortSignal): Promise<unknown> => {
         const response = await pool().request({
           method: call.method,
@@ -216,14 +220,14 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
       return withHardDeadline(systemClock, call.timeoutMs, send, { late, outer: call.signal }).catch(
         (error: unknown) => {
           call.signal?.throwIfAborted()
-          throw failed(error, place)
+          throw failed(error, endpoint)
         },
       )
     },
     async stream(call) {
       const sentMs = systemClock.now()
-      const place = here()
-      const { name, prefix } = place
+      const endpoint = current()
+      const { name, prefix } = endpoint
       try {
         const response = await pool().request({
           method: call.method,
@@ -236,7 +240,7 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
         })
         hasAnswered = true
         const type = String(response.headers['content-type'])
-        // Whatever else answers, a page that wants a login for instance, would be read as a stream that ends at once.
+        // Check the media type. Otherwise a login page, for example, would be read as an empty stream.
         if (response.statusCode === 200 && streamTypes.some(known => type.startsWith(known)))
           return Object.assign(response.body, {
             hasEndMark: response.headers['preference-applied'] === endMark.preference,
@@ -246,9 +250,9 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
         throw toCallError(answer, response.statusCode, name)
       } catch (error) {
         if (call.signal.aborted) throw call.signal.reason
-        if ((error as { code?: unknown }).code !== 'UND_ERR_HEADERS_TIMEOUT') throw failed(error, place)
+        if ((error as { code?: unknown }).code !== 'UND_ERR_HEADERS_TIMEOUT') throw failed(error, endpoint)
         onSilence(sentMs)
-        moveOn(place)
+        failOver(endpoint)
         const withinMs = call.beginMsMax ?? call.silenceMsMax
         throw new GlynError('TIMEOUT', `${name} did not begin to answer within ${withinMs} ms`, {
           cause: error,
@@ -258,12 +262,12 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     isClosed: () => isClosed,
     async close() {
       isClosed = true
-      await Promise.all([opened?.pool, ...left].map(one => one?.destroy()))
+      await Promise.all([opened?.pool, ...retired].map(one => one?.destroy()))
     },
   }
 }
 
-/** Looks for the socket each time: on some systems, a node that was started again has another one. */
+/** Resolves the socket for each connection, because on some systems it changes when the node restarts. */
 const connectTo =
   (socketPath: string): buildConnector.connector =>
   (options, callback) => {
@@ -277,14 +281,14 @@ const connectTo =
     connect().catch((error: Error) => callback(error, null))
   }
 
-interface Place {
+interface Endpoint {
   readonly name: string
   readonly origin: string
   readonly prefix: string
 }
 
-/** A proxy may have the API below a path of its own. */
-function parseUrl(url: string): Place {
+/** Keeps the URL's path, because a proxy may serve the API under a prefix. */
+function parseUrl(url: string): Endpoint {
   const parsed = URL.canParse(url) ? new URL(url) : null
   if (parsed !== null && (parsed.protocol === 'http:' || parsed.protocol === 'https:'))
     return { name: url, origin: parsed.origin, prefix: parsed.pathname.replace(/\/+$/, '') }
@@ -320,7 +324,7 @@ function toCallError(answer: unknown, status: number, name: string): GlynError {
   )
 }
 
-/** Of a socket whose queue is full, or of this process: it has no file, buffer or port left for another connection. */
+/** The socket's backlog is full, or this process is out of file descriptors, buffers or ports. */
 const tooMany = ['EAGAIN', 'EMFILE', 'ENFILE', 'ENOBUFS', 'EADDRNOTAVAIL']
 const notThere = ['ECONNREFUSED', 'ENOENT', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH']
 
@@ -345,7 +349,7 @@ function explainFailure(error: unknown, name: string, isSocket: boolean): unknow
     const text = `${name} could not be connected to, because too many connections are open or waiting (${code})`
     return new GlynError('OVERLOADED', text, { cause: error })
   }
-  // A server that dies in the middle of an answer leaves undici's parser with half of it.
+  // A server that dies during a response causes a parser error in undici.
   const isCutOff = error instanceof Error && error.name === 'HTTPParserError'
   if (isCutOff || code.startsWith('UND_ERR_') || ['ECONNRESET', 'EPIPE', 'ETIMEDOUT'].includes(code)) {
     return new GlynError('UNAVAILABLE', `the connection to ${name} was lost (${message})`, { cause: error })
@@ -353,7 +357,7 @@ function explainFailure(error: unknown, name: string, isSocket: boolean): unknow
   return error
 }
 
-/** Of a chain that ends at nobody this process knows. */
+/** The error codes for a certificate chain that ends at an untrusted CA. */
 const unknownAuthority = [
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'SELF_SIGNED_CERT_IN_CHAIN',
@@ -363,7 +367,7 @@ const unknownAuthority = [
   'CERT_UNTRUSTED',
 ]
 
-/** What is wrong between both ends before the first call, and what to do. Undefined: it is something else. */
+/** Returns a diagnosis and advice for a TLS handshake error, or undefined for other errors. */
 function explainTls(code: string, message: string, name: string): string | undefined {
   if (unknownAuthority.includes(code))
     return `the certificate of ${name} is from an authority that this machine does not know (${code}); start the program with NODE_EXTRA_CA_CERTS=<file with the authority's certificate>`

@@ -1,4 +1,5 @@
-// A node over HTTP as `connect` hands it out: each call is tried until it succeeds or its time is up, through restarts of the node.
+// The HTTP client that `connect` returns. Each call is retried until it succeeds or times out, even across node
+// restarts.
 import { checkPositive } from '../api/check-arguments.ts'
 import { callTimeoutMs, defaultEventsLimit } from '../api/glyn-node.ts'
 import type { MemberApi, ReadOptions } from '../api/node-api.ts'
@@ -12,7 +13,7 @@ import { createMemberApi } from './member-api.ts'
 import type { PeerClient } from './peer-client.ts'
 import { callRetrying, executeRetrying } from './retrying.ts'
 
-/** What any member answers, tried through restarts of the node. */
+/** Wraps the calls that any member answers with retries. */
 export const createRetryingCalls = (node: ControlClient): MemberApi =>
   createMemberApi(
     ({ method, args, options }, { signal }) =>
@@ -20,7 +21,7 @@ export const createRetryingCalls = (node: ControlClient): MemberApi =>
     { isClosed: node.isClosed, onSilence: node.onSilence },
   )
 
-/** Connects when it is first needed. Throws INVALID_ARGUMENT for a URL that is none. */
+/** Connects on first use. Throws INVALID_ARGUMENT for an invalid URL. */
 export function createHttpClient(target: HttpTarget): PeerClient {
   const node = createControlClient(target)
   const urls = [...new Set([target.url ?? []].flat())]

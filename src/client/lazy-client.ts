@@ -1,4 +1,4 @@
-// A client of the mesh that joins it when it is first needed: a program can start while nobody is there.
+// A mesh client that connects on first use, so that an application can start while the cluster is down.
 import { checkPositive } from '../api/check-arguments.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
 import { callNode } from '../api/operation.ts'
@@ -15,12 +15,12 @@ interface Timed {
 /** How long a subscription waits for the first member. */
 const subscribeMsMax = 60_000
 
-/** Each call joins first, if nobody has, and tries that until its own time is up. */
+/** Each call connects first if necessary, and retries that until its own timeout. */
 export function createLazyClient(open: () => Promise<PeerClient>): PeerClient {
   let opening: Promise<PeerClient> | undefined
   let isClosed = false
   const opened = async (): Promise<PeerClient> => {
-    // A call may have waited for its next attempt meanwhile.
+    // The client may have been closed while a call waited to retry.
     if (isClosed) throw new GlynError('SHUTTING_DOWN', 'this client is closed')
     opening ??= open()
     try {
@@ -33,7 +33,7 @@ export function createLazyClient(open: () => Promise<PeerClient>): PeerClient {
   const mayRetry = ({ retryable }: GlynError): boolean => retryable && !isClosed
   const joined = ({ timeoutMs = callTimeoutMs, signal }: Timed): Promise<PeerClient> =>
     callRetrying(opened, { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal, mayRetry })
-  /** What is left of the time of a call goes to the call itself. */
+  /** Connects, and passes the remaining time to the call. */
   const timed = async <Options extends Timed, Result>(
     options: Options,
     call: (client: PeerClient, options: Options) => Promise<Result>,

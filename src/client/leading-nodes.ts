@@ -1,22 +1,22 @@
-// A client that has the addresses of several nodes sends a command to the one that leads its aggregate, which saves the way through another
-// node. Each of them says in its status what it leads. That is a guess: whoever is asked brings a command to its leader, and what fails goes
-// the other way from then on.
+// Sends each command straight to its leader if the client has several node addresses, which saves a hop. Leadership
+// comes from each node's status and is only a hint. Any node forwards a command, and after a failure the client uses
+// the default route.
 import type { NodeApi } from '../api/node-api.ts'
 import type { Clock } from '../core/clock.ts'
 import { hasCode, isGlynError } from '../core/errors.ts'
 import { partitionOf } from '../core/partition-of.ts'
 import type { ControlClient } from './control-client.ts'
 
-/** While commands are sent, the nodes are asked so often. */
+/** How often leadership is refreshed while commands are being sent. */
 const learnMs = 10_000
 const learnTimeoutMs = 2000
-/** One that has failed is left alone until the nodes are asked again, and for so long at least. */
-const restMs = 2000
+/** A failed node is skipped until the next refresh, and for at least this long. */
+const cooldownMs = 2000
 
 type LedNode = Pick<ControlClient, 'execute' | 'status' | 'close'>
 
 export interface LeadingNodes {
-  /** As that of a node, once: a retry goes the usual way. */
+  /** Makes one attempt. Retries use the default route. */
   readonly execute: NodeApi['execute']
   close(): Promise<void>
 }
@@ -24,14 +24,14 @@ export interface LeadingNodes {
 export function createLeadingNodes(init: {
   /** One for each address. */
   readonly nodes: readonly LedNode[]
-  /** The usual way: whichever node answers. */
+  /** The default route: whichever node responds. */
   readonly usual: Pick<ControlClient, 'execute'>
   readonly clock: Pick<Clock, 'now'>
 }): LeadingNodes {
   const { nodes, usual, clock } = init
   const leaders = new Map<number, LedNode>()
-  const restsUntil = new Map<LedNode, number>()
-  /** Types whose aggregates lie where their group does. */
+  const cooldownUntil = new Map<LedNode, number>()
+  /** Aggregate types that are partitioned by their group. */
   const grouped = new Set<string>()
   let partitions = 0
   let learnedMs = Number.NEGATIVE_INFINITY
@@ -52,19 +52,19 @@ export function createLeadingNodes(init: {
   function maybeLearn(): void {
     if (clock.now() - learnedMs < learnMs) return
     learnedMs = clock.now()
-    // One that does not answer, or not to this caller, gets its commands as without all this.
-    for (const node of nodes) ask(node).catch(() => leave(node))
+    // If a node does not respond or refuses this caller, its commands use the default route.
+    for (const node of nodes) ask(node).catch(() => avoid(node))
   }
 
-  function leave(node: LedNode): void {
-    restsUntil.set(node, clock.now() + restMs)
+  function avoid(node: LedNode): void {
+    cooldownUntil.set(node, clock.now() + cooldownMs)
     for (const [partition, leader] of leaders) if (leader === node) leaders.delete(partition)
   }
 
   function leaderOf(type: string, id: string): LedNode | undefined {
     if (partitions === 0) return undefined
     const leader = leaders.get(partitionOf({ type, id }, partitions, grouped.has(type)))
-    return leader !== undefined && clock.now() >= (restsUntil.get(leader) ?? 0) ? leader : undefined
+    return leader !== undefined && clock.now() >= (cooldownUntil.get(leader) ?? 0) ? leader : undefined
   }
 
   return {
@@ -79,9 +79,9 @@ export function createLeadingNodes(init: {
         return outcome
       } catch (error) {
         if (leader === undefined) throw error
-        // It wants another token or certificate than before, and has done nothing.
+        // The node needs a different token or certificate, and has not executed the command.
         const isRefused = hasCode(error, 'UNAUTHORIZED', 'INVALID_CONFIGURATION')
-        if (isRefused || !isGlynError(error) || error.retryable) leave(leader)
+        if (isRefused || !isGlynError(error) || error.retryable) avoid(leader)
         if (!isRefused) throw error
         return await usual.execute(type, id, command, options)
       }

@@ -1,4 +1,4 @@
-// The calls that any member answers, made of their operations: the same for clients over HTTP and over the mesh.
+// Builds the calls that any member answers from their operations, for both HTTP and mesh clients.
 import { checkPositive } from '../api/check-arguments.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
 import type { MemberApi } from '../api/node-api.ts'
@@ -7,7 +7,7 @@ import { type ErrorCode, type GlynError, hasCode } from '../core/errors.ts'
 import type { MemberCall } from './client-calls.ts'
 import { type CallOptions, callRetrying } from './retrying.ts'
 
-/** Nothing has happened: what must not happen twice may be sent again. */
+/** These errors mean that the call had no effect, so a non-idempotent call may be retried. */
 const untouched: readonly ErrorCode[] = [
   'PEER_UNREACHABLE',
   'NODE_NOT_RUNNING',
@@ -18,9 +18,9 @@ const untouched: readonly ErrorCode[] = [
 export interface SendOptions {
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
-  /** Somebody was asked before, and may still be at work on it. */
+  /** True if an earlier attempt may still be running. */
   readonly isRetry: boolean
-  /** Whether another attempt, of this member or of another, may cure it. */
+  /** Returns whether another attempt, on any member, may succeed. */
   readonly mayRetry: (error: GlynError) => boolean
 }
 
@@ -33,9 +33,9 @@ export function createMemberApi(
   for (const [method, { call, count, isRead }] of memberCalls) {
     const mayRetry = (error: GlynError): boolean =>
       !isClosed() && (call.isOnce === true ? hasCode(error, ...untouched) : error.retryable)
-    const ask = async (...given: readonly unknown[]) => {
-      const args = Array.from({ length: count }, (_, place) => given[place])
-      const { signal, ...options } = (given[count] ?? {}) as Options
+    const ask = async (...input: readonly unknown[]) => {
+      const args = Array.from({ length: count }, (_, index) => input[index])
+      const { signal, ...options } = (input[count] ?? {}) as Options
       const wanted = checkPositive('timeoutMs', options.timeoutMs ?? call.timeoutMs ?? callTimeoutMs)
       return await callRetrying(
         ({ timeoutMs, isRetry }, signal) =>

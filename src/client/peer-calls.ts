@@ -1,4 +1,4 @@
-// What a client asks of any member: the one that answered last, and the others in turn when that is gone.
+// Mesh calls that any member can answer. The client prefers the member that it last used, and fails over to the others.
 import { pickOptions } from '../api/check-option-names.ts'
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
 import { checkConfirmed, filterOptions, toSent } from '../api/subscribe-options.ts'
@@ -14,9 +14,12 @@ import {
 } from './subscribe-resuming.ts'
 
 const askTimeoutMs = 10_000
-/** The member keeps the deadline, and says who is missing; a little more for the way. */
+/** The member enforces the deadline and explains a timeout. This allows extra time for the network. */
 const graceMs = 1000
-/** How long a page without events is waited for: longer than a member waits for a key or its archive, or it would never say so. */
+/**
+ * The long-poll time of an empty page. It must exceed a member's wait for a key or the archive, or those errors would
+ * never be reported.
+ */
 const pageWaitMs = 15_000
 
 export type PeerCalls = MemberApi & Pick<NodeApi, 'subscribe'>
@@ -32,7 +35,7 @@ export function createPeerCalls(init: {
   const { calls } = init
   let preferred: string | undefined
 
-  /** Asks each member once at most. Throws the last error, and at once one that no other member would cure. */
+  /** Asks each member at most once. Throws the last error, or stops at an error that another member would repeat. */
   async function ask<Answer>(
     request: (peerId: string, leftMs: number) => Promise<Answer>,
     { timeoutMs, signal, isRetry, mayRetry }: SendOptions,
@@ -42,7 +45,7 @@ export function createPeerCalls(init: {
     const known = init.members()
     const first = known.filter(peerId => peerId === preferred)
     const others = known.filter(peerId => peerId !== preferred)
-    // Who was asked last may be silent for long.
+    // A retry starts with other members, because the last one may stay unresponsive.
     const order = isRetry ? [...others, ...first] : [...first, ...others]
     let last: unknown = new GlynError('PEER_UNREACHABLE', 'no member is known')
     for (const peerId of order) {
@@ -62,7 +65,7 @@ export function createPeerCalls(init: {
     throw last
   }
 
-  /** A second attempt begins with another member by itself. */
+  /** A retry already starts with another member, so `onSilence` has nothing to do. */
   const askAnother = { isClosed: init.isClosed, onSilence: () => {} }
   return {
     ...createMemberApi(async (call, options) => {
@@ -85,14 +88,14 @@ export function createPeerCalls(init: {
     subscribe: options => subscribeResuming(createPageSource(options), options),
   }
 
-  /** Pages of whichever member answers. */
+  /** Reads pages of events from whichever member responds. */
   function createPageSource(options: SubscribeOptions): StreamSource {
     const { aggregateTypes, eventTypes, ...others } = toSent(options)
     const filter = pickOptions({ aggregateTypes, eventTypes }, filterOptions)
     let until: string | null = options.until ?? null
 
     function* read(page: EventsPage): Generator<StreamMessage> {
-      // Counts what was handed out, so that the place is right in the middle of a page.
+      // Track delivered events, so that the cursor is correct in the middle of a page.
       const cursor = createEventCursor(page.from, { isPast: true })
       for (const event of page.events) {
         const place = cursor.advance(event)

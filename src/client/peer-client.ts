@@ -1,11 +1,14 @@
-// A client that is no node: it joins the mesh for as long as it is used.
+// Types of a client that joins the mesh without being a node.
 import type { NodeApi } from '../api/node-api.ts'
 import type { Log } from '../core/log.ts'
 import type { PeerCalls } from './peer-calls.ts'
 
-/** Where a client without a node gets in. */
+/** Connection options of a mesh client. */
 export interface PeerClientOptions {
-  /** Where any member is: `node-1:4001`, or a multiaddr with or without `/p2p/<peer id>`. Of several, the first that answers. */
+  /**
+   * The address of any member: `node-1:4001`, or a multiaddr with or without `/p2p/<peer id>`. With a list, the first
+   * to respond is used.
+   */
   readonly peer: string | readonly string[]
   readonly scope: string
   /** The bytes of the swarm key file, when the mesh has one. */
@@ -13,8 +16,8 @@ export interface PeerClientOptions {
   readonly log: Log
 }
 
-/** What a client without a node can do, by names; `connect` has the same with types. */
+/** The calls of a mesh client, by name. `connect` adds typed definitions. */
 export interface PeerClient extends PeerCalls, Pick<NodeApi, 'execute' | 'loadAggregate' | 'loadEvents'> {
-  /** Hangs up. */
+  /** Disconnects. */
   close(): Promise<void>
 }

@@ -1,31 +1,31 @@
-// How a client comes to a member. A machine that is gone gives no answer at all: to dial it takes seconds, and so does a call on a
-// connection that it has left behind. Nobody waits for that again and again while other members would answer.
+// A circuit breaker for a client's connections to members. Dialling a dead machine, or calling over its stale
+// connection, takes seconds. The client avoids repeating that wait while other members could respond.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { within } from '../time/waiting.ts'
 
-/** From the other side of the world a connection takes a second. */
+/** An intercontinental connection takes about a second. */
 const patienceMs = 1500
-/** A member that could not be reached, or that was silent, is left alone for so long. */
-const restMs = 2000
+/** How long an unreachable or unresponsive member is skipped. */
+const cooldownMs = 2000
 
 export interface ReachMembers {
-  /** Resolves when the member is connected. Throws PEER_UNREACHABLE, at once when that was found out a moment ago. */
+  /** Resolves when the member is connected. Throws PEER_UNREACHABLE, immediately during a cooldown. */
   to(peerId: string): Promise<void>
   answered(peerId: string): void
-  /** It has not answered what it was asked then. It rests when all that came of it for a while is silence: callers may be in a hurry. */
+  /** Records a timeout. The cooldown starts only after sustained silence, because callers may use short timeouts. */
   silent(peerId: string, askedAtMs: number): void
 }
 
 export function createReachMembers(init: {
   readonly clock: Clock
   readonly isConnected: (peerId: string) => boolean
-  /** Tries its addresses; has a deadline. */
+  /** Tries the member's addresses, with a deadline. */
   readonly dial: (peerId: string) => Promise<void>
 }): ReachMembers {
   const { clock, isConnected, dial } = init
-  const restsUntil = new Map<string, number>()
-  /** When those were asked that have not answered anything since. */
+  const cooldownUntil = new Map<string, number>()
+  /** For each member, the time of the first request since its last response. */
   const silentSince = new Map<string, number>()
   const dials = new Map<string, { readonly result: Promise<void>; readonly beganMs: number }>()
 
@@ -36,7 +36,7 @@ export function createReachMembers(init: {
     const found = dials.get(peerId)
     if (found !== undefined) return found
     const result = dial(peerId).finally(() => dials.delete(peerId))
-    result.catch(() => restsUntil.set(peerId, clock.now() + restMs))
+    result.catch(() => cooldownUntil.set(peerId, clock.now() + cooldownMs))
     const begun = { result, beganMs: clock.now() }
     dials.set(peerId, begun)
     return begun
@@ -44,7 +44,7 @@ export function createReachMembers(init: {
 
   return {
     async to(peerId) {
-      if (clock.now() < (restsUntil.get(peerId) ?? 0)) throw unreachable(peerId)
+      if (clock.now() < (cooldownUntil.get(peerId) ?? 0)) throw unreachable(peerId)
       if (isConnected(peerId)) return
       const { result, beganMs } = dialOnce(peerId)
       const leftMs = beganMs + patienceMs - clock.now()
@@ -58,13 +58,13 @@ export function createReachMembers(init: {
       if (!isThere) throw unreachable(peerId)
     },
     answered(peerId) {
-      restsUntil.delete(peerId)
+      cooldownUntil.delete(peerId)
       silentSince.delete(peerId)
     },
     silent(peerId, askedAtMs) {
       const since = silentSince.get(peerId) ?? askedAtMs
       silentSince.set(peerId, since)
-      if (clock.now() - since >= patienceMs) restsUntil.set(peerId, clock.now() + restMs)
+      if (clock.now() - since >= patienceMs) cooldownUntil.set(peerId, clock.now() + cooldownMs)
     },
   }
 }

@@ -1,4 +1,4 @@
-// The requests that a leader answers for others, and how to ask for them: one wire form for nodes and for clients.
+// Both sides of the RPC methods that a leader serves for aggregates. Nodes and clients use the same wire format.
 
 import { refuseOwnNames } from '../api/check-arguments.ts'
 import { leaderOptions } from '../api/execute-options.ts'
@@ -26,7 +26,7 @@ export interface EventRange {
   readonly limit: number
 }
 
-/** Bodies are JSON: the same texts that the command line and HTTP speak. */
+/** Calls a remote leader. Bodies use the same JSON as the CLI and HTTP. */
 export interface RemoteAggregates {
   execute(peerId: string, partition: number, command: CommandEnvelope, timeoutMs: number): Promise<Outcome>
   load(peerId: string, partition: number, aggregate: AggregateKey, timeoutMs: number): Promise<LoadedState>
@@ -88,7 +88,7 @@ export async function collectPages(
 ): Promise<readonly StoredEvent[]> {
   const found: StoredEvent[] = []
   for (;;) {
-    // The first ones may be removed.
+    // Continue from the last sequence, because the first events may have been removed.
     const fromSequence = (found.at(-1)?.sequence ?? range.fromSequence - 1) + 1
     const page = await read({ fromSequence, limit: range.limit - found.length })
     found.push(...page.events)
@@ -126,8 +126,8 @@ export function createRemoteAggregates(rpc: Rpc): RemoteAggregates {
 }
 
 /**
- * Whoever asks for an aggregate names its partition. One that places aggregates otherwise would write where nobody looks. Throws
- * INVALID_ARGUMENT with the right one in its details.
+ * Checks the partition that the caller computed. A caller that partitions differently would write where no reader
+ * looks. Throws INVALID_ARGUMENT with the correct partition in its details.
  */
 export function checkPartition(partition: number, aggregate: AggregateKey, right: number): void {
   if (partition === right) return
@@ -138,7 +138,7 @@ export function checkPartition(partition: number, aggregate: AggregateKey, right
   )
 }
 
-/** Asks once more where the first one who was asked says that the aggregate is: its code knows of a new type that it is grouped. */
+/** Retries once in the partition that the error names. The responding node may know that a new type is grouped. */
 export function inPartition<Result>(
   partition: number,
   ask: (partition: number) => Promise<Result>,
@@ -152,7 +152,7 @@ export function inPartition<Result>(
   })
 }
 
-/** To the leader of the aggregate's partition, wherever it is. */
+/** Routes a command to the leader of its partition, local or remote. */
 export function sendCommand(
   parts: {
     readonly router: Router
@@ -186,7 +186,7 @@ export function serveAggregates(
   },
 ): void {
   const { host, checkPartition, leaderWait, isMember } = init
-  servePlaces(rpc, init)
+  serveStoreLookups(rpc, init)
   for (const method of [executeMethod, ...leaderOptions.map(([, { request }]) => request)])
     rpc.serve(method, async (from, body) => {
       const { partition, command } = decodeJson<{ partition: number; command: CommandEnvelope }>(body)
@@ -211,8 +211,8 @@ export function serveAggregates(
   })
 }
 
-/** How far one aggregate is, and what one command led to: for nodes that are used as a store. */
-function servePlaces(
+/** Serves an aggregate's sequence and a command's events, for nodes that are used as a store. */
+function serveStoreLookups(
   rpc: Rpc,
   { host, checkPartition, leaderWait }: Parameters<typeof serveAggregates>[1],
 ): void {
@@ -234,7 +234,7 @@ function servePlaces(
   })
 }
 
-/** A client sends neither what the reactions of nodes send each other nor what looks like it. */
+/** Refuses the names and fields that are reserved for the reactions of nodes. */
 function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome }: CommandEnvelope): void {
   checkAggregateKey(aggregate)
   checkName('command id', commandId)
@@ -243,5 +243,8 @@ function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome }: CommandEnve
   throw new GlynError('INVALID_ARGUMENT', 'keepsOutcome is set; allowed: from nodes of the cluster')
 }
 
-/** For every command that goes to another node: small ones share a buffer, unlike those of `encodeJson`. They are copied into their frame at once. */
+/**
+ * A hot path: unlike `encodeJson`, small bodies use the shared buffer pool. That is safe because they are copied into
+ * their frame at once.
+ */
 const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value))

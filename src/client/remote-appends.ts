@@ -1,4 +1,4 @@
-// Given events on their way to the leader of their partition: many appends in one request.
+// Sends batches of external events to the leader of their partition.
 
 import { checkAppend } from '../api/check-append.ts'
 import type { GivenAppend } from '../api/node-api.ts'
@@ -18,7 +18,7 @@ import {
 
 const appendMethod = 'aggregate.append'
 
-/** `records` as `encodeAppend` makes them. One answer for each. */
+/** `records` come from `encodeAppend`. Returns one answer per record. */
 export type RemoteAppends = (request: {
   readonly peerId: string
   readonly partition: number
@@ -49,8 +49,8 @@ export function serveAppends(
 ): void {
   rpc.serve(appendMethod, async (from, body) => {
     const { partition, appends } = decodeAppendRequest(body)
-    const checked = appends.map((given, place) => {
-      const append = checkAppend(given, `append ${place + 1}`)
+    const checked = appends.map((input, index) => {
+      const append = checkAppend(input, `append ${index + 1}`)
       init.checkPartition(partition, append.aggregate)
       if (!init.isMember(from)) refuseOwnIds(append)
       return { ...append, partition }
@@ -61,7 +61,7 @@ export function serveAppends(
   })
 }
 
-/** Ids of what reactions of nodes send: a client claims none of them. */
+/** A client may not use the command ids that are reserved for reactions. */
 function refuseOwnIds({ commandId }: GivenAppend): void {
   if (!commandId.startsWith(ownIdPrefix)) return
   const text = `command id is ${JSON.stringify(commandId)}; allowed: one that does not begin with ${ownIdPrefix}`

@@ -1,9 +1,9 @@
-// The one retry policy of those who call a cluster from outside: the command line, `connect`, batches.
+// The retry policy of all external callers: the CLI, `connect` and batches.
 //
-// Only two loops try a command again, one on each side. This one sends it to a node until its outcome is known or the time is up;
-// the router of that node (src/registry/router.ts) looks for the leader within the time that came along. A client of the mesh has a
-// router of its own, and needs no second loop for commands. All attempts have the same command id, and those after one that may
-// have arrived are marked as retries.
+// Only two loops retry a command. This one resends it to a node until the outcome is known or time runs out. That
+// node's router (src/registry/router.ts) looks for the leader within the remaining time. A mesh client has its own
+// router, and needs no second loop for commands. All attempts share the command id, and those after one that may have
+// arrived are marked as retries.
 import { checkPositive, checkRetry } from '../api/check-arguments.ts'
 import { createCommandId } from '../api/command-id.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
@@ -20,22 +20,25 @@ const policy = {
   attemptMsMax: timeoutMsMax,
 }
 
-/** A second attempt begins after a quarter of the time of a call, but not before one to the other side of the world could succeed. */
+/** A hedged attempt starts after a quarter of the timeout, but not before an intercontinental call could succeed. */
 const patienceMsMin = 1000
-/** Queries may take long; a command does not: a node asks for another leader after as long, too. */
+/** Queries may be slow, but commands are not. A node tries another leader after the same time. */
 const commandPatienceMsMax = 2500
 
 export interface CallOptions extends Pick<RetryOptions, 'timeoutMs' | 'signal' | 'mayRetry' | 'onRetry'> {
   /**
-   * A machine that is gone breaks no connection: a call to it is silent until its time is up. With this, a second attempt begins long
-   * before. Told first, so that it takes another way than what was sent at `sinceMs` or earlier.
+   * Enables hedging. A dead machine does not close its connections, so a call to it would hang until the timeout. The
+   * callback runs before the second attempt, so that it can avoid the route used at or before `sinceMs`.
    */
   readonly onSilence?: ((sinceMs: number) => void) | undefined
-  /** The second attempt is in place of the first, as outcomes are stored only for retries. Otherwise the first answer counts. */
+  /**
+   * If true, the second attempt replaces the first, because outcomes are stored only for retries. Otherwise the first
+   * response wins.
+   */
   readonly isCommand?: boolean
 }
 
-/** The signal aborts when this attempt does not count any more. */
+/** The signal aborts when the attempt is abandoned. */
 type Act<Result> = (attempt: Attempt, signal: AbortSignal | undefined) => Promise<Result>
 
 /** Tries a call until it succeeds or the time is up, see `retrying` in src/time. */
@@ -93,7 +96,7 @@ async function hedging<Result>(
       return await begin(true)
     }
     const second = begin(true)
-    /** When the time of one is up, the other may still get an answer. */
+    /** If one attempt times out, the other may still succeed. */
     const either = (one: Promise<Result>, other: Promise<Result>): Promise<Result> =>
       one.catch((error: unknown) => {
         if (isGlynError(error) && error.retryable) return other
@@ -106,15 +109,15 @@ async function hedging<Result>(
   }
 }
 
-/** As `execute` of a node that is reached over one connection, and sent again when that or the node fails. */
+/** Wraps `execute` with retries for connection and node failures. */
 export function executeRetrying(
   execute: NodeApi['execute'],
   more: Pick<CallOptions, 'mayRetry' | 'onRetry' | 'onSilence'> = {},
 ): NodeApi['execute'] {
-  return async (type, id, command, { retry: given, ...options } = {}) => {
+  return async (type, id, command, { retry: isRetry, ...options } = {}) => {
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
-    const retry = checkRetry({ ...options, retry: given })
-    // Made here, once: whatever is sent again is the same command.
+    const retry = checkRetry({ ...options, retry: isRetry })
+    // The id is created once, so that every retry is the same command.
     const commandId = options.commandId ?? createCommandId()
     return await callRetrying(
       (attempt, signal) =>

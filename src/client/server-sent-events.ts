@@ -7,10 +7,10 @@ import { parseEnvelope } from '../core/json.ts'
 import type { HttpCalls } from './http-calls.ts'
 import type { StreamMessage, StreamSource, SubscribeOptions } from './subscribe-resuming.ts'
 
-/** A node begins at once. */
+/** A node sends the response headers at once. */
 const beginMsMax = 5000
 
-/** `GET /v1/events`. A first connection that fails is an error at once. */
+/** Reads `GET /v1/events`. A failure of the first connection is reported at once. */
 export function createHttpSource(calls: HttpCalls, options: SubscribeOptions): StreamSource {
   async function* read(body: AsyncIterable<Uint8Array>): AsyncGenerator<StreamMessage> {
     try {
@@ -18,7 +18,7 @@ export function createHttpSource(calls: HttpCalls, options: SubscribeOptions): S
         if (event === 'ready') checkConfirmed(options, JSON.parse(data) as object, calls.name)
         if (event === 'error') throw fromErrorBody((JSON.parse(data) as { error: ErrorBody }).error)
         yield {
-          // Without a place yet, the stream begins again where it was asked to.
+          // Until there is a cursor, a reconnect starts from the original position.
           ...(id !== '' && { place: id }),
           ...(event === 'message' && { event: parseEnvelope(data) }),
           ...(event === 'end' && { isEnd: true }),
@@ -48,7 +48,7 @@ export function createHttpSource(calls: HttpCalls, options: SubscribeOptions): S
         signal,
       } as const
       const body = await calls.stream(call).catch((error: unknown) => {
-        // The connection may have led to a machine that is gone. The next one is new.
+        // The connection may have led to a dead machine. The retry uses a new one.
         if (hasCode(error, 'TIMEOUT')) return calls.stream(call)
         throw error
       })
@@ -64,7 +64,7 @@ export interface ServerSentEvent {
   readonly id: string
 }
 
-/** Comments are dropped, `data` lines joined; what is cut in the middle is not yielded. */
+/** Parses the stream. Drops comments, joins `data` lines, and discards an incomplete final event. */
 export async function* readServerSentEvents(
   source: AsyncIterable<Uint8Array | string>,
 ): AsyncGenerator<ServerSentEvent> {

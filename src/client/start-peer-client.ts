@@ -1,4 +1,4 @@
-// A client without a node: dials one member, asks the DHT who leads the aggregate's partition, and talks to that leader.
+// The mesh client. It dials one member, looks up partition leaders in the DHT, and calls them directly.
 
 import { checkPositive } from '../api/check-arguments.ts'
 import { defaultEventsLimit } from '../api/glyn-node.ts'
@@ -36,11 +36,11 @@ const lookupAttemptsMax = 4
 const lookupPauseMs = 100
 const executeTimeoutMs = 10_000
 const learnMembersMs = 10_000
-/** A member that was started anew may have another address: the others are asked for it, again after this long. */
+/** A restarted member may have a new address. This is the minimum interval for asking other members about it. */
 const learnAddressMs = 500
 const learnTimeoutMs = 2000
 
-/** A name may stand for several hosts: of all that are named, the first that answers is as good as any. Throws PEER_UNREACHABLE. */
+/** Connects to the first host that responds. A name may resolve to several hosts. Throws PEER_UNREACHABLE. */
 async function connectFirst(mesh: Mesh, peers: readonly string[], signal: AbortSignal): Promise<string> {
   const connectTo = async (peer: string): Promise<string> => {
     const hosts = await mesh.resolve(peer.startsWith('/') ? peer : parseContactAddress(peer))
@@ -49,7 +49,7 @@ async function connectFirst(mesh: Mesh, peers: readonly string[], signal: AbortS
   return await anyOf(peers.map(connectTo))
 }
 
-/** The first that succeeds. Throws what the first of them has failed with. */
+/** Returns the first success, or throws the first attempt's error. */
 async function anyOf<Result>(attempts: readonly Promise<Result>[]): Promise<Result> {
   try {
     return await Promise.any(attempts)
@@ -58,7 +58,7 @@ async function anyOf<Result>(attempts: readonly Promise<Result>[]): Promise<Resu
   }
 }
 
-/** Does what `createPeerClient` says. */
+/** Implements `createPeerClient`. */
 export async function startPeerClient(options: PeerClientOptions): Promise<PeerClient> {
   const clock = systemClock
   const { log, scope } = options
@@ -103,7 +103,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
 
     let turn = 0
     let learning = Promise.resolve()
-    /** Members come and go while a client lives: those that are connected are asked in turn who they are. */
+    /** Refreshes the member list, asking the connected members in turn. */
     function learnMembers(everyMs: number): Promise<void> {
       if (clock.now() - describedAtMs < everyMs) return learning
       const connected = members().filter(peerId => mesh.isConnected(peerId))
@@ -122,7 +122,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       )
       return learning
     }
-    const looked = new Map<number, number>()
+    const lookedUpAtMs = new Map<number, number>()
     const table = createLeaderTable({ fromConsensus: () => undefined })
     const router = createRouter({
       self: '',
@@ -132,7 +132,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       candidates: members,
     })
     stopRouter = () => router.stop()
-    /** Where this client does not reach the leader, other members may. */
+    /** If this client cannot reach the leader, other members may relay the call. */
     const detours = createDetours({
       ...{ rpc, mesh, clock, onChange() {} },
       isMember: () => false,
@@ -150,7 +150,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       isClosed: () => isClosed,
     })
 
-    /** A client that has just connected may not know a peer of the DHT yet: an empty answer is asked for again. */
+    /** Retries an empty result, because a new client may not know any DHT peer yet. */
     async function findRecord(key: string, signal: AbortSignal): Promise<Uint8Array | undefined> {
       for (let attempt = 1; ; attempt += 1) {
         const value = await mesh.getRecord(key, { signal })
@@ -159,19 +159,19 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       }
     }
 
-    /** The DHT's hint, taken at most once a second; redirects correct it. */
+    /** Fetches the DHT's leader hint, at most once a second. Redirects correct a stale hint. */
     async function lookUp(
       partition: number,
       request: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
     ): Promise<void> {
       if (table.leaderOf(partition).leader !== null) return
-      if (clock.now() - (looked.get(partition) ?? Number.NEGATIVE_INFINITY) < 1000) return
-      looked.set(partition, clock.now())
+      if (clock.now() - (lookedUpAtMs.get(partition) ?? Number.NEGATIVE_INFINITY) < 1000) return
+      lookedUpAtMs.set(partition, clock.now())
       const key = placementKey(scope, partition)
       try {
         const value = await withDeadline(
           clock,
-          // A hint may take half of the time at most: members know the leader, too.
+          // Spend at most half the timeout on the hint, because members know the leader too.
           Math.min(lookupTimeoutMs, request.timeoutMs / 2),
           signal => findRecord(key, signal),
           request.signal,
@@ -198,7 +198,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       for (let last: unknown; ; ) {
         await learnMembers(learnAddressMs)
         const left = (addressesOf.get(peerId) ?? []).filter(one => !tried.has(one))
-        // Most members are on other machines.
+        // Prefer non-loopback addresses, because most members are on other machines.
         const address = left.find(one => !isLoopbackAddress(one)) ?? left[0]
         if (address === undefined)
           throw new GlynError('PEER_UNREACHABLE', `${peerId} cannot be reached from here`, { cause: last })
@@ -276,7 +276,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
         return (await suggesting(typed, sent)).value
       },
       async loadAggregate(type, id, options = {}) {
-        // Only a node has the code to replay events with.
+        // Replay needs the aggregate's code, which only a node has.
         if (options.at !== undefined) return await calls.loadAggregate(type, id, options)
         const { timeoutMs, signal } = options
         const aggregate = { type, id }

@@ -1,5 +1,5 @@
-// A stream of events that goes on where it was when its connection is lost. Over HTTP a connection brings messages until it breaks,
-// over the mesh one page; what happens between two of them is the same.
+// An event stream that resumes after a lost connection. An HTTP connection delivers messages until it breaks, and a
+// mesh request delivers one page. Both resume in the same way.
 import type { NodeApi, Subscription } from '../api/node-api.ts'
 import { type GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -9,24 +9,27 @@ import { systemClock } from '../platform/system-clock.ts'
 import { pause } from '../time/waiting.ts'
 import { callRetrying } from './retrying.ts'
 
-/** How long all nodes may be away, for a restart for instance, before a stream gives up. */
+/** How long all nodes may be down, as during a restart, before the stream gives up. */
 const resumeMsMax = 60_000
-/** Between two connections: one that is lost at once would be opened again at full speed. */
+/** The delay between connections. It prevents a busy loop if they fail immediately. */
 const gapMs = 100
 
-/** What a connection brings. */
+/** A message from a connection. */
 export interface StreamMessage {
   readonly event?: EventEnvelope
-  /** Where to go on after this message; left out when that is where it was before. */
+  /** The cursor to resume from after this message. Absent if it is unchanged. */
   readonly place?: string
   /** `until` is reached. */
   readonly isEnd?: true
 }
 
 export interface StreamSource {
-  /** Begins after a place: `start`, `now`, a token, or what a message said. What it brings may end, or fail, at any time. */
+  /**
+   * Opens a connection after `from`: `start`, `now`, a token, or a message's cursor. The connection may end or fail at
+   * any time.
+   */
   open(from: string, signal: AbortSignal): Promise<AsyncIterable<StreamMessage> | Iterable<StreamMessage>>
-  /** The first connection is an error after this long, and an attempt is made in any case. */
+  /** How long to retry the first connection. At least one attempt is made. */
   readonly openMsMax: number
   isClosed(): boolean
 }
@@ -39,23 +42,23 @@ export function subscribeResuming(
   options: SubscribeOptions,
 ): AsyncGenerator<EventEnvelope> & Subscription {
   const { filter = {}, signal = new AbortController().signal } = options
-  let place: string = options.from
+  let cursor: string = options.from
 
   async function* read(): AsyncGenerator<EventEnvelope> {
     checkEventFilter(filter)
-    // A key, or the archive, was waited for before anybody said that it is missing.
+    // Do not retry a missing key or archive. The node has already waited for it.
     const mayRetry = (error: GlynError): boolean =>
       error.retryable && !hasCode(error, 'KEY_UNAVAILABLE') && !isArchiveFailure(error) && !source.isClosed()
     let timeoutMs = source.openMsMax
     while (!signal.aborted) {
-      const messages = await callRetrying(() => source.open(place, signal), { timeoutMs, signal, mayRetry })
+      const messages = await callRetrying(() => source.open(cursor, signal), { timeoutMs, signal, mayRetry })
       timeoutMs = resumeMsMax
       try {
         for await (const message of messages) {
           if (message.isEnd === true || signal.aborted) return
-          place = message.place ?? place
+          cursor = message.place ?? cursor
           const { event } = message
-          // Nodes of 0.1.0 know types only.
+          // Filter again, because nodes of 0.1.0 filter only by type.
           if (event !== undefined && isOfAggregate(filter, toSequence(event))) yield event
         }
       } catch (error) {
@@ -74,8 +77,8 @@ export function subscribeResuming(
   }
 
   return Object.assign(quietly(), {
-    // Without the entry that it may be in the middle of.
-    token: () => (place === 'start' ? '' : (place.split('+')[0] ?? '')),
+    // Drop the part of the cursor that describes a partly delivered entry.
+    token: () => (cursor === 'start' ? '' : (cursor.split('+')[0] ?? '')),
   })
 }
 

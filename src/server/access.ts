@@ -1,6 +1,6 @@
-// Who may call the HTTP API: whoever has the token, or else this machine, and never a page of another site. A browser sends a
-// simple request of any page to any address, without asking first and with the page's rights on the network; what tells it
-// apart are the headers that a page cannot forge: `Host`, `Origin` and `Sec-Fetch-Site`.
+// Authenticates and authorises HTTP calls. A caller needs a token or, on a node without one, must be local. Pages of
+// other sites are refused: a browser sends simple requests to any address without a preflight. They are detected by
+// headers that a page cannot forge: `Host`, `Origin` and `Sec-Fetch-Site`.
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { TLSSocket } from 'node:tls'
 import type { FastifyRequest } from 'fastify'
@@ -23,28 +23,28 @@ import type { Tickets } from './tickets.ts'
 
 export interface Access {
   readonly isTcp: boolean
-  /** Callers over TCP send it as `authorization: Bearer <token>`, or a named one. */
+  /** The node's token. TCP callers send it, or a named token, as `authorization: Bearer <token>`. */
   readonly token?: string
   readonly callers: Callers
-  /** In place of a token, for streams of events in a browser. */
+  /** Tickets replace tokens for event streams in browsers. */
   readonly tickets: Tickets
-  /** Where browsers open this node behind a proxy: `https://glyn.example.org`. */
+  /** The public origins of this node behind a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
 }
 
-const anybody = unnamed('somebody')
+const anonymous = unnamed('somebody')
 const throughSocket = unnamed('the control socket')
 const withTokenOfNode = unnamed('the token of the node')
 const onThisMachine = unnamed('somebody on this machine')
 
 const probes: readonly (string | undefined)[] = ['/healthz', '/readyz']
-/** They change nothing, and a page of another site cannot read their answers. */
+/** These methods change nothing, and a page of another site cannot read their responses. */
 const safeMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
-/** A supervisor asks whether the node is alive, or ready. */
+/** Returns whether the request is a liveness or readiness probe. */
 export const isProbe = (request: FastifyRequest): boolean => probes.includes(request.routeOptions.url)
 
-/** What is said of the route of a request; undefined where there is no route. */
+/** Returns the operation of the request's route, or undefined if no route matched. */
 export function operationOf({ method, routeOptions: { url } }: FastifyRequest): Operation | undefined {
   if (url === undefined) return undefined
   const route = `${method === 'HEAD' ? 'GET' : method} ${url}`
@@ -54,19 +54,23 @@ export function operationOf({ method, routeOptions: { url } }: FastifyRequest): 
 }
 
 /**
- * Before the body is read: who it is. Throws UNAUTHORIZED without a token where one is wanted, or for a host that is not this machine,
- * and FORBIDDEN for another site.
+ * Authenticates the caller before the body is read. Throws UNAUTHORIZED for a missing token or a foreign host, and
+ * FORBIDDEN for a cross-site request.
  */
 export async function checkAccess(request: FastifyRequest, access: Access): Promise<void> {
   const right = operationOf(request)?.right ?? 'any'
   const isWithoutToken = access.isTcp && access.token === undefined
   if (isWithoutToken) checkHost(request, access.origins ?? [])
-  const caller = !access.isTcp ? throughSocket : right === 'open' ? anybody : await identify(request, access)
+  const caller = !access.isTcp
+    ? throughSocket
+    : right === 'open'
+      ? anonymous
+      : await identify(request, access)
   setCaller(request, caller)
   if (!safeMethods.has(request.method)) checkOrigin(request, access.origins ?? [])
 }
 
-/** Once the body is read, which says what the call is about. Throws FORBIDDEN for a caller that has no right to this. */
+/** Authorises the call after the body is read, because the body may name its target. Throws FORBIDDEN. */
 export async function checkRight(request: FastifyRequest, callers: Callers): Promise<void> {
   const { right = 'any' } = operationOf(request) ?? {}
   if (right !== 'open' && right !== 'any') await checkLearning(callers, () => checkRightNow(request, right))
@@ -83,23 +87,28 @@ function checkRightNow(request: FastifyRequest, right: Verb | typeof everything)
   else if (!caller.mayDoEverything()) throw forbidden(caller.name, everything)
 }
 
-/** Of all types, where the filter names none. What is no filter is refused by the node. */
+/** Returns the filter's aggregate types, or all types if it names none. The node refuses invalid filters. */
 function typesOf(body: unknown): readonly About[] {
   const { filter } = (body ?? {}) as { readonly filter?: { readonly aggregateTypes?: unknown } }
   const types = filter?.aggregateTypes
   return Array.isArray(types) && types.length > 0 ? types.map(type => ({ type: String(type) })) : [{}]
 }
 
-/** For routes that are checked by item: whether this one is allowed. Throws as {@link checkAccess}. */
+/** Authorises one item of a route that is checked by item. Throws like {@link checkAccess}. */
 export function checkItem(request: FastifyRequest, about: About): void {
   const right = operationOf(request)?.right
   if (right !== undefined && Object.hasOwn(verbs, right)) callerOf(request).check(right as Verb, { about })
 }
 
 function aboutOf({ params, body }: FastifyRequest, verb: Verb): About {
-  const given = { ...(body as object | null | undefined), ...(params as object) } as Record<string, unknown>
+  const supplied = { ...(body as object | null | undefined), ...(params as object) } as Record<
+    string,
+    unknown
+  >
   return Object.fromEntries(
-    verbs[verb].flatMap(subject => (typeof given[subject] === 'string' ? [[subject, given[subject]]] : [])),
+    verbs[verb].flatMap(subject =>
+      typeof supplied[subject] === 'string' ? [[subject, supplied[subject]]] : [],
+    ),
   )
 }
 
@@ -110,30 +119,33 @@ async function identify(request: FastifyRequest, { token, callers, tickets }: Ac
     if (found !== null) return found
   }
   const sent = /^Bearer (.+)$/i.exec(request.headers.authorization ?? '')?.[1]
-  const given = sent === undefined ? undefined : withoutQuotes(sent)
+  const supplied = sent === undefined ? undefined : withoutQuotes(sent)
   if (
-    given !== undefined &&
+    supplied !== undefined &&
     token !== undefined &&
-    timingSafeEqual(digest(given), digest(withoutQuotes(token)))
+    timingSafeEqual(digest(supplied), digest(withoutQuotes(token)))
   )
     return withTokenOfNode
-  const holder = given === undefined ? await ofCertificate(request, callers) : null
+  const holder = supplied === undefined ? await ofCertificate(request, callers) : null
   if (holder !== null) return holder
-  // A node without a token answers whoever is on its machine, also one that sends some other token.
-  if (token === undefined && given?.startsWith(secretPrefix) !== true) return onThisMachine
-  const found = given?.startsWith(secretPrefix)
-    ? await findLearning(callers, () => callers.ofSecret(given))
+  // A node without a token accepts any local caller, even one that sends an unrelated token.
+  if (token === undefined && supplied?.startsWith(secretPrefix) !== true) return onThisMachine
+  const found = supplied?.startsWith(secretPrefix)
+    ? await findLearning(callers, () => callers.ofSecret(supplied))
     : null
   if (found !== null) return found
   throw new GlynError(
     'UNAUTHORIZED',
-    given === undefined
+    supplied === undefined
       ? 'this node wants a token and got none; send it as authorization: Bearer …, with glyn-node by GLYN_HTTP_TOKEN or --http-token-file'
       : 'this node wants a token and got another one, or one that was revoked; glyn-node token create makes one',
   )
 }
 
-/** Null without a certificate. Throws UNAUTHORIZED for one that nobody knows. */
+/**
+ * Identifies the caller by client certificate, or returns null without one. Throws UNAUTHORIZED for an invalid or
+ * unknown certificate.
+ */
 async function ofCertificate({ raw: { socket } }: FastifyRequest, callers: Callers): Promise<Caller | null> {
   if (!(socket instanceof TLSSocket)) return null
   const { subject } = socket.getPeerCertificate()
@@ -155,7 +167,7 @@ async function ofCertificate({ raw: { socket } }: FastifyRequest, callers: Calle
   )
 }
 
-/** A page in a browser may make a name of its own point to loopback (DNS rebinding); its calls carry that name. */
+/** Prevents DNS rebinding: a page can point its own name at loopback, but its requests carry that name. */
 function checkHost(request: FastifyRequest, origins: readonly string[]): void {
   const { host = '' } = request.headers
   const name = host.replace(/:\d+$/, '')
@@ -166,7 +178,10 @@ function checkHost(request: FastifyRequest, origins: readonly string[]): void {
   )
 }
 
-/** Programs send neither header. Browsers send `Origin` with everything that may change something, and newer ones both. */
+/**
+ * Prevents cross-site requests. Browsers send `Origin` with every unsafe request, and newer ones add `Sec-Fetch-Site`.
+ * Other clients send neither.
+ */
 function checkOrigin(request: FastifyRequest, origins: readonly string[]): void {
   const { origin, host = '', 'sec-fetch-site': site } = request.headers
   if (origin !== undefined && origins.includes(origin)) return
@@ -188,7 +203,7 @@ function isHostOf(origin: string, host: string): boolean {
   return url !== null && URL.parse(`${url.protocol}//${host}`)?.host === url.host
 }
 
-/** `docker --env-file` hands them on as a part of the token, on one side or on both. */
+/** `docker --env-file` keeps quotes as part of the token, on the client, the server or both. */
 const withoutQuotes = (token: string): string => /^(["'])(.+)\1$/.exec(token)?.[2] ?? token
 
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest()

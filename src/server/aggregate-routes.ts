@@ -17,7 +17,7 @@ import { type Caller, callerOf, signed } from './callers.ts'
 import { parsePositive } from './parse-parameter.ts'
 import type { ServerContext } from './server-context.ts'
 
-/** Events read from the node at once while a history is written out. */
+/** The number of events read per page while a history is streamed. */
 const pageEvents = 500
 
 interface AggregateParameters {
@@ -28,9 +28,9 @@ interface AggregateParameters {
 export function addAggregateRoutes(app: FastifyInstance, context: ServerContext): void {
   app.post<AggregateParameters>('/v1/aggregates/:type/:id/commands', async (request, reply) => {
     const { type, id } = request.params
-    const given = parseCommandRequest(request.body, 'the body')
-    const condition = readCondition(request, given.expectedSequence)
-    const call = { type, id, ...given, ...condition }
+    const input = parseCommandRequest(request.body, 'the body')
+    const condition = readCondition(request, input.expectedSequence)
+    const call = { type, id, ...input, ...condition }
     const from = {
       caller: callerOf(request),
       traceparent: traceparentOf(request),
@@ -53,7 +53,7 @@ export function addAggregateRoutes(app: FastifyInstance, context: ServerContext)
     const timeoutMs = parsePositive('timeoutMs', request.query.timeoutMs)
     const signal = createCallSignal(reply)
     const pages = readPages(context.node(), { type, id, from, limit, timeoutMs, signal })
-    // The first page decides about the status; what fails later can only cut the answer short.
+    // The first page determines the HTTP status. A later failure can only truncate the response.
     const first = await pages.next()
     const lines = writeLines(first, pages)
     reply.type(ndjson)
@@ -63,22 +63,22 @@ export function addAggregateRoutes(app: FastifyInstance, context: ServerContext)
   })
 }
 
-/** Who sent a command. */
+/** The context of the request that carried a command. */
 export interface CommandOrigin {
   readonly caller: Caller
-  /** The header of this name, which the metadata of the command go before. */
+  /** The `traceparent` header. The command's metadata takes precedence. */
   readonly traceparent: string | undefined
   readonly signal: AbortSignal
-  /** Of the same aggregate, and maybe under way. */
+  /** The preceding command of the same aggregate, which may be in flight. */
   readonly before?: CommandUnderWay | undefined
 }
 
-/** Undefined for one that is none. */
+/** Returns the header if it is valid, and otherwise undefined. */
 export function traceparentOf({ headers: { traceparent } }: FastifyRequest): string | undefined {
   return typeof traceparent === 'string' && isTraceparent(traceparent) ? traceparent : undefined
 }
 
-/** By itself or in a batch: it is counted, however it ends. */
+/** Executes a single or batched command, and counts its result in the metrics. */
 export async function executeCommand(
   { standstill, node, metrics }: Pick<ServerContext, 'standstill' | 'node' | 'metrics'>,
   { type, id, command, data, metadata, ...options }: ReturnType<typeof parseBatchRequest>,
@@ -91,13 +91,13 @@ export async function executeCommand(
     if (command === acceptLossCommand) caller.check('operate', { about: {} })
     const all = traceparent === undefined ? metadata : { traceparent, ...metadata }
     const signedOptions = { ...options, metadata: signed(all, caller), signal }
-    const given = [type, id, { type: command, data }, signedOptions] as const
+    const input = [type, id, { type: command, data }, signedOptions] as const
     let outcome: Outcome
     if (before !== undefined && asked.executeNext !== undefined)
-      outcome = await asked.executeNext(before, ...given)
+      outcome = await asked.executeNext(before, ...input)
     else {
       await before?.settled
-      outcome = await asked.execute(...given)
+      outcome = await asked.execute(...input)
     }
     metrics.countCommand(outcome.type)
     return outcome
@@ -109,8 +109,8 @@ export async function executeCommand(
 }
 
 /**
- * What `If-Match: "7"` and `If-None-Match: *` say of the sequence; undefined without them. A tag that a proxy has made weak on its way counts,
- * because it names the sequence all the same.
+ * Returns the expected sequence from `If-Match: "7"` or `If-None-Match: *`, or undefined. A tag that a proxy has
+ * weakened is accepted, because it still names the sequence.
  */
 function readCondition(
   { headers }: FastifyRequest,
@@ -141,7 +141,7 @@ async function* readPages(
     readonly id: string
     readonly from: number
     readonly limit: number
-    /** For all pages together; each has the node's own when left out. */
+    /** The timeout for all pages together. If omitted, each page has the node's default. */
     readonly timeoutMs: number | undefined
     readonly signal: AbortSignal
   },

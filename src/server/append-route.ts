@@ -1,4 +1,4 @@
-// Many given events over one connection.
+// Appends many external events over one connection.
 import type { FastifyInstance } from 'fastify'
 import { toAppendBody } from '../api/append-body.ts'
 import { checkAppend } from '../api/check-append.ts'
@@ -32,7 +32,7 @@ export function addAppendRoute(app: FastifyInstance, context: ServerContext): vo
       return {
         key,
         about: append.aggregate,
-        // Each has a lane of its own: the node keeps those of one aggregate in their order, and many of them travel together.
+        // Each line has its own lane. The node keeps the order within an aggregate, and batches the appends.
         lane: String(lineNumber),
         async run({ node, caller, signal }) {
           try {
@@ -49,8 +49,9 @@ export function addAppendRoute(app: FastifyInstance, context: ServerContext): vo
 }
 
 /**
- * With the name of its caller. A history that is moved here keeps what it says of itself, such as who wrote it, if the caller may do
- * everything. Throws FORBIDDEN for others: a name that vanished in silence would be missing for ever.
+ * Adds the caller's name to the metadata. An imported history keeps its reserved metadata, such as the original author,
+ * if the caller has full permissions. Other callers get FORBIDDEN, because silently dropping that metadata would lose
+ * it permanently.
  */
 function signedAppend(append: GivenAppend, caller: Caller): GivenAppend {
   const metadata = JSON.parse(append.metadata) as Metadata
@@ -63,7 +64,7 @@ function signedAppend(append: GivenAppend, caller: Caller): GivenAppend {
       { details: { token: caller.name, missing: everything } },
     )
   }
-  // The events before it would count no more.
+  // This event type would invalidate all earlier events.
   if (append.events.some(({ type }) => type === removedEventType) && !caller.mayDoEverything())
     refuse(`an event is ${removedEventType}`)
   if (own !== undefined)
@@ -71,11 +72,11 @@ function signedAppend(append: GivenAppend, caller: Caller): GivenAppend {
   return { ...append, metadata: JSON.stringify(signed(metadata, caller)) }
 }
 
-// The JSON form of given events on their way in: a line of POST /v1/append.
+// Parsing of a line of POST /v1/append.
 
 interface AppendRequest {
   readonly append: GivenAppend
-  /** A program makes these events now. */
+  /** True for newly created events, and false for imported ones. */
   readonly isNew: boolean
   readonly timeoutMs?: number
 }
@@ -107,18 +108,18 @@ function parseAppendRequest(value: unknown, where: string): AppendRequest {
     refuseField(where, 'timeoutMs', timeoutMs, `a number of milliseconds from 1 to ${timeoutMsMax}`)
   const timeMs = checkEventTime(`${where}: time`, time, 'a moment as 2026-11-26T04:00:00.000Z')
   if (!Array.isArray(events)) refuseField(where, 'events', events, 'a list of events')
-  const given = {
+  const input = {
     aggregate: { type, id },
     expectedSequence,
     commandId,
     timeMs,
     metadata: metadata === undefined ? '{}' : JSON.stringify(checkMetadata(metadata, where)),
-    events: (events as readonly unknown[]).map((event, place) =>
-      parseEvent(event, `${where}: event ${place + 1}`),
+    events: (events as readonly unknown[]).map((event, index) =>
+      parseEvent(event, `${where}: event ${index + 1}`),
     ),
   }
-  const append = checkAppend(given as GivenAppend, where)
-  // A history that is moved comes letter by letter. What it has is never refused.
+  const append = checkAppend(input as GivenAppend, where)
+  // An imported history arrives verbatim as `dataText`, and is not checked against schemas.
   const isNew = (events as readonly object[]).every(event => !('dataText' in event))
   return { append, isNew, ...(timeoutMs === undefined ? {} : { timeoutMs: timeoutMs as number }) }
 }
@@ -129,17 +130,17 @@ function checkSchemas(
   where: string,
   { eventIssues }: Partial<LoadedDefinitions> = {},
 ): void {
-  for (const [place, { type, version, data }] of events.entries()) {
+  for (const [index, { type, version, data }] of events.entries()) {
     const issues = eventIssues?.(aggregateType, { type, version, data: JSON.parse(data) })
     if (typeof issues === 'string')
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${where}: event ${place + 1}: the data of ${type} do not fit the eventSchemas of ${aggregateType}: ${issues}`,
+        `${where}: event ${index + 1}: the data of ${type} do not fit the eventSchemas of ${aggregateType}: ${issues}`,
       )
   }
 }
 
-/** `dataText` is JSON as text, for whoever has it as text: it is stored letter by letter. */
+/** `dataText` is serialised JSON, which is stored verbatim. */
 function parseEvent(value: unknown, where: string): RecordedEvent {
   const event = checkObject(value, where, eventFields)
   const { type, version = 1, dataText } = event
@@ -152,11 +153,11 @@ function parseEvent(value: unknown, where: string): RecordedEvent {
 function checkObject(value: unknown, where: string, allowed: readonly string[]): Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     return refuseField(where, 'the value', value, `an object with ${allowed.join(', ')}`)
-  const stranger = Object.keys(value).find(field => !allowed.includes(field))
-  if (stranger === undefined) return value as Record<string, unknown>
+  const unknownField = Object.keys(value).find(field => !allowed.includes(field))
+  if (unknownField === undefined) return value as Record<string, unknown>
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${where}: ${JSON.stringify(stranger)} is no field here; allowed: ${allowed.join(', ')}`,
-    { details: { found: stranger, allowed } },
+    `${where}: ${JSON.stringify(unknownField)} is no field here; allowed: ${allowed.join(', ')}`,
+    { details: { found: unknownField, allowed } },
   )
 }

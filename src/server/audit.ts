@@ -1,4 +1,4 @@
-// The audit: one line of the log, with the name of the caller, for each call that cannot be undone, and for callers that are refused.
+// The audit log. It records the caller of each irreversible call, and refused callers.
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -6,22 +6,22 @@ import { operationOf } from './access.ts'
 import { statusOf } from './call-log.ts'
 import { findCaller } from './callers.ts'
 
-/** Of the same caller, who may try for ever: the next line comes after this time, and then after twice as long. */
+/** Repeated refusals of one caller are logged with exponential backoff, starting at this interval. */
 const refusedAgainMsMin = 60_000
 const refusedAgainMsMax = 3_600_000
-/** Callers that are remembered; beyond, the one that was refused first is forgotten. */
+/** The maximum number of tracked callers. The oldest is evicted first. */
 const refusedMax = 1000
 
 interface Refused {
   readonly nextAt: number
-  readonly againMs: number
-  /** Since the last line. */
+  readonly intervalMs: number
+  /** The number of refusals since the last log line. */
   readonly count: number
 }
 
 export interface Audit {
   observe(app: FastifyInstance): void
-  /** Passes over what is no refusal. */
+  /** Ignores errors other than UNAUTHORIZED and FORBIDDEN. */
   refused(request: FastifyRequest, error: unknown): void
 }
 
@@ -32,14 +32,22 @@ export function createAudit(log: Log, now: () => number = () => performance.now(
     if (!hasCode(error, 'UNAUTHORIZED', 'FORBIDDEN')) return
     const who = describe(request)
     const key = `${who.caller} ${who.address}`
-    const { nextAt, againMs, count } = known.get(key) ?? { nextAt: 0, againMs: refusedAgainMsMin, count: 0 }
+    const { nextAt, intervalMs, count } = known.get(key) ?? {
+      nextAt: 0,
+      intervalMs: refusedAgainMsMin,
+      count: 0,
+    }
     if (now() < nextAt) {
-      known.set(key, { nextAt, againMs, count: count + 1 })
+      known.set(key, { nextAt, intervalMs, count: count + 1 })
       return
     }
     const [first] = known.keys()
     if (first !== undefined && known.size >= refusedMax) known.delete(first)
-    known.set(key, { nextAt: now() + againMs, againMs: Math.min(2 * againMs, refusedAgainMsMax), count: 0 })
+    known.set(key, {
+      nextAt: now() + intervalMs,
+      intervalMs: Math.min(2 * intervalMs, refusedAgainMsMax),
+      count: 0,
+    })
     const before = count === 0 ? '' : `, and ${count} calls before it`
     log.warn(
       { audit: 'refused', ...who, route: routeOf(request), code: error.code },
@@ -51,7 +59,7 @@ export function createAudit(log: Log, now: () => number = () => performance.now(
     refused,
     observe(app) {
       app.addHook('onError', async (request, _reply, error) => refused(request, error))
-      // Of calls that were let in. What they do is done, also for callers that hang up before the answer.
+      // Log admitted calls on close, because they take effect even if the caller disconnects first.
       app.addHook('preHandler', async (request, reply) => {
         const { id, audited } = request.routeOptions.url === undefined ? {} : (operationOf(request) ?? {})
         if (audited === undefined) return

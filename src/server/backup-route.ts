@@ -1,17 +1,17 @@
-// A backup over HTTP: the bytes of the file, as they are read from the logs of all partitions.
+// Streams a backup over HTTP as it is read from the logs of all partitions.
 import { once } from 'node:events'
 import type { FastifyInstance } from 'fastify'
 import { octets, streamHeaders } from '../api/media-types.ts'
 import { createCallSignal } from './call-signal.ts'
 import type { ServerContext } from './server-context.ts'
 
-/** `GET /v1/backup`. A failure on the way is the last frame of the answer, so that it is no backup. */
+/** `GET /v1/backup`. A failure becomes the last frame, so that the response is not a valid backup. */
 export function addBackupRoute(app: FastifyInstance, context: ServerContext): void {
   app.get('/v1/backup', async (request, reply) => {
     if (request.method === 'HEAD') return reply.headers(streamHeaders(octets)).send()
     const signal = AbortSignal.any([context.closing, createCallSignal(reply)])
     const bytes = context.node().backup({ signal })[Symbol.asyncIterator]()
-    // The first bytes decide about the status.
+    // The first bytes determine the HTTP status.
     let next = await bytes.next()
     reply.hijack()
     const { raw } = reply

@@ -8,10 +8,9 @@ import { addLineRoute, type LineCall, lineKeyOf } from './line-calls.ts'
 import type { ServerContext } from './server-context.ts'
 
 /**
- * `POST /v1/batch`: each line is a command with `type`, `id`, `command`, `data` and a `key` of the caller's choice (the
- * line number when left out). The answers, `{"key","outcome"}` or `{"key","error"}`, come in the order of completion;
- * commands of one aggregate are executed in the order of their lines. With `Prefer: in-order`, one that may not have been executed holds
- * up those behind it.
+ * `POST /v1/batch`: each line is a command with `type`, `id`, `command`, `data` and an optional `key`, which defaults
+ * to the line number. Responses are `{"key","outcome"}` or `{"key","error"}`, in order of completion. Commands of one
+ * aggregate run in line order. With `Prefer: in-order`, a command that may not have been executed fails those after it.
  */
 export function addBatchRoute(app: FastifyInstance, context: ServerContext): void {
   addLineRoute(app, context, {
@@ -20,9 +19,9 @@ export function addBatchRoute(app: FastifyInstance, context: ServerContext): voi
     parse(line, lineNumber): LineCall {
       const where = `line ${lineNumber}`
       const value = parseJson(line, where)
-      const given = parseBatchRequest(value, where, ['key'])
-      const { commandId = createCommandId() } = given
-      const command = { ...given, commandId }
+      const input = parseBatchRequest(value, where, ['key'])
+      const { commandId = createCommandId() } = input
+      const command = { ...input, commandId }
       const key = lineKeyOf(value, lineNumber)
       return {
         key,

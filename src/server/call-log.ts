@@ -1,5 +1,5 @@
-// What leads from a call of the HTTP API to its lines in the log: an id for each, which callers may give and always get back. And the
-// access log, a line for each call, where that is switched on.
+// Request ids and the optional access log. A caller may supply the id, and always gets it back to find the call in the
+// log.
 import { randomUUID } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
@@ -8,30 +8,30 @@ import { isProbe } from './access.ts'
 import { findCaller } from './callers.ts'
 
 const idHeader = 'x-request-id'
-/** No spaces, and not long: it stands in lines of the log. */
+/** Ids appear in log lines, so they must be short and contain no spaces. */
 const idPattern = /^[\x21-\x7e]{1,128}$/
 
-/** That of the caller, or of a proxy, where it is one. */
+/** Returns the id from the caller or a proxy if it is valid, and otherwise a new one. */
 export function requestIdOf({ headers }: IncomingMessage): string {
-  const given = headers[idHeader]
-  return typeof given === 'string' && idPattern.test(given) ? given : randomUUID()
+  const supplied = headers[idHeader]
+  return typeof supplied === 'string' && idPattern.test(supplied) ? supplied : randomUUID()
 }
 
-/** The same in every line about a call. A ticket opens streams for whoever reads it, so it is left out. */
+/** The fields of every log line about a call. Tickets are credentials, so they are redacted. */
 export const fieldsOf = (request: FastifyRequest): LogFields => ({
   requestId: request.id,
   method: request.method,
   url: request.url.replace(/([?&]ticket=)[^&]*/g, '$1…'),
 })
 
-/** Once the call is over. Null: the caller hung up before the answer. */
+/** Returns the status of a finished call, or null if the caller disconnected before the response. */
 export const statusOf = ({ raw, statusCode }: FastifyReply): number | null =>
   raw.headersSent ? statusCode : null
 
-/** To call before other hooks are added: calls that those refuse have an id, too. */
+/** Call this before adding other hooks, so that the calls they refuse have an id too. */
 export function logCalls(app: FastifyInstance, options: { readonly log: Log; readonly isOn: boolean }): void {
   app.addHook('onRequest', async (request, reply) => {
-    // Streams write their headers themselves.
+    // Use the raw response, because streams write their own headers.
     reply.raw.setHeader(idHeader, request.id)
     if (!options.isOn || isProbe(request)) return
     reply.raw.once('close', () => {

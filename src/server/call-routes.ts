@@ -1,4 +1,5 @@
-// The routes of all operations that are a call of the node: what came in becomes its arguments, what it returns the answer.
+// Generates the routes of operations that call a node method. The request becomes the arguments, and the result the
+// response.
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { z } from 'zod'
 import { ndjson } from '../api/media-types.ts'
@@ -25,10 +26,10 @@ export function addCallRoutes(app: FastifyInstance, context: ServerContext): voi
         const { args, options } = readRequest(request, operation, call)
         const node = context.node()
         const signal = createCallSignal(reply)
-        const given = { args, options: { ...options, signal } }
+        const input = { args, options: { ...options, signal } }
         if (call.jsonMethod !== undefined)
-          return reply.type('application/json').send(await callNode(node, { method: call.jsonMethod }, given))
-        const found = await callNode(node, call, given)
+          return reply.type('application/json').send(await callNode(node, { method: call.jsonMethod }, input))
+        const found = await callNode(node, call, input)
         const caller = callerOf(request)
         const result =
           call.forCaller === undefined
@@ -69,15 +70,15 @@ function readRequest(
 }
 
 /**
- * Throws INVALID_ARGUMENT for a parameter that its route does not have: a filter with a typing error would let everything pass.
- * The parameters of a question to a query have any name.
+ * Throws INVALID_ARGUMENT for an unknown parameter, because a misspelt filter would match everything. Questions to a
+ * query accept any parameter name.
  */
 export function refuseUnknownParameters({ method, routeOptions: { url = '' }, query }: FastifyRequest): void {
   const route = `${method === 'HEAD' ? 'GET' : method} ${url}`
   const { parameters = [] } = operations[route] ?? {}
   if (!url.startsWith('/v1/') || parameters.some(({ schema }) => schema['type'] === 'object')) return
   const allowed = new Set(parameters.filter(parameter => parameter.in === undefined).map(({ name }) => name))
-  // Clients of 0.1.0 send it everywhere.
+  // Clients of 0.1.0 send `timeoutMs` on every route.
   const found = Object.keys(query as Fields).find(name => !allowed.has(name) && name !== timeoutMs.name)
   if (found === undefined) return
   const names = allowed.size === 0 ? 'none' : [...allowed].join(', ')
@@ -88,7 +89,7 @@ export function refuseUnknownParameters({ method, routeOptions: { url = '' }, qu
   )
 }
 
-/** Throws INVALID_ARGUMENT for a body that is sent as something else than it has to be: `curl -d` says that it is a form. */
+/** Throws INVALID_ARGUMENT for a wrong content type. For example, `curl -d` declares a form. */
 export function refuseOtherType(request: FastifyRequest): void {
   const { headers } = request
   const { body } = operationOf(request) ?? {}
@@ -101,7 +102,7 @@ export function refuseOtherType(request: FastifyRequest): void {
 
 const otherTypeHeader = 'content-type'
 
-/** Its status says more than its code. */
+/** Returns whether the error is about the content type, which has its own HTTP status. */
 export const isOtherType = ({ details }: GlynError): boolean =>
   (details as { readonly header?: unknown } | undefined)?.header === otherTypeHeader
 
@@ -112,13 +113,13 @@ export const otherType = (found: string | undefined, allowed = 'application/json
     { details: { header: otherTypeHeader, found, allowed } },
   )
 
-/** Of the query string and the headers, by name. Throws INVALID_ARGUMENT and NON_POSITIVE_ARGUMENT. */
+/** Parses query and header parameters by name. Throws INVALID_ARGUMENT or NON_POSITIVE_ARGUMENT. */
 export function readParameters(request: FastifyRequest, parameters: readonly Parameter[]): Fields {
   const inQuery = request.query as Readonly<Record<string, string | readonly string[] | undefined>>
   const found: Record<string, unknown> = {}
   for (const parameter of parameters) {
-    const { name, in: place, sameAs = name } = parameter
-    const text = (place === 'header' ? request.headers[name.toLowerCase()] : inQuery[name])?.toString()
+    const { name, in: location, sameAs = name } = parameter
+    const text = (location === 'header' ? request.headers[name.toLowerCase()] : inQuery[name])?.toString()
     if (text === undefined) continue
     const value = parseParameter(parameter, text)
     const before = found[sameAs]
@@ -132,7 +133,7 @@ export function readParameters(request: FastifyRequest, parameters: readonly Par
   return found
 }
 
-const inWords: Readonly<Record<string, string>> = {
+const typeDescriptions: Readonly<Record<string, string>> = {
   string: 'a text',
   boolean: 'true, false',
   record: 'an object',
@@ -147,7 +148,7 @@ function checkBody(body: unknown, schema: z.ZodType): Fields {
   if (typeof body !== 'object' || body === null || Array.isArray(body))
     throw new GlynError('INVALID_ARGUMENT', `the body is not an object; allowed: ${fields}`)
   const { issues = [] } = schema.safeParse(body).error ?? {}
-  // A name that is wrong says more than the one that is missing for it.
+  // Report a misspelt field rather than the field that is missing because of it.
   const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0]
   if (issue === undefined) return body as Fields
   if (issue.code === 'unrecognized_keys')
@@ -161,7 +162,7 @@ function checkBody(body: unknown, schema: z.ZodType): Fields {
   const allowed = isPositive
     ? 'a whole number of 1 or more'
     : issue.code === 'invalid_type'
-      ? (inWords[issue.expected] ?? issue.expected)
+      ? (typeDescriptions[issue.expected] ?? issue.expected)
       : issue.message
   throw new GlynError(
     isPositive ? 'NON_POSITIVE_ARGUMENT' : 'INVALID_ARGUMENT',
@@ -169,7 +170,7 @@ function checkBody(body: unknown, schema: z.ZodType): Fields {
   )
 }
 
-// A question to a query with its parameters in the address, for people and for links.
+// The GET form of a question, with its parameters in the URL.
 
 /** These names are not parameters of the question. */
 const ownParameters = [...after, timeoutMs]
@@ -190,8 +191,9 @@ export function addQueryRoute(app: FastifyInstance, context: ServerContext): voi
 }
 
 /**
- * The document calls them one object, `parameters`, which clients write as `id=a`, `parameters[id]=a` or `parameters={"id":"a"}`. One that is
- * itself called `parameters`, and has such a text, is `parameters[parameters]={"id":"a"}`.
+ * Accepts the forms in which clients encode the OpenAPI object `parameters`: `id=a`, `parameters[id]=a` and
+ * `parameters={"id":"a"}`. A JSON value for a parameter that is itself called `parameters` is written as
+ * `parameters[parameters]={"id":"a"}`.
  */
 function parametersOfQuestion(query: Question['Querystring']): Fields {
   const entries = Object.entries(query).flatMap(([name, value]): readonly (readonly [string, unknown])[] => {
@@ -203,7 +205,7 @@ function parametersOfQuestion(query: Question['Querystring']): Fields {
   return Object.fromEntries(entries)
 }
 
-/** Null for any other text: then the question has a parameter of that name. */
+/** Returns null if the text is not a JSON object. It is then an ordinary parameter value. */
 function parseObject(text: string | readonly string[]): Fields | null {
   if (typeof text !== 'string' || !text.startsWith('{')) return null
   try {

@@ -1,12 +1,15 @@
-// A call whose caller has gone away, or may not call any more, need not be answered.
+// Aborts a call when its caller disconnects or loses access.
 import type { FastifyReply } from 'fastify'
 import { GlynError } from '../core/errors.ts'
 import { callerOf } from './callers.ts'
 
-/** How long a stream goes on, at most, after its token was revoked or has expired. */
+/** The longest time that a stream continues after its token is revoked or expires. */
 const checkTokenMs = 1000
 
-/** Aborted when the connection closes before the answer was written, and when the token of the caller ends. */
+/**
+ * Returns a signal that aborts if the connection closes before the response is complete, or the caller's token becomes
+ * invalid.
+ */
 export function createCallSignal(reply: FastifyReply): AbortSignal {
   const gone = new AbortController()
   const { raw } = reply

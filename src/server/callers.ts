@@ -1,4 +1,4 @@
-// Who calls, and what they may do: the holder of a named token, or one who may do everything.
+// Callers and their permissions. A caller holds a named token, or is unnamed and has full access.
 import type { FastifyRequest } from 'fastify'
 import type { NodeApi } from '../api/node-api.ts'
 import { hashOfToken } from '../api/tokens-api.ts'
@@ -19,25 +19,25 @@ import {
 import { callerName } from '../core/system-types.ts'
 
 export interface Caller {
-  /** For people. */
+  /** The caller's description in messages. */
   readonly label: string
-  /** Stands in the events of its commands. Null: it may do everything, and nobody has given it a name. */
+  /** The name that is recorded in the events of its commands. Null for an unnamed caller with full access. */
   readonly name: string | null
-  /** Its rights, as people write them. */
+  /** Returns the permissions in their textual form. */
   rights(): readonly string[]
-  /** Tokens are among it, and metadata that only the node sets. */
+  /** Full access includes managing tokens and setting reserved metadata. */
   mayDoEverything(): boolean
-  /** As {@link check}, for what is looked at part by part: true when the call may go on. */
+  /** Like {@link check}, but returns a boolean, for filtering items. */
   may(verb: Verb, about: About): boolean
-  /** Whether it may do this to something. */
+  /** Returns whether the caller has this permission for any target. */
   maySome(verb: Verb): boolean
-  /** Throws FORBIDDEN that says what is missing. `isPart`: what `about` leaves out is looked at later. */
+  /** Throws FORBIDDEN that names the missing permission. With `isPart`, what `about` omits is checked later. */
   check(verb: Verb, options: { readonly about: About; readonly isPart?: boolean }): void
   /** Throws UNAUTHORIZED once its token was revoked, or has expired. */
   checkToken(): void
 }
 
-/** One who may do everything, and has no name. */
+/** Creates an unnamed caller with full access. */
 export const unnamed = (label: string): Caller => ({
   label,
   name: null,
@@ -49,22 +49,23 @@ export const unnamed = (label: string): Caller => ({
   checkToken() {},
 })
 
-/** Those of the tokens that the node knows. */
+/** Looks up callers by the tokens that the node knows. */
 export interface Callers {
   /** The holder of this token. Null when there is none. Throws UNAUTHORIZED for one that has expired. */
   ofSecret(secret: string): Caller | null
   /**
-   * The holder of the token with this name, which may have expired: `checkToken` says so, to whoever has shown who they are. The hash is a
-   * secret that all nodes share.
+   * Returns the holder of the named token, even if it has expired. `checkToken` reports expiry once the caller is
+   * authenticated. The hash is a secret that all nodes share.
    */
   ofName(name: string): { readonly caller: Caller; readonly hash: string } | null
-  /** Resolves when the node knows what was changed through other nodes before the call. Throws UNAVAILABLE when it cannot ask them. */
+  /**
+   * Resolves when this node has all token changes made before the call. Throws UNAVAILABLE if it cannot ask the
+   * cluster.
+   */
   learn(): Promise<void>
 }
 
-/**
- * What `find` returns. Another node may have made the token a moment ago, or given it the right: before this one says no, it learns of that.
- */
+/** Calls `find`. On a miss, refreshes the tokens and tries again, because another node may just have changed them. */
 export async function findLearning<Found>(
   { learn }: Pick<Callers, 'learn'>,
   find: () => Found | null,
@@ -86,7 +87,7 @@ export async function checkLearning({ learn }: Pick<Callers, 'learn'>, check: ()
   }
 }
 
-/** Rights are read once for each token, and again after each change: it is another object then. */
+/** Caches parsed permissions per token. A changed token is a new object. */
 const rightsByToken = new WeakMap<AccessToken, Rights>()
 const namesByHash = new WeakMap<ReadonlyMap<string, AccessToken>, ReadonlyMap<string, string>>()
 
@@ -150,7 +151,7 @@ function createCaller(name: string, find: () => AccessToken | undefined): Caller
   }
 }
 
-/** `missing` is null where no right is for this alone. */
+/** `missing` is null if no permission can express exactly this target. */
 export function forbidden(name: string | null, missing: string | null): GlynError {
   const advice =
     missing === null
@@ -161,11 +162,11 @@ export function forbidden(name: string | null, missing: string | null): GlynErro
   })
 }
 
-/** Of a command or an append, with the name of who sent it. */
+/** Adds the caller's name to the metadata of a command or append. */
 export const signed = (metadata: Metadata = {}, { name }: Caller): Metadata =>
   name === null ? metadata : { ...metadata, [callerName]: name }
 
-/** As a shell takes it. */
+/** Quotes a string for a shell. */
 const quote = (text: string): string =>
   /^[\w.@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 
@@ -174,10 +175,10 @@ const callers = new WeakMap<FastifyRequest['raw'], Caller>()
 export const setCaller = (request: FastifyRequest, caller: Caller): void =>
   void callers.set(request.raw, caller)
 
-/** Undefined for one that was refused before anybody knew who it is. */
+/** Returns undefined if the request was refused before it was authenticated. */
 export const findCaller = ({ raw }: FastifyRequest): Caller | undefined => callers.get(raw)
 
-/** Throws for a request that nobody has looked at: no route may be reached like that. */
+/** Throws for a request that was not authenticated. No route may be reached that way. */
 export function callerOf(request: FastifyRequest): Caller {
   const caller = findCaller(request)
   if (caller !== undefined) return caller

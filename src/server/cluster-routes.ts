@@ -1,4 +1,4 @@
-// Routes for what watches a node: is it alive, is it ready, its metrics; and for callers who want to know what they may do.
+// Routes for liveness, readiness, metrics and the caller's own permissions.
 import type { FastifyInstance } from 'fastify'
 import type { OwnAccess } from '../api/tokens-api.ts'
 import { GlynError } from '../core/errors.ts'
@@ -7,9 +7,9 @@ import { callerOf } from './callers.ts'
 import type { ServerContext } from './server-context.ts'
 
 export function addClusterRoutes(app: FastifyInstance, context: ServerContext): void {
-  /** Alive: the process answers. */
+  /** Liveness: the process responds. */
   app.get('/healthz', () => ({ status: 'ok' }))
-  /** Ready: callers should come here. */
+  /** Readiness: the node should receive traffic. */
   app.get('/readyz', () => {
     if (context.closing.aborted) throw context.closing.reason
     const node = context.node()

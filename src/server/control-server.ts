@@ -41,41 +41,41 @@ import type { ServerContext } from './server-context.ts'
 import { createTickets } from './tickets.ts'
 import { readTlsFiles, type TlsFiles, type TlsWatch, watchTlsFiles } from './tls-files.ts'
 
-/** A command's data with its names and metadata around it. */
+/** Leaves room for a command's names and metadata beside its data. */
 const bodyBytesMax = 2 * limits.dataBytesMax
 /**
- * A socket without a byte in either direction, and without a call that waits for its answer. Streams send a sign of life
- * more often (`signOfLifeMs`).
+ * The timeout of a socket with no traffic and no call awaiting its response. Streams send heartbeats more often
+ * (`streamHeartbeatMs`).
  */
 const idleMsMax = 60_000
 const headersMsMax = 10_000
-/** Longer than most load balancers keep one (60 s): whoever closes it first must not be the one that answers. */
+/** Longer than the 60 s of most load balancers, because the server must not be the side that closes first. */
 const keepAliveMsDefault = 72_000
-/** The address is part of them: two tokens of all partitions that there can be, percent-encoded. */
+/** Headers include the URL, which may hold two percent-encoded position tokens for the maximum number of partitions. */
 const headerBytesMax = 128 * 1024
-/** How long a closing server waits for calls under way before it cuts them. The node has answered them before. */
+/** How long a closing server waits for calls in flight. The node has answered them by then. */
 const closeMsMax = 1000
 /** Two names of 256 bytes, percent-encoded. */
 const parameterCharactersMax = 1024
 
 export interface ControlServerOptions {
-  /** Left out while the node is still starting: calls are then answered with UNAVAILABLE and the progress. */
+  /** Omitted while the node is starting. Calls then get UNAVAILABLE with the startup progress. */
   readonly node?: NodeApi
   readonly socketPath?: string
   readonly tcp?: {
     readonly host: string
-    /** 0 takes a free one. */
+    /** 0 selects a free port. */
     readonly port: number
     /** Callers send it as `authorization: Bearer <token>`. Required off loopback. */
     readonly token?: string
-    /** It speaks TLS, then, and nothing else. */
+    /** If set, the server accepts only TLS. */
     readonly tls?: TlsFiles
   }
-  /** Where browsers open this node behind a proxy, as `Origin` says it: `https://glyn.example.org`. */
+  /** The public origins of this node behind a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
-  /** A line in the log for each call, but not for health checks. */
+  /** Logs each call, except health checks. */
   readonly accessLog?: boolean
-  /** A connection without a call is kept so long. */
+  /** How long an idle connection is kept open. */
   readonly keepAliveMs?: number | undefined
   readonly log: Log
 }
@@ -84,18 +84,18 @@ export interface ControlServer {
   readonly socketPath: string | null
   /** `http://host:port`, or `https://…`. Null without TCP. */
   readonly url: string | null
-  /** From now on calls are for this node. */
+  /** Routes calls to this node from now on. */
   attach(node: NodeApi): void
-  /** When callers over TLS will refuse its certificate; null without TLS. */
+  /** Returns when the TLS certificate expires, or null without TLS. */
   certificateEnds(): Date | null
-  /** What to tell callers as long as no node is attached. */
+  /** Sets the startup progress that callers see until a node is attached. */
   progress(text: string): void
   /**
-   * From now on it refuses new calls with SHUTTING_DOWN, so that callers go to another node, and ends streams. Calls under way go on,
-   * and `/healthz` and `/readyz` answer. Idempotent.
+   * Ends streams and refuses new calls with SHUTTING_DOWN, so that callers fail over. Calls in flight continue, and
+   * `/healthz` and `/readyz` still respond. Idempotent.
    */
   refuseCalls(): void
-  /** Refuses new calls, waits for those under way for a second, and listens no more. Idempotent. */
+  /** Refuses new calls, waits up to a second for calls in flight, and stops listening. Idempotent. */
   close(): Promise<void>
 }
 
@@ -117,7 +117,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
   let progress = 'the node is starting'
   const stop = new AbortController()
   const metrics = createMetrics(() => node)
-  const standstill = watchStandstill(systemClock, metrics.noteLoopDelay)
+  const stallWatch = watchStandstill(systemClock, metrics.noteLoopDelay)
   const callers = createCallers(() => context.node())
   const tickets = createTickets({ token: tcp?.token, callers })
   const audit = createAudit(log)
@@ -130,7 +130,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     attached: () => node,
     closing: stop.signal,
     metrics,
-    standstill,
+    standstill: stallWatch,
     tickets,
     audit,
     log,
@@ -164,7 +164,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
       await Promise.all(closing)
     } finally {
       clearTimeout(cut)
-      standstill.stop()
+      stallWatch.stop()
       context.metrics.close()
     }
   }
@@ -211,7 +211,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
   }
 }
 
-/** Routes check what comes in themselves. Compilers of JSON schemas would be loaded with every node, for nothing. */
+/** Routes validate their own input. This stub keeps every node from loading unused JSON Schema compilers. */
 function noSchemas(): never {
   throw new GlynError('INTERNAL', 'a route of the HTTP API has a schema; allowed: checks of its own')
 }
@@ -222,7 +222,7 @@ function createApp(
   tls?: SecureContextOptions,
 ): FastifyInstance {
   const server = { headersTimeout: headersMsMax, maxHeaderSize: headerBytesMax }
-  // A client without a certificate may have a token: each call says who it needs.
+  // A client without a certificate may have a token, so authentication happens per call.
   const certificates = { requestCert: tls?.ca !== undefined, rejectUnauthorized: false }
   const app = fastify({
     bodyLimit: bodyBytesMax,
@@ -230,10 +230,10 @@ function createApp(
     connectionTimeout: idleMsMax,
     keepAliveTimeout: access.keepAliveMs ?? keepAliveMsDefault,
     forceCloseConnections: 'idle',
-    // Ours says what to do.
+    // Our own response says what to do.
     return503OnClosing: false,
     routerOptions: { maxParamLength: parameterCharactersMax },
-    // Before any route is found.
+    // Handles errors that occur before routing.
     frameworkErrors(error, _request, reply) {
       const isTooLong = error.code === 'FST_ERR_MAX_PARAM_LENGTH'
       const text = isTooLong
@@ -243,7 +243,7 @@ function createApp(
         .code(400)
         .send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
     },
-    // Routes are the same over both, and have the types of HTTP.
+    // Routes are the same for HTTP and HTTPS, and use the HTTP types.
     ...(tls === undefined ? { http: server } : ({ https: { ...server, ...tls, ...certificates } } as object)),
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
   })
@@ -262,14 +262,14 @@ function createApp(
     const text = `there is no ${request.method} ${request.url.split('?')[0]}; GET /openapi.json lists the routes`
     return reply.code(404).send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
   })
-  /** Connections of after the node began to stop. */
+  /** Connections that were opened after shutdown began. */
   const late = new WeakSet<Socket>()
   const remember = (socket: Socket): void => void (context.closing.aborted && late.add(socket))
   app.server.on('connection', remember).on('secureConnection', remember)
   app.addHook('onRequest', async (request, reply) => {
     if (context.closing.aborted) {
-      // Whoever keeps the connection would send the next call here, too. One call more is taken on it: behind a load balancer its client
-      // could not know.
+      // Close the connection, or the client would send its next call here too. One last call is accepted on an existing
+      // connection, because a client behind a load balancer could not know about the shutdown.
       reply.header('connection', 'close')
       const isKept = access.isTcp && !late.has(request.raw.socket)
       if (!isProbe(request) && !isKept) throw context.closing.reason
@@ -286,7 +286,7 @@ function createApp(
       if (mayBeRounded(text)) parseJson(text, 'the body')
       parseBody(request, text, (error, value) => {
         if (error === null) return done(null, value)
-        // What is JSON all the same has a field that code could take for the prototype of its object.
+        // If the text is valid JSON, the parser refused it for a field that could pollute a prototype.
         if (text.trim() !== '') parseJson(text, 'the body')
         done(text.trim() === '' ? error : prototypeField())
       })

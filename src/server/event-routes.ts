@@ -1,4 +1,4 @@
-// The stream of all committed events as server-sent events, resumable where it was cut.
+// Streams committed events as resumable server-sent events.
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -21,7 +21,7 @@ type Query = Readonly<Record<string, string | readonly string[] | undefined>>
 
 /** After how long a browser opens a lost stream again. */
 const reconnectMs = 1000
-/** The last id of a stream that has nothing more for a browser. */
+/** The event id that marks a finished stream for a browser. */
 const endId = 'end'
 
 export function addEventRoutes(app: FastifyInstance, context: ServerContext): void {
@@ -29,7 +29,7 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
 
   app.get<{ readonly Querystring: Query }>('/v1/events', async (request, reply) => {
     const lastId = request.headers['last-event-id']?.toString()
-    // An EventSource comes back after each end of a stream, until it is told that there is no more.
+    // An EventSource reconnects after every end of stream until it gets 204.
     if (lastId === endId) return reply.code(204).send()
     const node = context.node()
     const isForBrowser = parseBoolean('browser', request.query['browser']?.toString())
@@ -38,16 +38,16 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     if (until !== undefined && until !== 'now') checkUntil(until)
     const maySee = eventsFor(callerOf(request), filter)
     const from = lastId ?? options.from ?? 'start'
-    const isPlace = from !== 'start' && from !== 'now'
-    if (isPlace) parseToken(parsePlace(from).token)
+    const isCursor = from !== 'start' && from !== 'now'
+    if (isCursor) parseToken(parsePlace(from).token)
     const signal = AbortSignal.any([context.closing, createCallSignal(reply)])
     const events = node.subscribe({ ...options, from, signal })
-    const begin = isPlace ? from : events.token()
+    const begin = isCursor ? from : events.token()
     const batches = events.batches?.()[Symbol.asyncIterator]()
     if (batches === undefined) throw new InvariantError('only a node serves streams, and it has batches')
     const first = batches.next()
     first.catch(() => {})
-    // What is wrong with the call itself shows at once, and decides about the status.
+    // An invalid request fails at once, and determines the HTTP status.
     await Promise.race([first, nextTurn()])
     if (request.method === 'HEAD') {
       batches.return?.().catch(() => {})
@@ -69,13 +69,13 @@ function checkUntil(until: string): void {
   }
 }
 
-/** Only the form of them: the subscription says what does not fit together. */
+/** Parses the options. The subscription validates their combination. */
 function readOptions(query: Query): ReturnType<typeof fromSent> {
-  const given = streamParameters.flatMap(parameter => {
+  const parsed = streamParameters.flatMap(parameter => {
     const value = query[parameter.name]
     return value === undefined ? [] : [[parameter.option, parseParameter(parameter, value)]]
   })
-  return fromSent(Object.fromEntries(given))
+  return fromSent(Object.fromEntries(parsed))
 }
 
 async function stream(
@@ -92,16 +92,16 @@ async function stream(
   },
 ): Promise<void> {
   const { batches, begin, maySee, isForBrowser, signal } = from
-  /** The last place that the reader knows, and how far the stream is: a filter may keep out all that comes. */
-  let told = begin
+  /** The last cursor that was sent. The stream may be further ahead, because a filter can exclude every event. */
+  let sentCursor = begin
   let newest: EventBatch | undefined
-  const tellPlace = (): string => {
-    if (newest === undefined || newest.end === told) return ''
-    told = newest.end
-    return `event: place\nid: ${told}\ndata: {}\n\n`
+  const cursorMessage = (): string => {
+    if (newest === undefined || newest.end === sentCursor) return ''
+    sentCursor = newest.end
+    return `event: place\nid: ${sentCursor}\ndata: {}\n\n`
   }
   response.writeHead(200, streamHeaders(eventStream))
-  const signOfLife = setInterval(() => response.write(tellPlace() || ':\n\n'), signOfLifeMs)
+  const heartbeat = setInterval(() => response.write(cursorMessage() || ':\n\n'), signOfLifeMs)
   try {
     const retry = isForBrowser ? `retry: ${reconnectMs}\n` : ''
     response.write(`event: ready\nid: ${begin}\n${retry}data: ${JSON.stringify(from.ready)}\n\n`)
@@ -110,33 +110,33 @@ async function stream(
       const { events, places, form } = maySee === 'all' ? next.value : only(next.value, maySee)
       const last = places.at(-1)
       if (last === undefined) continue
-      told = last
-      // One text for all who read the same: a thousand readers cost little more than one.
+      sentCursor = last
+      // Readers of the same batch share one serialisation, so a thousand cost little more than one.
       if (!response.write(form('server-sent events', () => toMessages({ events, places }))))
         await once(response, 'drain', { signal })
     }
     const end = isForBrowser ? `id: ${endId}\n` : ''
-    if (!signal.aborted) response.write(`${tellPlace()}event: end\n${end}data: {}\n\n`)
+    if (!signal.aborted) response.write(`${cursorMessage()}event: end\n${end}data: {}\n\n`)
   } catch (error) {
     if (!signal.aborted) {
       from.context.log.warn({ err: error }, 'a stream of events failed')
       const body = toErrorBody(error)
-      // A lost connection is an `error` for an EventSource, and it comes back after each.
+      // An EventSource uses `error` for lost connections, and reconnects after each.
       const name = isForBrowser ? 'failure' : 'error'
       const id = isForBrowser && !body.retryable ? `id: ${endId}\n` : ''
       response.write(`event: ${name}\n${id}data: ${JSON.stringify({ error: body })}\n\n`)
     }
   } finally {
-    clearInterval(signOfLife)
+    clearInterval(heartbeat)
     response.end()
     await batches.return?.()
   }
 }
 
-/** What the reader has a right to. */
+/** Selects the events that the reader may see. */
 type MaySee = 'all' | ((event: EventEnvelope) => boolean)
 
-/** Throws FORBIDDEN for a filter that lets nothing pass that the caller may see. */
+/** Throws FORBIDDEN if the filter matches nothing that the caller may see. */
 function eventsFor(caller: Caller, { aggregateTypes, aggregateId }: SubscriptionFilter): MaySee {
   const wanted: readonly About[] = (aggregateTypes ?? [undefined]).map(type => ({
     ...(type === undefined ? {} : { type }),

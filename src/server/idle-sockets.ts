@@ -1,15 +1,15 @@
-// Knows which connections of an HTTP server are between calls: a closing server waits for calls only, and silence is no
-// reason to cut a call that waits for its answer.
+// Tracks idle HTTP connections, so that a closing server waits only for calls, and the idle timeout does not cut a call
+// that awaits its response.
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { Server as TlsServer } from 'node:tls'
 
 /**
- * Returns `close`: ends connections without a call at once, and the others after their call. Node's own
- * `closeIdleConnections` leaves out those that never had a call, and clients do open some ahead.
+ * Returns `close`, which ends idle connections at once and the others after their call. Node's `closeIdleConnections`
+ * misses connections that never had a call, and clients do open some in advance.
  *
- * A connection that was silent for the server's timeout is destroyed, as Node does, unless a call on it was read as a
- * whole and has no answer yet: that call has a deadline of its own, which may be later.
+ * A connection that reaches the idle timeout is destroyed, as in Node, unless it has a fully read request without a
+ * response. That call has its own deadline, which may be later.
  */
 export function watchIdleSockets(server: Server): { close(): void } {
   const calls = new Map<Socket, number>()
@@ -19,21 +19,22 @@ export function watchIdleSockets(server: Server): { close(): void } {
     const call = waiting.get(socket)
     if (call === undefined || !call.request.complete || call.response.headersSent) socket.destroy()
   })
-  // With TLS, calls come on another socket, which is there once both sides have agreed. Until then, this one can be ended.
-  const agreeing = new Map<string, Socket>()
+  // With TLS, calls use a second socket that exists only after the handshake. Until then, track the TCP socket so that
+  // it can be closed.
+  const handshaking = new Map<string, Socket>()
   const isTls = server instanceof TlsServer
   if (isTls)
     server.on('connection', (socket: Socket) => {
       if (isClosing) return socket.destroy()
       const peer = peerOf(socket)
-      agreeing.set(peer, socket)
+      handshaking.set(peer, socket)
       socket.once('close', () => {
-        if (agreeing.get(peer) === socket) agreeing.delete(peer)
+        if (handshaking.get(peer) === socket) handshaking.delete(peer)
       })
       return undefined
     })
   server.on(isTls ? 'secureConnection' : 'connection', (socket: Socket) => {
-    agreeing.delete(peerOf(socket))
+    handshaking.delete(peerOf(socket))
     if (isClosing) return socket.destroy()
     calls.set(socket, 0)
     socket.once('close', () => calls.delete(socket))
@@ -54,7 +55,7 @@ export function watchIdleSockets(server: Server): { close(): void } {
   return {
     close() {
       isClosing = true
-      for (const socket of agreeing.values()) socket.destroy()
+      for (const socket of handshaking.values()) socket.destroy()
       for (const [socket, count] of calls) if (count === 0) socket.destroy()
     },
   }

@@ -1,23 +1,23 @@
-// Many tasks at once, but those of one key in the order they were given: one after the other, or a few at a time.
+// Runs tasks concurrently. Tasks with the same key start in order, one or a few at a time.
 
 export interface KeyedScheduler {
   /**
-   * Waits for room among the tasks held, then queues the task. `run` settles its own errors: a task that rejects makes
-   * `idle` and later calls reject with the same reason.
+   * Waits for capacity, then queues the task. `run` must handle its own errors: a rejection makes `idle` and later
+   * calls reject with the same reason.
    */
   add(key: string, run: () => Promise<void>): Promise<void>
-  /** Resolves when no task is held. */
+  /** Resolves when no task is running or queued. */
   idle(): Promise<void>
 }
 
-interface Line {
+interface KeyQueue {
   readonly waiting: (() => Promise<void>)[]
   running: number
 }
 
 /**
- * `runningMax` tasks run at once, `perKeyMax` of them of one key: 1 when left out. `heldMax` bounds those running and waiting together, hence
- * the memory.
+ * At most `runningMax` tasks run at once, and `perKeyMax` (default 1) per key. `heldMax` bounds running and queued
+ * tasks together, and so the memory.
  */
 export function createKeyedScheduler(bounds: {
   readonly runningMax: number
@@ -25,9 +25,9 @@ export function createKeyedScheduler(bounds: {
   readonly perKeyMax?: number
 }): KeyedScheduler {
   const { perKeyMax = 1 } = bounds
-  const lines = new Map<string, Line>()
+  const queues = new Map<string, KeyQueue>()
   /** Keys that have a task waiting and may begin one, in order of arrival. */
-  const ready = new Map<string, Line>()
+  const ready = new Map<string, KeyQueue>()
   let held = 0
   let running = 0
   let failure: { readonly reason: unknown } | null = null
@@ -48,30 +48,30 @@ export function createKeyedScheduler(bounds: {
   }
 
   const start = (): void => {
-    for (const [key, line] of ready) {
-      while (line.waiting.length > 0 && line.running < perKeyMax) {
+    for (const [key, queue] of ready) {
+      while (queue.waiting.length > 0 && queue.running < perKeyMax) {
         if (running >= bounds.runningMax) return
-        begin(key, line)
+        begin(key, queue)
       }
       ready.delete(key)
     }
   }
 
-  const begin = (key: string, line: Line): void => {
-    const run = line.waiting.shift()
+  const begin = (key: string, queue: KeyQueue): void => {
+    const run = queue.waiting.shift()
     if (run === undefined) return
     running += 1
-    line.running += 1
+    queue.running += 1
     run()
       .catch((reason: unknown) => {
         failure ??= { reason }
       })
       .finally(() => {
         running -= 1
-        line.running -= 1
+        queue.running -= 1
         held -= 1
-        if (line.waiting.length > 0) ready.set(key, line)
-        else if (line.running === 0) lines.delete(key)
+        if (queue.waiting.length > 0) ready.set(key, queue)
+        else if (queue.running === 0) queues.delete(key)
         start()
         notify()
       })
@@ -81,14 +81,14 @@ export function createKeyedScheduler(bounds: {
     async add(key, run) {
       await until(() => held < bounds.heldMax)
       held += 1
-      const line = lines.get(key)
-      if (line === undefined) {
-        const created: Line = { waiting: [run], running: 0 }
-        lines.set(key, created)
+      const queue = queues.get(key)
+      if (queue === undefined) {
+        const created: KeyQueue = { waiting: [run], running: 0 }
+        queues.set(key, created)
         ready.set(key, created)
       } else {
-        line.waiting.push(run)
-        if (line.running < perKeyMax) ready.set(key, line)
+        queue.waiting.push(run)
+        if (queue.running < perKeyMax) ready.set(key, queue)
       }
       start()
     },

@@ -1,4 +1,4 @@
-// A call that goes on for as long as its caller likes: lines of JSON in, lines of JSON out, while more come in.
+// Bidirectional NDJSON calls of any length. Responses are streamed while request lines still arrive.
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
@@ -15,30 +15,30 @@ import { type Caller, callerOf, checkLearning } from './callers.ts'
 import { createKeyedScheduler } from './keyed-scheduler.ts'
 import type { ServerContext } from './server-context.ts'
 
-/** Lines of one connection that the node works on at once; enough to fill its group commits. */
+/** The number of lines per connection that are processed concurrently. It is enough to fill group commits. */
 const runningMax = 1024
-/** Lines of one connection that were read and have no answer yet; reading pauses beyond. */
+/** Reading pauses when this many lines of a connection await their response. */
 const heldMax = 4096
-/** Commands of one aggregate that are under way together, where the node knows how to keep their order. */
+/** The number of commands per aggregate in flight, if the node supports pipelining. */
 const perLaneMax = 256
 
 /**
- * A client writes what it has read in other words, and JSON inside of JSON may take twice its length. What is too large for a
- * store is refused by the node, for that line alone; a line that cannot be read ends the call for all others.
+ * A client re-encodes its input, and JSON inside JSON may double in length. The limit is generous because the node
+ * refuses an oversized entry individually, while an unreadable line ends the whole call.
  */
 const lineBytesMax = 2 * limits.entryBytesMax + 64 * 1024
 
 /** What one line asks for. */
 export interface LineCall {
-  /** Of its answer. */
+  /** The key of the response line. */
   readonly key: string | number
-  /** The caller has to have the right of the route to this. */
+  /** The target for which the caller needs the route's permission. */
   readonly about: About
-  /** Those of one lane are worked on in their order. */
+  /** Lines in the same lane are processed in order. */
   readonly lane: string
-  /** Of a command: where it is left out, the next one waits for the answer. */
+  /** Enables pipelining. If omitted, the next line of the lane waits for this response. */
   readonly commandId?: string
-  /** Settles its own errors: what it returns is the answer. */
+  /** Returns the response, and handles its own errors. */
   readonly run: (call: {
     readonly node: NodeApi
     readonly caller: Caller
@@ -49,8 +49,8 @@ export interface LineCall {
 }
 
 /**
- * `POST path`: each line is parsed, and answered by one line in the order of completion. A line that cannot be read ends the
- * call: `{"key":null,"error"}` after what was under way. A server that stops reads no more, answers what it has read, and ends.
+ * `POST path`: answers each request line with one line, in order of completion. An unreadable line ends the call with
+ * `{"key":null,"error"}` after the lines in flight. A stopping server answers what it has read, and ends the call.
  */
 export function addLineRoute(
   app: FastifyInstance,
@@ -103,13 +103,13 @@ async function runLines(
   const { node, request, context, answers, signal } = call
   const caller = callerOf(request)
   const traceparent = traceparentOf(request)
-  /** Once for all lines. */
+  /** Tokens are refreshed at most once per request. */
   let learned: Promise<void> | undefined
   const learn = async (): Promise<void> => {
     learned ??= context.callers.learn()
     await learned
   }
-  /** The answer to a line that its caller has no right to. */
+  /** Returns the error response for an unauthorised line, or null. */
   const refuse = async ({ key, about }: LineCall): Promise<object | null> => {
     try {
       await checkLearning({ learn }, () => checkItem(request, about))
@@ -121,10 +121,10 @@ async function runLines(
   }
   const perKeyMax = call.hasCommands === true && node.executeNext !== undefined ? perLaneMax : 1
   const scheduler = createKeyedScheduler({ runningMax, heldMax, perKeyMax })
-  const inTurn = followEachOther(call.isStrict)
+  const inTurn = chainByLane(call.isStrict)
   let lineNumber = 0
   const stop = AbortSignal.any([signal, context.closing])
-  /** An answer that nobody waits for is not waited for. */
+  /** Waits for lines in flight, unless the caller has disconnected. */
   const finish = (): Promise<unknown> => orAborted(scheduler.idle(), signal)
   try {
     for (;;) {
@@ -146,8 +146,8 @@ async function runLines(
   }
 }
 
-/** Tells each command which one goes before it. `isStrict`: see `inOrder`. */
-function followEachOther(isStrict: boolean) {
+/** Passes each command its predecessor in the lane. For `isStrict`, see `inOrder`. */
+function chainByLane(isStrict: boolean) {
   const last = new Map<string, CommandUnderWay>()
   return (
     { lane, commandId }: LineCall,
@@ -160,7 +160,7 @@ function followEachOther(isStrict: boolean) {
       if (isStrict && error?.retryable === true) throw error
       if (last.get(lane) === own) last.delete(lane)
     })
-    // Whoever follows hears of it.
+    // The next command in the lane handles the rejection.
     settled.catch(() => {})
     const own = { commandId, settled }
     last.set(lane, own)
@@ -168,13 +168,13 @@ function followEachOther(isStrict: boolean) {
   }
 }
 
-/** The caller's own, or the number of the line. */
+/** Returns the caller's key, or the line number. */
 export const lineKeyOf = (value: unknown, lineNumber: number): string | number => {
   const { key } = value as { key?: unknown }
   return typeof key === 'string' || typeof key === 'number' ? key : lineNumber
 }
 
-/** Unlike `Promise.race` with one long-lived promise, it leaves nothing behind after each wait. */
+/** Unlike `Promise.race` with a long-lived promise, this does not leak a listener per wait. */
 function orAborted<Value>(wait: Promise<Value>, signal: AbortSignal): Promise<Value | 'aborted'> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => resolve('aborted')
@@ -189,7 +189,7 @@ interface AnswerWriter {
   close(): void
 }
 
-/** Gathers the answers of one turn into one write. Waits while the caller does not read. */
+/** Batches the responses of one event loop turn into one write, and applies backpressure. */
 function createAnswerWriter(response: ServerResponse, signal: AbortSignal): AnswerWriter {
   let lines = ''
   let drained: Promise<void> = Promise.resolve()
@@ -198,15 +198,15 @@ function createAnswerWriter(response: ServerResponse, signal: AbortSignal): Answ
     const text = lines
     lines = ''
     if (!response.write(text)) {
-      // A caller that goes away rejects the wait; the call then ends by its signal.
+      // A disconnect rejects the wait. The call's signal then ends the call.
       drained = once(response, 'drain', { signal }).then(
         () => {},
         () => {},
       )
     }
   }
-  // An empty line is no answer, and shows that the connection lives.
-  const signOfLife = setInterval(() => response.write('\n'), signOfLifeMs)
+  // An empty line is a heartbeat.
+  const heartbeat = setInterval(() => response.write('\n'), signOfLifeMs)
   return {
     async write(answer) {
       if (lines === '') setImmediate(flush)
@@ -214,7 +214,7 @@ function createAnswerWriter(response: ServerResponse, signal: AbortSignal): Answ
       await drained
     },
     close() {
-      clearInterval(signOfLife)
+      clearInterval(heartbeat)
       flush()
       response.end()
     },

@@ -1,13 +1,13 @@
-// How late the event loop is. `prom-client` would wake the process a hundred times a second for it, which costs a node at rest more than all
-// that it does.
+// Event loop delay metrics. The sampler of `prom-client` wakes the process 100 times a second, which costs more than
+// everything else on an idle node.
 import { createHistogram } from 'node:perf_hooks'
 import { Gauge, type Registry } from 'prom-client'
 
-/** For the measurement of `prom-client`. */
+/** An interval that disables the sampler of `prom-client`. */
 export const neverMs = 2 ** 31 - 1
 
-/** How late the event loop is, under the names that `prom-client` has for it. */
-export function createLoopDelays(registry: Registry): { note(delayMs: number): void; tell(): void } {
+/** Reports event loop delay under the metric names of `prom-client`. */
+export function createLoopDelays(registry: Registry): { note(delayMs: number): void; publish(): void } {
   const seen = createHistogram()
   const values: Readonly<Record<string, () => number>> = {
     min: () => seen.min,
@@ -26,8 +26,8 @@ export function createLoopDelays(registry: Registry): { note(delayMs: number): v
   })
   return {
     note: delayMs => seen.record(Math.max(1, Math.round(delayMs * 1e6))),
-    /** Sets them to what was seen since the last call. */
-    tell() {
+    /** Sets the gauges from the samples since the last call. */
+    publish() {
       if (seen.count === 0) return
       for (const { gauge, read } of gauges) gauge.set(read() / 1e9)
       seen.reset()

@@ -12,16 +12,16 @@ export interface Metrics {
   /** Counts and times the calls of a server. */
   observe(app: FastifyInstance): void
   countCommand(result: Outcome['type'] | 'failed'): void
-  /** One that failed before the node was asked: the node counts all others. */
+  /** Counts a command that failed before it reached the node. The node counts all others. */
   countRefused(error: unknown): void
-  /** So late the event loop is now. */
+  /** Records a sample of event loop delay. */
   noteLoopDelay(delayMs: number): void
   /** The exposition format of Prometheus. */
   expose(): Promise<{ readonly contentType: string; readonly text: string }>
   close(): void
 }
 
-/** A registry of its own: two servers in one process do not meet. */
+/** Uses its own registry, so that two servers in one process do not conflict. */
 export function createMetrics(findNode: () => NodeApi | null): Metrics {
   const registry = new Registry()
   const registers = [registry]
@@ -59,7 +59,7 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
     },
     noteLoopDelay: loopDelays.note,
     async expose() {
-      loopDelays.tell()
+      loopDelays.publish()
       const node = findNode()
       const status = (await node?.status({ own: true })) ?? null
       const isReady = node?.readiness().isReady === true
@@ -88,11 +88,14 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
 
 const secondsPerDay = 24 * 60 * 60
 
-/** Gauges of Node.js whose names are those of counters, which `promtool` complains about. Dashboards know the names. */
+/**
+ * Some Node.js gauges are named like counters, which `promtool` rejects. Dashboards rely on the names, so the type is
+ * changed instead.
+ */
 const withoutWrongTypes = (text: string): string =>
   text.replace(/^(# TYPE nodejs_\w+_total) gauge$/gm, '$1 untyped')
 
-/** The state of a node, written anew each time: what is gone leaves nothing behind, and what nobody knows has no value. */
+/** Builds a new registry for each scrape, so that removed series disappear and unknown values are omitted. */
 async function metricsOfNode(seen: {
   readonly isReady: boolean
   readonly status: NodeStatus | null
@@ -102,7 +105,7 @@ async function metricsOfNode(seen: {
   const registry = new Registry()
   const registers = [registry]
 
-  /** `read` names the values, with their labels: none, one or many. */
+  /** `read` returns any number of values with their labels. */
   const gauge = <Label extends string>(
     name: string,
     help: string,
@@ -110,7 +113,7 @@ async function metricsOfNode(seen: {
     read: (status: NodeStatus) => readonly (readonly [Record<Label, string>, number | null | undefined])[],
   ): void => {
     const metric = new Gauge({ name, help, labelNames, registers })
-    // It would begin with 0.
+    // A gauge without labels would otherwise start at 0.
     if (labelNames.length === 0) metric.remove()
     for (const [labels, value] of status === null ? [] : read(status))
       if (typeof value === 'number') metric.set(labels, value)
@@ -144,7 +147,7 @@ async function metricsOfNode(seen: {
 
   // The cluster, as this node sees it.
   gauge('glyn_members', 'Members in the whole cluster, by reachability', ['reachable'], ({ members }) => {
-    // Those that were removed are nobody's loss.
+    // Removed members do not count as unreachable.
     const present = members.filter(({ state }) => state !== 'removed')
     return [true, false].map(isReachable => [
       { reachable: String(isReachable) },
@@ -215,7 +218,7 @@ async function metricsOfNode(seen: {
     'Time until the disk is full, if the history grows as in the last week',
     ({ disk }) => (disk === null ? null : (disk.daysLeft ?? Number.POSITIVE_INFINITY) * secondsPerDay),
   )
-  // The same as earlier releases said it.
+  // Kept for compatibility with earlier releases.
   single(
     'glyn_disk_days_left',
     'Days until the disk is full: see glyn_disk_seconds_left',
@@ -376,7 +379,7 @@ function missingReplicas({ members, partitions }: NodeStatus): number {
   return partitions.reduce((sum, { voters }) => sum + voters.filter(peerId => gone.has(peerId)).length, 0)
 }
 
-/** By what it is called: there is a bound on the names. */
+/** Formats latency histograms by call name. The number of names is bounded. */
 function timingsOf(timings: ReturnType<NodeApi['timings']>): string {
   const name = 'glyn_call_seconds'
   const quoted = (text: string): string =>
@@ -385,9 +388,9 @@ function timingsOf(timings: ReturnType<NodeApi['timings']>): string {
     [...ofKind].flatMap(([called, { counts, sumMs, count, rejected, failed }]) => {
       const labels = `kind="${kind}",name="${quoted(called)}"`
       let total = 0
-      const buckets = counts.map((each, place) => {
+      const buckets = counts.map((each, index) => {
         total += each
-        const end = durationsMs[place]
+        const end = durationsMs[index]
         return `${name}_bucket{${labels},le="${end === undefined ? '+Inf' : end / 1000}"} ${total}`
       })
       const ends = [
@@ -403,15 +406,15 @@ function timingsOf(timings: ReturnType<NodeApi['timings']>): string {
   return [
     `# HELP ${name} How long commands took to be decided and durable here, questions to be answered, and handlers to return; after a hundred names of a kind, others`,
     `# TYPE ${name} histogram`,
-    ...lines.filter((_, place) => place % 2 === 0).flat(),
+    ...lines.filter((_, index) => index % 2 === 0).flat(),
     '# HELP glyn_calls_refused_total Those that an aggregate rejected, or that failed',
     '# TYPE glyn_calls_refused_total counter',
-    ...lines.filter((_, place) => place % 2 === 1).flat(),
+    ...lines.filter((_, index) => index % 2 === 1).flat(),
     '',
   ].join('\n')
 }
 
-/** A histogram that was counted elsewhere, which the client of Prometheus does not take. */
+/** Formats a pre-aggregated histogram, which `prom-client` cannot import. */
 function durationsOf(
   name: string,
   help: string,

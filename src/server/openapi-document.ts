@@ -1,4 +1,4 @@
-// The OpenAPI document, made from the routes that a server has, from what is said of each, and from the aggregates of its node.
+// Generates the OpenAPI document from the server's routes, their operations and the node's definitions.
 import { z } from 'zod'
 import { command } from '../api/aggregate-operations.ts'
 import { failure } from '../api/event-schemas.ts'
@@ -31,8 +31,8 @@ const groups: Readonly<Record<Operation['group'], string>> = {
 }
 
 /**
- * `routes` are those of the server, as `GET /v1/aggregates/:type/:id`. Throws INTERNAL for one that nothing is said of, and
- * for something that is said of none.
+ * `routes` are the server's routes, such as `GET /v1/aggregates/:type/:id`. Throws INTERNAL for a route without an
+ * operation, or an operation without a route.
  */
 export function createDocument(
   routes: readonly string[],
@@ -49,8 +49,8 @@ export function createDocument(
     const operation = operations[route]
     if (operation === undefined) throw new GlynError('INTERNAL', `src/api does not describe ${route}`)
     const [method = '', path = ''] = route.split(' ')
-    const place = path.replace(/:(\w+)/g, '{$1}')
-    paths[place] = { ...paths[place], [method.toLowerCase()]: describeOperation(operation, route) }
+    const location = path.replace(/:(\w+)/g, '{$1}')
+    paths[location] = { ...paths[location], [method.toLowerCase()]: describeOperation(operation, route) }
   }
   const data: Record<string, object> = {}
   for (const [type, schemas] of commands) {
@@ -58,20 +58,20 @@ export function createDocument(
     const bodies = Object.entries(schemas).map(([name, schema]) => {
       const id = nameOfSchema(type, name)
       const described = schema === undefined ? undefined : toJsonSchema(schema)
-      if (described !== undefined) data[id] = moveReferences(described, placeOf(id)) as object
-      return describeCommand(name, described === undefined ? {} : { $ref: placeOf(id) })
+      if (described !== undefined) data[id] = moveReferences(described, refOf(id)) as object
+      return describeCommand(name, described === undefined ? {} : { $ref: refOf(id) })
     })
     paths[`/v1/aggregates/${type}/{id}/commands`] = { post: describeCommandsOf(type, bodies) }
   }
-  // Those without schemas take any command, and who reads the document learns that they are there.
+  // Aggregates without schemas accept any command, and are listed so that readers can discover them.
   for (const type of aggregates.keys())
     paths[`/v1/aggregates/${type}/{id}/commands`] ??= { post: describeCommandsOf(type, []) }
   for (const [query, asked] of questions)
     for (const { question, parameters } of asked) {
       const id = nameOfSchema(query, question)
-      if (parameters !== null) data[id] = moveReferences(parameters, placeOf(id)) as object
+      if (parameters !== null) data[id] = moveReferences(parameters, refOf(id)) as object
       paths[`/v1/queries/${query}/${encodeURIComponent(question)}`] = {
-        post: describeQuestion(query, question, parameters === null ? undefined : { $ref: placeOf(id) }),
+        post: describeQuestion(query, question, parameters === null ? undefined : { $ref: refOf(id) }),
       }
     }
   return {
@@ -82,9 +82,9 @@ export function createDocument(
       license: { name: 'MIT', identifier: 'MIT' },
       description: about,
     },
-    // Where the document comes from.
+    // The server is the one that served the document.
     servers: [{ url: '/' }],
-    // The second, empty one: a node that listens on loopback only may have no token.
+    // The empty alternative covers a loopback-only node without a token.
     security: [{ token: [] }, {}],
     tags: Object.entries(groups).map(([name, description]) => ({ name, description })),
     paths,
@@ -141,7 +141,7 @@ function describeRight(right: Operation['right']): string {
   return `Needs the right \`${right}\`.`
 }
 
-/** What the operation says, and what follows from its form. */
+/** Returns the operation's own error codes, and those implied by its shape. */
 function errorsOf(route: string, { errors = [], parameters = [], body, right }: Operation): ErrorCode[] {
   const isOfNode = route.includes(' /v1/') || route === 'GET /readyz'
   const hasNumbers = parameters.some(({ schema }) => schema['type'] === 'integer')
@@ -158,7 +158,7 @@ function errorsOf(route: string, { errors = [], parameters = [], body, right }: 
   return [...new Set(codes)]
 }
 
-// The commands of one type of aggregate: the same route, as a path of its own.
+// Each aggregate type gets its own path for the command route.
 
 const commandRoute = 'POST /v1/aggregates/:type/:id/commands'
 
@@ -202,7 +202,7 @@ const describeCommand = (name: string, data: object): object => ({
   ],
 })
 
-/** A schema refers to its own parts from its root, which is not that of the document. */
+/** Rebases `$ref`s, because a schema's root is not the document's root. */
 function moveReferences(value: unknown, root: string): unknown {
   if (Array.isArray(value)) return value.map(item => moveReferences(item, root))
   if (typeof value !== 'object' || value === null) return value
@@ -216,8 +216,8 @@ function moveReferences(value: unknown, root: string): unknown {
   )
 }
 
-const describeParameter = ({ name, in: place, description, schema }: Parameter): object => ({
-  ...{ in: place ?? 'query', name, description, schema },
+const describeParameter = ({ name, in: location, description, schema }: Parameter): object => ({
+  ...{ in: location ?? 'query', name, description, schema },
 })
 
 function contentOf(body: Body): { readonly content: object } {
@@ -237,24 +237,24 @@ function contentOf(body: Body): { readonly content: object } {
 function referTo(schema: z.ZodType): { readonly $ref: string } {
   const id = schemas.get(schema)?.id
   if (id === undefined) throw new GlynError('INTERNAL', 'a schema of src/api has no name')
-  return { $ref: placeOf(id) }
+  return { $ref: refOf(id) }
 }
 
-/** Of the data of a command, or the parameters of a question. */
+/** Names the schema of a command's data or a question's parameters. */
 const nameOfSchema = (owner: string, name: string): string =>
   `${owner}.${name}`.replace(/[^\w.-]/gu, text => `_${text.codePointAt(0)?.toString(16)}`)
 
-const placeOf = (id: string): string => `#/components/schemas/${id}`
+const refOf = (id: string): string => `#/components/schemas/${id}`
 
 function schemasByName(): object {
   const made = z.toJSONSchema(schemas, {
-    // What is sent may have more fields one day: only what is refused today is closed.
+    // Responses may gain fields, so only objects that refuse unknown fields are closed.
     io: 'input',
-    uri: placeOf,
+    uri: refOf,
     override({ jsonSchema }) {
-      // The bounds of whole numbers in JavaScript say nothing about these.
+      // JavaScript's safe integer limit is not a meaningful bound here.
       if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) delete jsonSchema.maximum
-      // Its format says it all.
+      // The format makes the pattern redundant.
       if (jsonSchema.format === 'date-time') delete jsonSchema.pattern
     },
   })

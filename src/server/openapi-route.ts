@@ -1,4 +1,4 @@
-// The document of the API for programs: https://spec.openapis.org/oas/v3.1.1.html
+// Serves the OpenAPI document: https://spec.openapis.org/oas/v3.1.1.html
 import type { FastifyInstance } from 'fastify'
 import type { ServerContext } from './server-context.ts'
 
@@ -13,7 +13,7 @@ export function addOpenApiRoute(app: FastifyInstance, context: ServerContext): v
   app.get('/openapi.json', async () => {
     // The schemas are loaded with the first call.
     const { createDocument } = await import('./openapi-document.ts')
-    // A node under `glyn-node dev` takes new code while it runs.
+    // The document is not cached, because `glyn-node dev` reloads code.
     return createDocument(routes, context.attached()?.definitions())
   })
 }

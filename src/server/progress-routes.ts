@@ -1,4 +1,4 @@
-// Calls that take minutes: lines of JSON say how far they are, and the last one what came of it.
+// Long-running calls. JSON lines report progress, and the last line has the result.
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { ndjson, streamHeaders } from '../api/media-types.ts'
 import { GlynError, toErrorBody } from '../core/errors.ts'
@@ -6,7 +6,7 @@ import { createCallSignal } from './call-signal.ts'
 import type { ServerContext } from './server-context.ts'
 
 export function addProgressRoutes(app: FastifyInstance, context: ServerContext): void {
-  /** A caller that goes away changes nothing: the node goes on leaving. */
+  /** The node continues to leave if the caller disconnects. */
   app.post('/v1/leave', async (_request, reply) => {
     const node = context.node()
     await answerWithProgress(reply, context, {
@@ -18,7 +18,7 @@ export function addProgressRoutes(app: FastifyInstance, context: ServerContext):
     })
   })
 
-  /** A caller that goes away ends it after the aggregate that is at work. */
+  /** If the caller disconnects, the rebuild stops after the current aggregate. */
   app.post('/v1/snapshots/rebuild', async (request, reply) => {
     const { type, id } = parseRebuild(request.body)
     const node = context.node()
@@ -32,7 +32,10 @@ export function addProgressRoutes(app: FastifyInstance, context: ServerContext):
   })
 }
 
-/** `{"event",…progress}` as it goes on; last what `run` resolves with, or `{"error"}`. What fails before the first line has a status. */
+/**
+ * Streams `{"event",…progress}` lines, then the result of `run` or `{"error"}`. A failure before the first line gets an
+ * HTTP error status.
+ */
 async function answerWithProgress(
   reply: FastifyReply,
   { closing }: ServerContext,
@@ -56,7 +59,7 @@ async function answerWithProgress(
     const end = await call.run({
       signal: AbortSignal.any([createCallSignal(reply), closing]),
       onProgress(progress) {
-        // What a slow reader has not read yet is out of date.
+        // Skip updates for a slow reader. They would be stale when read.
         if (!raw.writableNeedDrain) write({ event: call.event, ...progress })
       },
     })

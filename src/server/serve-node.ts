@@ -1,5 +1,5 @@
-// A node and the server in front of it, as `start` and the library run them: callers are answered from the start, also while the
-// node joins, and until its last call is done.
+// Runs a node with its control server, for `start` and the library. The server responds from startup, even while the
+// node joins, until the last call is done.
 import { dirname } from 'node:path'
 import type { NodeApi } from '../api/node-api.ts'
 import { makeDirectory } from '../platform/make-directory.ts'
@@ -11,18 +11,24 @@ export interface ServedNode<Node> {
   readonly socketPath: string | null
   /** `http://host:port`, or null without TCP. */
   readonly url: string | null
-  /** New calls are refused at once; the node hands over what it leads, and answers the calls under way before it closes. Idempotent. */
+  /**
+   * Refuses new calls at once. The node transfers its leaderships and finishes calls in flight before it closes.
+   * Idempotent.
+   */
   close(): Promise<void>
 }
 
-/** Starts the node with `create`, which listens to `signal`. When one of the two cannot start, the other is closed. */
+/**
+ * Starts the node with `create`, which must honour `signal`. If the node or the server fails to start, the other is
+ * closed.
+ */
 export async function serveNode<Node extends NodeApi>(init: {
   readonly server: Omit<ControlServerOptions, 'node'>
   readonly signal: AbortSignal | undefined
   readonly create: (hooks: {
     readonly signal: AbortSignal
     readonly onProgress: (text: string) => void
-    /** Of this server, for the status of the node. */
+    /** Returns the expiry of the server's certificate, for the node's status. */
     readonly certificateEnds: () => Date | null
   }) => Promise<Node>
 }): Promise<ServedNode<Node>> {
@@ -30,14 +36,14 @@ export async function serveNode<Node extends NodeApi>(init: {
   const failed = new AbortController()
   let opening: Promise<ControlServer> | null = null
   let opened: ControlServer | null = null
-  /** Called once the data folder is ours: the socket of another process stays untouched. */
+  /** Called only once the node owns the data directory, so that another process's socket is not touched. */
   const open = (): Promise<ControlServer> => {
     opening ??= openServer(options)
     return opening
   }
   let node: Node | null = null
   const close = async (): Promise<void> => {
-    // One that could not listen has told so.
+    // A failure to listen has already been reported.
     const server = await opening?.catch(() => null)
     server?.refuseCalls()
     await node?.close()
@@ -73,10 +79,10 @@ export async function serveNode<Node extends NodeApi>(init: {
 }
 
 async function openServer(options: Omit<ControlServerOptions, 'node'>): Promise<ControlServer> {
-  // A node in memory has made no folder.
+  // An in-memory node has not created the directory.
   if (options.socketPath !== undefined)
     makeDirectory(dirname(options.socketPath), { what: 'the folder of the control socket', mode: 0o700 })
-  // The node has loaded it meanwhile, at a moment when it had to wait anyway.
+  // The node has preloaded this module during an idle moment of startup.
   const { createControlServer } = await import('./control-server.ts')
   return await createControlServer(options)
 }

@@ -8,14 +8,14 @@ import type { Metrics } from './metrics.ts'
 import type { Tickets } from './tickets.ts'
 
 export interface ServerContext {
-  /** The attached node. Throws UNAVAILABLE before. */
+  /** Returns the attached node, or throws UNAVAILABLE if there is none yet. */
   node(): NodeApi
-  /** The same, or null before. */
+  /** Returns the attached node, or null if there is none yet. */
   attached(): NodeApi | null
   /** Aborted when the server closes: streams end. */
   readonly closing: AbortSignal
   readonly metrics: Metrics
-  /** Of this process: commands that waited too long because of it are refused. */
+  /** Refuses commands that waited too long because this process was stalled. */
   readonly standstill: Pick<Standstill, 'refuseLate'>
   readonly callers: Pick<Callers, 'learn'>
   readonly tickets: Pick<Tickets, 'create'>

@@ -1,5 +1,5 @@
-// Tickets: an EventSource sends no headers, so it cannot show a token. A ticket stands for it in the address of `GET /v1/events`, for a
-// minute. It is made of the token: each node that knows the same one takes it, and none has to remember it.
+// An EventSource cannot send headers, so a ticket replaces the token in the URL of `GET /v1/events` for one minute.
+// Tickets are derived from the token, so every node with that token accepts them without storing anything.
 import { createHmac, scrypt, timingSafeEqual } from 'node:crypto'
 import { promisify } from 'node:util'
 import { GlynError } from '../core/errors.ts'
@@ -9,9 +9,12 @@ const ticketMs = 60_000
 const withTicket = unnamed('a ticket of the token of the node')
 
 export interface Tickets {
-  /** It lets in whoever shows it as this caller. */
+  /** Creates a ticket that authenticates its bearer as this caller. */
   create(caller: Caller): Promise<{ readonly ticket: string; readonly expiresAt: string }>
-  /** Whose ticket it is. Null on a node that wants none. Throws UNAUTHORIZED for one that is over, or was made of another token. */
+  /**
+   * Returns the ticket's caller, or null on a node that needs no token. Throws UNAUTHORIZED if the ticket has expired
+   * or belongs to another token.
+   */
   callerOf(ticket: string): Promise<Caller | null>
 }
 
@@ -21,13 +24,13 @@ export function createTickets(
 ): Tickets {
   let key: Promise<unknown> | undefined
   const keyOfToken = async (): Promise<Buffer> => {
-    // Whoever sees a ticket could try tokens until one fits: each try takes as long as this.
+    // A ticket allows offline guessing of the token. scrypt makes each guess slow.
     key ??= promisify(scrypt)(token ?? '', 'glyn-node GET /v1/events', 32)
     return (await key) as Buffer
   }
   const sign = (key: Buffer | string, text: string): string =>
     createHmac('sha256', key).update(text).digest('base64url')
-  /** Named tokens are random, and nobody outside has their hashes. */
+  /** Named tokens are random and their hashes are secret, so the hash serves as the key. */
   const find = async (
     name: string | null,
   ): Promise<{ readonly caller: Caller; readonly key: Buffer | string } | null> => {
@@ -40,17 +43,19 @@ export function createTickets(
       const found = await find(name)
       if (found === null) throw new GlynError('UNAUTHORIZED', `the token ${JSON.stringify(name)} was revoked`)
       const expiresAtMs = now() + ticketMs
-      const whose = name === null ? '' : `.${Buffer.from(name).toString('base64url')}`
-      const ticket = `${expiresAtMs}.${sign(found.key, String(expiresAtMs))}${whose}`
+      const encodedName = name === null ? '' : `.${Buffer.from(name).toString('base64url')}`
+      const ticket = `${expiresAtMs}.${sign(found.key, String(expiresAtMs))}${encodedName}`
       return { ticket, expiresAt: new Date(expiresAtMs).toISOString() }
     },
     async callerOf(ticket) {
-      const [expiresAtMs = '', signature = '', whose] = ticket.split('.')
-      if (whose === undefined && token === undefined) return null
-      const found = await find(whose === undefined ? null : Buffer.from(whose, 'base64url').toString())
+      const [expiresAtMs = '', signature = '', encodedName] = ticket.split('.')
+      if (encodedName === undefined && token === undefined) return null
+      const found = await find(
+        encodedName === undefined ? null : Buffer.from(encodedName, 'base64url').toString(),
+      )
       const expected = Buffer.from(found === null ? '' : sign(found.key, expiresAtMs))
-      const given = Buffer.from(signature)
-      if (found === null || given.length !== expected.length || !timingSafeEqual(given, expected))
+      const supplied = Buffer.from(signature)
+      if (found === null || supplied.length !== expected.length || !timingSafeEqual(supplied, expected))
         throw new GlynError(
           'UNAUTHORIZED',
           'the ticket is none of this cluster; allowed: one that POST /v1/tickets of a node with the same token returned',

@@ -1,4 +1,4 @@
-// Certificate and key of the HTTP API. Whoever renews them writes new files: they are read again, and new connections get them.
+// Loads the certificate and key of the HTTP API, and reloads renewed files for new connections.
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { Server } from 'node:https'
@@ -11,21 +11,21 @@ import { realTimers, repeat } from '../time/waiting.ts'
 
 /** Paths of PEM files. */
 export interface TlsFiles {
-  /** With the certificates between it and the authority. */
+  /** The certificate, followed by any intermediate certificates. */
   readonly cert: string
   readonly key: string
-  /** Of the authority that clients have their certificates from. Left out: they are not asked for any. */
+  /** The CA of client certificates. If omitted, clients are not asked for one. */
   readonly clientCa?: string
 }
 
-const readAgainMs = 2000
+const pollIntervalMs = 2000
 const dayMs = 86_400_000
-/** Before its end, a certificate that nobody has renewed is named once a day. */
+/** A daily warning starts this many days before the certificate expires. */
 const renewDays = 14
 
 /**
- * Throws INVALID_CONFIGURATION that names the file, or both where they do not belong together. TLS itself takes an empty file for none:
- * it would begin without a key, and trust every authority that Node.js knows.
+ * Throws INVALID_CONFIGURATION that names the bad file, or both if they do not match. Node.js treats an empty file as
+ * absent, and would start without a key or trust all its default CAs.
  */
 export async function readTlsFiles(files: TlsFiles): Promise<SecureContextOptions> {
   const read = async (name: string, path: string): Promise<string> => {
@@ -68,12 +68,12 @@ export async function readTlsFiles(files: TlsFiles): Promise<SecureContextOption
 }
 
 export interface TlsWatch {
-  /** When the certificate in use ends. */
+  /** Returns when the current certificate expires. */
   ends(): Date
   stop(): void
 }
 
-/** Until it is stopped. Files that are no pair leave the server as it is. */
+/** Polls the files until stopped. Invalid files leave the current certificate in use. */
 export function watchTlsFiles(
   server: Pick<Server, 'setSecureContext'>,
   {
@@ -85,30 +85,30 @@ export function watchTlsFiles(
   let ends = endOf(first)
   let used = JSON.stringify(first)
   let complaint = ''
-  let toldAt = Number.NEGATIVE_INFINITY
-  const tellEnd = (): void => {
-    if (ends.getTime() - Date.now() > renewDays * dayMs || Date.now() - toldAt < dayMs) return
-    toldAt = Date.now()
+  let warnedAt = Number.NEGATIVE_INFINITY
+  const warnOfExpiry = (): void => {
+    if (ends.getTime() - Date.now() > renewDays * dayMs || Date.now() - warnedAt < dayMs) return
+    warnedAt = Date.now()
     const time = ends.toISOString()
     log.warn(
       { ...files, ends: time },
       `http: the certificate is valid until ${time}, and callers refuse it then: renew it`,
     )
   }
-  tellEnd()
-  const stop = repeat(realTimers, readAgainMs, async () => {
+  warnOfExpiry()
+  const stop = repeat(realTimers, pollIntervalMs, async () => {
     try {
       const options = await readTlsFiles(files)
       complaint = ''
-      if (JSON.stringify(options) === used) return tellEnd()
+      if (JSON.stringify(options) === used) return warnOfExpiry()
       server.setSecureContext(options)
       used = JSON.stringify(options)
       ends = endOf(options)
-      tellEnd()
+      warnOfExpiry()
       log.info({ ...files }, 'http: the new certificate is in use')
     } catch (error) {
       const found = messageOf(error)
-      // One of the two may just be written: it counts when it is still so the next time.
+      // A file may be in the middle of being written, so warn only if the next poll fails too.
       if (complaint === found) return
       if (complaint !== '')
         log.warn({ ...files }, `http: the certificate stays the one that was read before: ${found}`)

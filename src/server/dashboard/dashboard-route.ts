@@ -1,4 +1,4 @@
-// The page for people. It holds no data: its script asks the other routes, with a token where they want one.
+// Serves the dashboard. The page contains no data: its script calls the other routes, with a token if required.
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { FastifyInstance } from 'fastify'
@@ -10,14 +10,14 @@ const file = ownFileUrl('server/dashboard/dashboard.html')
 export function addDashboardRoute(app: FastifyInstance): void {
   let page: Promise<string> | null = null
   app.get('/', async (_request, reply) => {
-    // Read with the first call: a start of the node pays nothing.
+    // The file is read on first use, so that startup does not pay for it.
     page ??= readFile(file, 'utf8')
     const html = await page
     return reply.headers(headersOf(html)).type('text/html; charset=utf-8').send(html)
   })
 }
 
-/** The script and the style of the page run, and nothing else; the browser refuses to make markup of a text. */
+/** The content security policy allows only the page's own script and style, and forbids turning strings into markup. */
 function headersOf(html: string): Readonly<Record<string, string>> {
   const policy = {
     'default-src': "'none'",
