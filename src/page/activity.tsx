@@ -1,4 +1,5 @@
-// The last hour of the whole cluster: commands, refusals and failures, latency. The nodes remember it, so a reload loses nothing.
+// Charts of the cluster's throughput, failures and latency in the last hour. The nodes keep the data, so a reload loses
+// nothing.
 import type { JSX } from 'preact'
 import type { ClusterActivity } from '../api/activity.ts'
 import { usePolled } from './calls.ts'
@@ -6,7 +7,7 @@ import { Section } from './elements.tsx'
 import { formatCount, formatMs, formatNumber, formatRate, formatTime } from './format.ts'
 
 const pollMs = 10_000
-/** The newest rate is that of this many samples: one alone jumps. */
+/** The current rate is averaged over this many samples, because one sample is noisy. */
 const rateSamples = 3
 
 export function Activity(): JSX.Element {
@@ -25,7 +26,7 @@ function Charts({ activity }: { readonly activity: ClusterActivity }): JSX.Eleme
   const { from, stepSeconds, accepted, rejected, failed, p50Ms, p99Ms, errors, silent } = activity
   const start = Date.parse(from)
   const perSecond = accepted.map(
-    (count, place) => (count + (rejected[place] ?? 0) + (failed[place] ?? 0)) / stepSeconds,
+    (count, index) => (count + (rejected[index] ?? 0) + (failed[index] ?? 0)) / stepSeconds,
   )
   const now = sum(perSecond.slice(-rateSamples)) / rateSamples
   const newest = p99Ms.findLastIndex(value => value !== null)
@@ -71,7 +72,7 @@ function Charts({ activity }: { readonly activity: ClusterActivity }): JSX.Eleme
   )
 }
 
-/** Of the drawing, which is stretched to its place. */
+/** The height of the SVG view box, which is stretched to fit. */
 const height = 40
 
 function Chart(props: {
@@ -79,7 +80,7 @@ function Chart(props: {
   readonly value: string
   readonly detail?: string
   readonly isBad?: boolean
-  /** Null: there was nothing to measure. */
+  /** Null marks a step without samples. */
   readonly series: readonly (number | null)[]
   /** In milliseconds. */
   readonly start: number
@@ -94,7 +95,7 @@ function Chart(props: {
   const y = (each: number): string =>
     (height - ((height - 2) * each) / Math.max(most, Number.MIN_VALUE)).toFixed(1)
   const line = series
-    .map((each, place) => `${place === 0 ? 'M' : 'L'}${place} ${y(most === 0 ? 0 : (each ?? 0))}`)
+    .map((each, index) => `${index === 0 ? 'M' : 'L'}${index} ${y(most === 0 ? 0 : (each ?? 0))}`)
     .join('')
   return (
     <figure class={props.isBad === true ? 'bad' : ''}>

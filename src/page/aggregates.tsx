@@ -1,4 +1,4 @@
-// One aggregate, found by type and id: its state, its events, why its last commands were refused, where it lives; and a form for commands.
+// The view of one aggregate: its state, events, recent refusals and placement, and a form for commands.
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { Explanation } from '../api/explanation.ts'
@@ -12,20 +12,20 @@ import { CommandForm } from './command-form.tsx'
 import { Failure, Section, Time } from './elements.tsx'
 import { EventItem, useLiveEvents } from './events.tsx'
 import { formatCount, formatNumber } from './format.ts'
-import { placeOf, placeOfAggregate, placeOfStory } from './places.ts'
 import { type May, useMay } from './rights.ts'
+import { hrefOf, hrefOfAggregate, hrefOfStory } from './routes.ts'
 import { StateSection } from './state.tsx'
 
 const pollMs = 3000
 const eventsShown = 20
-/** That show what goes on. */
+/** The number of recent events in the overview. */
 const eventsLast = 8
-/** That somebody asks for. */
+/** The maximum number of events loaded per request. */
 const eventsAtOnce = 100
 
 export function AggregatesView(props: {
   readonly aggregate: AggregateKey | null
-  /** The state as it was after this one; null: as it is. */
+  /** Shows the state after this event, or the current state if null. */
   readonly event: number | null
 }): JSX.Element {
   const { aggregate, event } = props
@@ -36,13 +36,13 @@ export function AggregatesView(props: {
       <form
         class="row"
         aria-label="Find an aggregate"
-        // Another address, another form: it shows what is found.
-        key={aggregate === null ? '' : placeOfAggregate(aggregate)}
+        // A new key resets the form to the aggregate in the URL.
+        key={aggregate === null ? '' : hrefOfAggregate(aggregate)}
         onSubmit={event => {
           event.preventDefault()
           const fields = new FormData(event.currentTarget)
           const read = (name: string): string => String(fields.get(name) ?? '').trim()
-          location.hash = placeOfAggregate({ type: read('type'), id: read('id') })
+          location.hash = hrefOfAggregate({ type: read('type'), id: read('id') })
         }}
       >
         <label>
@@ -81,7 +81,7 @@ export function AggregatesView(props: {
         <Types numbers={numbers} />
       ) : (
         <Aggregate
-          key={placeOfAggregate(aggregate)}
+          key={hrefOfAggregate(aggregate)}
           aggregate={aggregate}
           event={event}
           commands={commands.get(aggregate.type) ?? []}
@@ -93,7 +93,7 @@ export function AggregatesView(props: {
 
 type Numbers = SystemStats['store']['aggregates']
 
-/** What there is, and what changed last. */
+/** Shows the aggregate types and the latest events. */
 function Types({ numbers }: { readonly numbers: Numbers }): JSX.Element {
   const { events } = useLiveEvents({ aggregateType: '', aggregateId: '', eventType: '' })
   return (
@@ -118,7 +118,7 @@ function Types({ numbers }: { readonly numbers: Numbers }): JSX.Element {
               {numbers.map(({ type, aggregates, events }) => (
                 <tr key={type}>
                   <th scope="row">
-                    <a href={placeOf(['events'], { aggregateType: type })}>{type}</a>
+                    <a href={hrefOf(['events'], { aggregateType: type })}>{type}</a>
                   </th>
                   <td class="number">{formatNumber(aggregates)}</td>
                   <td class="number">{formatNumber(events)}</td>
@@ -162,7 +162,7 @@ function useTypes(): {
       const types = new Set([...commands.keys(), ...stats.store.aggregates.map(({ type }) => type)])
       setKnown({ types: [...types].sort(), commands, numbers: stats.store.aggregates })
     }
-    // Without them a type can still be typed; that the node does not answer stands at the top.
+    // Ignore errors: the user can still enter a type, and the header reports an unresponsive node.
     read().catch(() => {})
     return () => stop.abort()
   }, [])
@@ -172,9 +172,9 @@ function useTypes(): {
 const noDocument: ApiDocument = { paths: {}, components: { schemas: {} } }
 
 interface Found {
-  /** Null: it has no events. */
+  /** Null if the aggregate has no events. */
   readonly loaded: LoadedAggregate | null
-  /** Null: this token may not see it. */
+  /** Null if the token lacks permission. */
   readonly explanation: Explanation | null
 }
 
@@ -186,7 +186,7 @@ function Aggregate(props: {
   const { aggregate, event, commands } = props
   const { type, id } = aggregate
   const may = useMay()
-  const { answer, error, refresh } = usePolled<Found>(placeOfAggregate(aggregate), pollMs, signal =>
+  const { answer, error, refresh } = usePolled<Found>(hrefOfAggregate(aggregate), pollMs, signal =>
     findAggregate(aggregate, { signal, may }),
   )
   const sequence = answer?.loaded?.sequence ?? 0
@@ -203,7 +203,7 @@ function Aggregate(props: {
       >
         {loaded !== null && may('events') && (
           <p>
-            <a href={placeOfStory(`${type}/${id}`)}>Its story</a>: what led to what, and what comes next
+            <a href={hrefOfStory(`${type}/${id}`)}>Its story</a>: what led to what, and what comes next
           </p>
         )}
         {explanation !== null && <Refusals explanation={explanation} />}
@@ -246,18 +246,18 @@ async function findAggregate(
   { type, id }: AggregateKey,
   { signal, may }: { readonly signal: AbortSignal; readonly may: May },
 ): Promise<Found> {
-  const place = `${encodeURIComponent(type)}/${encodeURIComponent(id)}`
-  const explaining = may('status') ? call<Explanation>(`v1/explain/${place}`, { signal }) : null
-  // Whoever fails first is told of.
+  const path = `${encodeURIComponent(type)}/${encodeURIComponent(id)}`
+  const explaining = may('status') ? call<Explanation>(`v1/explain/${path}`, { signal }) : null
+  // Avoid an unhandled rejection if the other call fails first.
   explaining?.catch(() => {})
-  const loaded = await call<LoadedAggregate>(`v1/aggregates/${place}`, { signal }).catch((error: unknown) => {
+  const loaded = await call<LoadedAggregate>(`v1/aggregates/${path}`, { signal }).catch((error: unknown) => {
     if (error instanceof CallError && error.code === 'ENTITY_NOT_FOUND') return null
     throw error
   })
   return { loaded, explanation: await explaining }
 }
 
-/** Newest first. What is there is not asked for again: only what has come since, and what somebody wants to see. */
+/** Loads the history, newest first. It fetches only new events, and older ones on request. */
 function useHistory(
   aggregate: AggregateKey,
   sequence: number,
@@ -273,7 +273,7 @@ function useHistory(
     readEvents(aggregate, { from, limit: through - from + 1 }).then(
       found => {
         setError(null)
-        // Two reads may have been under way.
+        // Deduplicate, because two reads may have overlapped.
         setEvents(known =>
           [...new Map([...known, ...found].map(event => [event.sequence, event])).values()].toSorted(
             (a, b) => b.sequence - a.sequence,
@@ -294,8 +294,8 @@ async function readEvents(
   { type, id }: AggregateKey,
   { from, limit }: { readonly from: number; readonly limit: number },
 ): Promise<readonly EventEnvelope[]> {
-  const place = `${encodeURIComponent(type)}/${encodeURIComponent(id)}`
-  const response = await send(`v1/aggregates/${place}/events?from=${from}&limit=${limit}`)
+  const path = `${encodeURIComponent(type)}/${encodeURIComponent(id)}`
+  const response = await send(`v1/aggregates/${path}/events?from=${from}&limit=${limit}`)
   const lines = (await response.text()).split('\n').filter(line => line !== '')
   return lines.map(line => JSON.parse(line) as EventEnvelope)
 }

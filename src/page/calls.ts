@@ -1,17 +1,18 @@
-// Calls of the node that serves this page: with its token, with a deadline, and not while nobody looks.
+// Calls to the node that serves this page. They carry the access token and a deadline, and polling pauses while the tab
+// is hidden.
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 
 const answerMsMax = 10_000
 const tokenName = 'glyn-token'
 
-/** It stays in this tab. */
+/** The access token, stored for this tab only. */
 export const token = {
   get: (): string | null => sessionStorage.getItem(tokenName),
   set: (value: string): void => sessionStorage.setItem(tokenName, value),
   forget: (): void => sessionStorage.removeItem(tokenName),
 }
 
-/** `code` is one of docs/errors.md, and null when nothing answered. */
+/** `code` is from docs/errors.md, or null if the node did not respond. */
 export class CallError extends Error {
   readonly code: string | null
   constructor(code: string | null, message: string, options?: ErrorOptions) {
@@ -26,11 +27,11 @@ export interface CallOptions {
   readonly json?: string
   readonly signal?: AbortSignal
   readonly timeoutMs?: number
-  /** Statuses that are answers, too. */
+  /** Error statuses that count as a valid response. */
   readonly alsoFine?: readonly number[]
 }
 
-/** Throws CallError. A call without the right token also opens the door, see {@link onLocked}. */
+/** Throws CallError. UNAUTHORIZED also opens the token form. See {@link onLocked}. */
 export async function send(path: string, options: CallOptions = {}): Promise<Response> {
   const { method = 'GET', json, signal, timeoutMs, alsoFine = [] } = options
   const known = token.get()
@@ -63,7 +64,7 @@ export async function call<Answer>(path: string, options: CallOptions = {}): Pro
   return (await response.json()) as Answer
 }
 
-/** The node wants a token, or another one. Returns how to stop listening. */
+/** Calls the listener when the node requires a token, or a different one. Returns a function that unsubscribes. */
 export function onLocked(listener: () => void): () => void {
   addEventListener('locked', listener)
   return () => removeEventListener('locked', listener)
@@ -82,7 +83,7 @@ const pause = (ms: number, signal: AbortSignal): Promise<void> =>
   new Promise(resolve => {
     const end = (): void => {
       clearTimeout(timer)
-      // The signal may last for days, and this comes every few seconds.
+      // Remove the listener, because the signal may live for days and this runs every few seconds.
       signal.removeEventListener('abort', end)
       resolve()
     }
@@ -91,17 +92,18 @@ const pause = (ms: number, signal: AbortSignal): Promise<void> =>
   })
 
 export interface Polled<Answer> {
-  /** The last one; it stays while later calls fail. */
+  /** The last successful response. It is kept while later calls fail. */
   readonly answer: Answer | null
   readonly answeredAtMs: number
-  /** Of the last call. */
+  /** The error of the last call. */
   readonly error: CallError | null
-  /** Asks at once. */
+  /** Polls immediately. */
   readonly refresh: () => void
 }
 
 /**
- * Asks again and again while the tab is visible. `name` says what is asked: with another one it begins anew. Null: nothing is asked.
+ * Polls while the tab is visible. `name` identifies the request: a new name resets the result, and null disables
+ * polling.
  */
 export function usePolled<Answer>(
   name: string | null,

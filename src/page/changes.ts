@@ -1,11 +1,11 @@
-// What is different between two states of an aggregate, in the words of JSON. Pure.
+// Computes the JSON diff between two states of an aggregate. Pure.
 
 export interface Change {
-  /** `status`, `lines[2].price`. Empty: the whole. */
+  /** A path such as `status` or `lines[2].price`. Empty for the root. */
   readonly path: string
-  /** Undefined: it was not there. */
+  /** Undefined if the value was added. */
   readonly before: unknown
-  /** Undefined: it is gone. */
+  /** Undefined if the value was removed. */
   readonly after: unknown
 }
 
@@ -19,7 +19,7 @@ const nameOf = (path: string, key: string): string =>
     ? `${path}${path === '' ? '' : '.'}${key}`
     : `${path}[${JSON.stringify(key)}]`
 
-/** As deep as both have the same shape. In the order of the newer one; what is gone comes last. */
+/** Recurses while both values have the same shape. Changes follow the newer value's key order, with removals last. */
 export function changesBetween(before: unknown, after: unknown, path = ''): readonly Change[] {
   if (isMembers(before) && isMembers(after)) {
     const keys = new Set([...Object.keys(after), ...Object.keys(before)])
@@ -33,7 +33,7 @@ export function changesBetween(before: unknown, after: unknown, path = ''): read
   return isSame(before, after) ? [] : [{ path, before, after }]
 }
 
-/** What is the same at both ends is no change: an item that came first does not change all others. */
+/** Skips the common prefix and suffix, so that inserting an item does not change all others. */
 function changesOfList(
   before: readonly unknown[],
   after: readonly unknown[],
@@ -46,8 +46,8 @@ function changesOfList(
   while (end < shorter - start && isSame(before.at(-1 - end), after.at(-1 - end))) end += 1
   const old = before.slice(start, before.length - end)
   const now = after.slice(start, after.length - end)
-  return Array.from({ length: Math.max(old.length, now.length) }, (_, place) =>
-    changesBetween(old[place], now[place], `${path}[${start + place}]`),
+  return Array.from({ length: Math.max(old.length, now.length) }, (_, index) =>
+    changesBetween(old[index], now[index], `${path}[${start + index}]`),
   ).flat()
 }
 

@@ -1,4 +1,4 @@
-// How the cluster is: what is wrong and what to do, its members, its activity, its partitions.
+// The cluster view: problems with advice, members, activity and partitions.
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { MemberStatus, NodeStatus, PlacementStatus } from '../api/node-api.ts'
@@ -8,9 +8,9 @@ import { Activity } from './activity.tsx'
 import { call, usePolled } from './calls.ts'
 import { confirm, Failure, Section, useDoing } from './elements.tsx'
 import { formatCount, formatNumber, formatSince, formatTime } from './format.ts'
-import { placeOf } from './places.ts'
 import { useMay } from './rights.ts'
-import { adviceOf, failingIn, sleepWords } from './words.ts'
+import { hrefOf } from './routes.ts'
+import { adviceOf, describeFaultTolerance, failingIn } from './words.ts'
 
 export function ClusterView({ status }: { readonly status: NodeStatus }): JSX.Element {
   const { node, cluster, store } = status
@@ -30,7 +30,7 @@ export function ClusterView({ status }: { readonly status: NodeStatus }): JSX.El
         }
       >
         <Members status={status} members={members} />
-        {gone > 0 && <Sleep status={status} members={members} />}
+        {gone > 0 && <FaultTolerance status={status} members={members} />}
       </Section>
       <Activity />
       <Section id="partitions" title="Partitions" wide>
@@ -63,7 +63,7 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
               </strong>
               {todo !== null && failing === null && <span>{adviceOf(todo)}</span>}
               {failing !== null && (
-                <a href={placeOf(['processing', ...failing])}>
+                <a href={hrefOf(['processing', ...failing])}>
                   {/parked|refused|failed at|fails at/.test(what)
                     ? 'See why, and what to do about it'
                     : 'Show it'}
@@ -82,7 +82,7 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
   )
 }
 
-/** Who is meant has a name. The ids that stay are those of commands to copy. */
+/** Removes peer ids that follow a name. Ids within commands stay, so that the commands can be copied. */
 const withoutIds = (text: string): string => text.replace(/ \(12D3KooW\w+\)/g, '')
 
 const membersOf = (members: readonly MemberStatus[]): readonly MemberStatus[] =>
@@ -91,8 +91,8 @@ const membersOf = (members: readonly MemberStatus[]): readonly MemberStatus[] =>
     .sort((a, b) => a.name.localeCompare(b.name) || a.peerId.localeCompare(b.peerId))
 
 /** The letters of the nodes: A, B, … Z, AA. */
-const letter = (place: number): string =>
-  (place < 26 ? '' : letter(Math.floor(place / 26) - 1)) + String.fromCharCode(65 + (place % 26))
+const letter = (index: number): string =>
+  (index < 26 ? '' : letter(Math.floor(index / 26) - 1)) + String.fromCharCode(65 + (index % 26))
 
 function Members(props: {
   readonly status: NodeStatus
@@ -112,11 +112,11 @@ function Members(props: {
         </tr>
       </thead>
       <tbody>
-        {members.map((member, place) => (
+        {members.map((member, index) => (
           <tr key={member.peerId}>
             <th scope="row">
               <span class={`node ${member.reachable ? '' : 'gone'}`} aria-hidden="true">
-                {letter(place)}
+                {letter(index)}
               </span>
               {member.name}
             </th>
@@ -142,8 +142,8 @@ function Members(props: {
   )
 }
 
-/** Beside a dead node: whether somebody has to get up, and what there is to do. */
-function Sleep({ status, members }: PartitionProps): JSX.Element {
+/** Shown while a node is down: the remaining fault tolerance, and what the operator can do. */
+function FaultTolerance({ status, members }: PartitionProps): JSX.Element {
   const { answer } = usePolled<PlacementStatus>('v1/placement', 5000)
   const doing = useDoing()
   const may = useMay()
@@ -161,7 +161,8 @@ function Sleep({ status, members }: PartitionProps): JSX.Element {
       await call(`v1/members/${encodeURIComponent(peerId)}`, { method: 'DELETE' })
       return `${name} is removed.`
     })
-  const sleep = answer === null ? null : sleepWords(answer.partitions, new Set(there.map(one => one.peerId)))
+  const sleep =
+    answer === null ? null : describeFaultTolerance(answer.partitions, new Set(there.map(one => one.peerId)))
   return (
     <div class="sleep">
       <h3>May I sleep?</h3>
@@ -215,7 +216,7 @@ interface PartitionProps {
   readonly members: readonly MemberStatus[]
 }
 
-/** One line while all is well; the rest is asked for when somebody wants to see it. */
+/** Shows a one-line summary. The details are loaded when it is expanded. */
 function Partitions({ status, members }: PartitionProps): JSX.Element {
   const [isOpen, setOpen] = useState(false)
   const { withoutLeader, withoutReplica, moving } = status.partitionCounts
@@ -232,8 +233,8 @@ function Partitions({ status, members }: PartitionProps): JSX.Element {
       <p>
         {parts.length === 0
           ? `${partitions === 1 ? 'The partition and the controller have' : `All ${formatNumber(partitions)} partitions and the controller have`} a leader and their replicas.`
-          : parts.flatMap((part, place) => [
-              place === 0 ? `Of ${formatNumber(partitions)} and the controller: ` : ', ',
+          : parts.flatMap((part, index) => [
+              index === 0 ? `Of ${formatNumber(partitions)} and the controller: ` : ', ',
               part,
             ])}
       </p>
@@ -245,7 +246,7 @@ function Partitions({ status, members }: PartitionProps): JSX.Element {
   )
 }
 
-/** Above it, tiles show only who leads. */
+/** With more partitions than this, tiles show only the leader. */
 const tilesMax = 130
 
 function PartitionList({ members }: PartitionProps): JSX.Element {
@@ -272,9 +273,9 @@ function PartitionList({ members }: PartitionProps): JSX.Element {
           const moving = moves.get(id) ?? []
           const leader =
             partition.leader !== null && reachable.has(partition.leader) ? partition.leader : null
-          const seats = members.flatMap((member, place) => {
+          const seats = members.flatMap((member, index) => {
             const role = roleOf(member.peerId, { ...partition, leader }, moving)
-            return role === null ? [] : [{ member, place, ...role }]
+            return role === null ? [] : [{ member, index, ...role }]
           })
           const said = seats.map(
             ({ member, words }) =>
@@ -288,9 +289,9 @@ function PartitionList({ members }: PartitionProps): JSX.Element {
               </span>
               <b aria-hidden="true">{id === 0 && answer.partitions.length <= tilesMax ? 'control' : id}</b>
               <span class="nodes" aria-hidden="true">
-                {seats.map(({ member, place, name }) => (
+                {seats.map(({ member, index, name }) => (
                   <span key={member.peerId} class={`node ${name} ${member.reachable ? '' : 'gone'}`}>
-                    {letter(place)}
+                    {letter(index)}
                   </span>
                 ))}
               </span>

@@ -1,6 +1,6 @@
-// What a form asks for a command, or for a question to a query: made of the schema that `/openapi.json` has for its data.
+// Derives the form fields of a command or question from its schema in `/openapi.json`.
 
-/** A part of JSON Schema, as far as forms need it. */
+/** The subset of JSON Schema that forms need. */
 interface Schema {
   readonly $ref?: string
   readonly type?: string | readonly string[]
@@ -42,7 +42,7 @@ export interface Field {
   readonly description: string
 }
 
-/** Null: the data are written as JSON, because there is no schema, or one that is more than a list of simple fields. */
+/** Null if the data must be entered as JSON, because the schema is missing or is not a flat list of simple fields. */
 export type Fields = readonly Field[] | null
 
 export interface CommandFields {
@@ -50,7 +50,7 @@ export interface CommandFields {
   readonly fields: Fields
 }
 
-/** To a query. */
+/** The form fields of a question to a query. */
 export interface QuestionFields {
   readonly query: string
   readonly question: string
@@ -59,7 +59,7 @@ export interface QuestionFields {
 
 const commandsPath = /^\/v1\/aggregates\/([^/{]+)\/\{id\}\/commands$/
 
-/** By aggregate type. */
+/** Returns the commands by aggregate type. */
 export function readCommands({
   paths,
   components,
@@ -69,7 +69,7 @@ export function readCommands({
       const type = commandsPath.exec(path)?.[1]
       const commands = post?.requestBody?.content['application/json']?.schema.oneOf
       if (type === undefined) return []
-      // Any command will do.
+      // A type without schemas accepts any command.
       if (commands === undefined) return [[type, []]]
       const read = commands.map(({ title, allOf }) => {
         const data = allOf.map(({ properties }) => properties?.['data']).find(found => found !== undefined)
@@ -85,7 +85,7 @@ const resolve = (schema: Schema | undefined, { schemas }: ApiDocument['component
   return name === undefined ? schema : schemas[name]
 }
 
-/** Each has a path of its own; the one with braces stands for all. */
+/** Matches the path of a specific question, but not the generic path with placeholders. */
 const questionPath = /^\/v1\/queries\/([^/{]+)\/([^/{]+)$/
 
 export const readQuestions = ({ paths, components }: ApiDocument): readonly QuestionFields[] =>
@@ -97,19 +97,19 @@ export const readQuestions = ({ paths, components }: ApiDocument): readonly Ques
   })
 
 /**
- * The parameters of a question as JSON, of an address: each by its own name, or all in `parameters`, as `GET /v1/queries/…` takes them.
- * Null: it names none, so nothing was asked yet.
+ * Reads a question's parameters from the URL as JSON. As in `GET /v1/queries/…`, they are separate or all in
+ * `parameters`. Returns null if there are none, which means that nothing was asked yet.
  */
-export function parametersOf(fields: Fields, given: URLSearchParams): string | null {
-  if (given.size === 0) return null
-  const whole = given.get('parameters')
+export function parametersOf(fields: Fields, search: URLSearchParams): string | null {
+  if (search.size === 0) return null
+  const whole = search.get('parameters')
   if (whole !== null && fields?.some(({ name }) => name === 'parameters') !== true) return whole
   return fields === null
-    ? JSON.stringify(Object.fromEntries(given))
-    : writeData(fields, name => given.get(name))
+    ? JSON.stringify(Object.fromEntries(search))
+    : writeData(fields, name => search.get(name))
 }
 
-/** The same backwards: what the address has to say. `json`: what was typed where there are no fields. */
+/** The inverse of `parametersOf`. `json` is the user's input if the form has no fields. */
 export function queryOfParameters(
   fields: Fields,
   typed: (name: string) => string,
@@ -144,8 +144,8 @@ function kindOf({ type, enum: choices }: Schema): Field['kind'] | null {
 }
 
 /**
- * The data of a command as JSON, of what was typed. What is left empty is left out, unless it must be there. A whole number that
- * JavaScript would round stays as it is: the node says what is wrong with it.
+ * Serialises the form as JSON. Empty optional fields are omitted. An integer that JavaScript would round is sent
+ * verbatim, so that the node reports it.
  */
 export function writeData(fields: readonly Field[], typed: (name: string) => string | null): string {
   const members = fields.flatMap(({ name, kind, isRequired }) => {

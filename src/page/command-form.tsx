@@ -1,4 +1,4 @@
-// Sends a command to an aggregate: a form made of its schema, or a box for JSON.
+// Sends a command to an aggregate, from a schema-derived form or a JSON text box.
 import type { JSX, TargetedSubmitEvent } from 'preact'
 import { useId, useState } from 'preact/hooks'
 import type { AggregateKey } from '../core/command.ts'
@@ -8,7 +8,7 @@ import { type CommandFields, type Field, writeData } from './command-fields.ts'
 import { useDoing } from './elements.tsx'
 import { formatCount } from './format.ts'
 
-/** A domain that says no answers so. */
+/** The HTTP status of a domain rejection. */
 const rejectedStatus = 422
 
 interface Attempt {
@@ -18,13 +18,13 @@ interface Attempt {
 
 export function CommandForm(props: {
   readonly aggregate: AggregateKey
-  /** Those that the schemas of its type name; empty where it has none. */
+  /** The commands in the type's schemas. Empty if it has no schemas. */
   readonly commands: readonly CommandFields[]
   readonly onDone: () => void
 }): JSX.Element {
   const { aggregate, commands, onDone } = props
   const [name, setName] = useState(commands[0]?.name ?? '')
-  /** One that had no answer: the same again is a retry. */
+  /** The last attempt that got no response. Submitting the same command again is a retry. */
   const [unanswered, setUnanswered] = useState<Attempt | null>(null)
   const doing = useDoing()
   const id = useId()
@@ -102,7 +102,7 @@ export function CommandForm(props: {
   )
 }
 
-/** `value`: what it begins with. */
+/** `value` is the initial value. */
 export function FieldInput(props: {
   readonly field: Field
   readonly id: string
@@ -154,6 +154,6 @@ export function checkJson(text: string): string {
   }
 }
 
-/** `crypto.randomUUID` is missing where a page comes without TLS from another machine. */
+/** `crypto.randomUUID` is unavailable on remote pages without TLS. */
 const createId = (): string =>
   Array.from(crypto.getRandomValues(new Uint8Array(16)), byte => byte.toString(16).padStart(2, '0')).join('')

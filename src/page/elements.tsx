@@ -1,14 +1,14 @@
-// Small things that every view has: messages, links to aggregates, buttons that do something, and the question before what cannot be undone.
+// Shared components: messages, aggregate links, action state and the confirmation dialog.
 import type { ComponentChildren, JSX, RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { AggregateKey } from '../core/command.ts'
 import { CallError } from './calls.ts'
 import { formatTime } from './format.ts'
-import { placeOfAggregate } from './places.ts'
+import { hrefOfAggregate } from './routes.ts'
 import type { Rectangle } from './story-layout.ts'
 
 export const AggregateLink = ({ aggregate }: { readonly aggregate: AggregateKey }): JSX.Element => (
-  <a href={placeOfAggregate(aggregate)}>
+  <a href={hrefOfAggregate(aggregate)}>
     {aggregate.type}/{aggregate.id}
   </a>
 )
@@ -47,16 +47,16 @@ export function Section(props: {
 interface Question {
   readonly title: string
   readonly text: string
-  /** What the button says that does it. */
+  /** The label of the confirm button. */
   readonly action: string
 }
 
 let ask: (question: Question) => Promise<boolean> = async () => false
 
-/** Before what cannot be undone. */
+/** Asks the user to confirm an irreversible action. */
 export const confirm = (question: Question): Promise<boolean> => ask(question)
 
-/** Stands in the page once. */
+/** The confirmation dialog. Render it once per page. */
 export function Confirmation(): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
   const [open, setOpen] = useState<(Question & { readonly answer: (isYes: boolean) => void }) | null>(null)
@@ -87,11 +87,11 @@ export function Confirmation(): JSX.Element {
   )
 }
 
-/** What a button did last: the words stand beside it, and a screen reader says them. */
+/** The state of a button's action. Its result is shown beside the button, and announced to screen readers. */
 export interface Doing {
   readonly isBusy: boolean
   readonly said: JSX.Element | null
-  /** `work` returns what to say. */
+  /** `work` returns the message to show. */
   readonly run: (work: () => Promise<string>) => Promise<void>
 }
 
@@ -121,13 +121,16 @@ export function useDoing(): Doing {
   }
 }
 
-/** Where the elements with `data-box` are within their grid, by that name: for lines between them. `content`: what they show. */
+/**
+ * Measures the `data-box` elements relative to their grid, for drawing lines between them. A change of `content`
+ * measures them again.
+ */
 export function useRectangles(content: unknown): {
   readonly grid: RefObject<HTMLDivElement | null>
-  readonly places: ReadonlyMap<string, Rectangle>
+  readonly rectangles: ReadonlyMap<string, Rectangle>
 } {
   const grid = useRef<HTMLDivElement>(null)
-  const [places, setPlaces] = useState<ReadonlyMap<string, Rectangle>>(new Map())
+  const [rectangles, setRectangles] = useState<ReadonlyMap<string, Rectangle>>(new Map())
   useLayoutEffect(() => {
     const element = grid.current
     if (element === null) return
@@ -135,14 +138,14 @@ export function useRectangles(content: unknown): {
       const own = element.getBoundingClientRect()
       const boxes = [...element.querySelectorAll<HTMLElement>('[data-box]')].map(box => {
         const { left, top, width, height } = box.getBoundingClientRect()
-        const place = { left: left - own.left, top: top - own.top, width, height }
-        return [box.dataset['box'] ?? '', place] as const
+        const rectangle = { left: left - own.left, top: top - own.top, width, height }
+        return [box.dataset['box'] ?? '', rectangle] as const
       })
-      setPlaces(new Map(boxes))
+      setRectangles(new Map(boxes))
     }
     const observer = new ResizeObserver(measure)
     observer.observe(element)
     return () => observer.disconnect()
   }, [content])
-  return { grid, places }
+  return { grid, rectangles }
 }

@@ -1,4 +1,4 @@
-// Events: one that opens, and the live list with its filters.
+// An expandable event, and the live event list with its filters.
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { EventEnvelope } from '../core/event.ts'
@@ -8,10 +8,10 @@ import { CallError, call, send } from './calls.ts'
 import { AggregateLink, Failure, Section, Time } from './elements.tsx'
 import { loadEvent } from './failures.tsx'
 import { formatCount, formatJson, shorten } from './format.ts'
-import { type Place, placeOf, placeOfAggregate, placeOfEvent, placeOfStory } from './places.ts'
 import { useMay } from './rights.ts'
+import { hrefOf, hrefOfAggregate, hrefOfEvent, hrefOfStory, type Route } from './routes.ts'
 
-/** `isOfAggregate`: it stands below its aggregate, which need not be named again. */
+/** With `isOfAggregate`, the event is listed under its aggregate, so the aggregate's name is omitted. */
 export function EventItem(props: {
   readonly event: EventEnvelope
   readonly isOfAggregate?: boolean
@@ -37,20 +37,20 @@ export function EventItem(props: {
           <h3>Data</h3>
           <pre tabIndex={0}>{formatJson(data)}</pre>
           <h3>Metadata</h3>
-          {about.length === 0 ? <p class="dim">None.</p> : <Facts facts={about} />}
+          {about.length === 0 ? <p class="dim">None.</p> : <DescriptionList items={about} />}
           <h3>Stored</h3>
-          <Facts
-            facts={[
+          <DescriptionList
+            items={[
               ['aggregate', <AggregateLink aggregate={aggregate} key="aggregate" />],
               ['command', event.commandId],
               [
                 'links',
                 <span key="links">
-                  <a href={placeOfStory(event.id)}>Its story</a>,{' '}
-                  <a href={placeOfEvent(event.id)}>this event</a>
+                  <a href={hrefOfStory(event.id)}>Its story</a>,{' '}
+                  <a href={hrefOfEvent(event.id)}>this event</a>
                   {may('load') && (
                     <>
-                      , <a href={placeOfAggregate(aggregate, sequence)}>what it changed</a>
+                      , <a href={hrefOfAggregate(aggregate, sequence)}>what it changed</a>
                     </>
                   )}
                 </span>,
@@ -66,11 +66,11 @@ export function EventItem(props: {
   )
 }
 
-export const Facts = (props: {
-  readonly facts: readonly (readonly [name: string, value: JSX.Element | string])[]
+export const DescriptionList = (props: {
+  readonly items: readonly (readonly [name: string, value: JSX.Element | string])[]
 }): JSX.Element => (
   <dl>
-    {props.facts.map(([name, value]) => (
+    {props.items.map(([name, value]) => (
       <div key={name}>
         <dt>{name}</dt>
         <dd>{value}</dd>
@@ -80,11 +80,11 @@ export const Facts = (props: {
 )
 
 const shownMax = 50
-/** What lies further back is found with its aggregate. */
+/** How far back the live list starts. Older events are found through their aggregate. */
 const entriesBefore = 1000
-/** Without a filter there is no need to read so far back; with one, few of them are shown. */
+/** A filtered list starts further back, because few events match. */
 const entriesBeforeFiltered = 50_000
-/** When thousands come in a second, nobody reads those in between. */
+/** Only this many events are parsed per chunk, because a user cannot read thousands per second. */
 const readMax = 200
 const drawMs = 250
 const reopenMs = 2000
@@ -95,8 +95,8 @@ interface Filter {
   readonly eventType: string
 }
 
-export function EventsView({ place }: { readonly place: Place }): JSX.Element {
-  const { path, query } = place
+export function EventsView({ route }: { readonly route: Route }): JSX.Element {
+  const { path, query } = route
   const event = path.length === 3 ? parseEventId(path.join('/')) : null
   if (event !== null) return <OneEvent key={path.join('/')} event={event} />
   const filter = {
@@ -112,7 +112,7 @@ function LatestEvents({ filter }: { readonly filter: Filter }): JSX.Element {
   const { events, error } = useLiveEvents(filter)
   const list = useRef<HTMLOListElement>(null)
   const held = useRef(events)
-  // What somebody reads stays where it is.
+  // Freeze the list while the user has opened an event or scrolled down.
   const isRead =
     list.current !== null &&
     (list.current.querySelector('details[open]') !== null || list.current.getBoundingClientRect().top < 0)
@@ -143,7 +143,7 @@ function LatestEvents({ filter }: { readonly filter: Filter }): JSX.Element {
           event.preventDefault()
           const fields = new FormData(event.currentTarget)
           const read = (name: keyof Filter): string => String(fields.get(name) ?? '').trim()
-          location.hash = placeOf(['events'], {
+          location.hash = hrefOf(['events'], {
             aggregateType: read('aggregateType'),
             aggregateId: read('aggregateId'),
             eventType: read('eventType'),
@@ -189,7 +189,7 @@ function LatestEvents({ filter }: { readonly filter: Filter }): JSX.Element {
   )
 }
 
-/** By its address. */
+/** Shows the event that the URL names. */
 function OneEvent(props: { readonly event: EventPlace }): JSX.Element {
   const { aggregate, sequence } = props.event
   const [found, setFound] = useState<EventEnvelope | CallError | null>(null)
@@ -210,7 +210,7 @@ function OneEvent(props: { readonly event: EventPlace }): JSX.Element {
   )
 }
 
-/** A little of what was, then what comes. */
+/** Streams recent events, followed by new ones. */
 export function useLiveEvents({ aggregateType, aggregateId, eventType }: Filter): {
   readonly events: readonly EventEnvelope[]
   readonly error: CallError | null
@@ -265,7 +265,7 @@ export function useLiveEvents({ aggregateType, aggregateId, eventType }: Filter)
   return { events, error }
 }
 
-/** A token: how far the partitions are, less what is to be seen of before. */
+/** Returns a position token about `entries` before the heads of the partitions. */
 async function findStart(entries: number, signal: AbortSignal): Promise<string> {
   const { token } = await call<{ readonly token: string }>('v1/heads', { signal })
   const heads = parseToken(token)
@@ -273,7 +273,7 @@ async function findStart(entries: number, signal: AbortSignal): Promise<string> 
   return packToken(new Map([...heads].map(([id, index]) => [id, Math.max(0, index - back)])))
 }
 
-/** Of a body of server-sent events. */
+/** Parses a body of server-sent events. */
 async function* readMessages({ body }: Response): AsyncGenerator<readonly EventEnvelope[]> {
   if (body === null) return
   const reader = body.pipeThrough(new TextDecoderStream()).getReader()

@@ -1,5 +1,5 @@
-// What queries, handlers, processes and consumers fail at, on all nodes: why, the event and its data, what waits behind it, and the buttons
-// that try it again, put it aside, or give it up.
+// Shows the failures of all readers on all nodes: the error, the event, what it blocks, and buttons to retry, park or
+// drop it.
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type {
@@ -14,18 +14,18 @@ import { type EventPlace, parseEventId } from '../core/record.ts'
 import { CallError, call, send } from './calls.ts'
 import { AggregateLink, confirm, Time, Failure as Trouble, useDoing } from './elements.tsx'
 import { formatCount, formatJson } from './format.ts'
-import { placeOf, placeOfStory } from './places.ts'
 import { useMay } from './rights.ts'
-import { waitingWords } from './words.ts'
+import { hrefOf, hrefOfStory } from './routes.ts'
+import { describeBlocked } from './words.ts'
 
 /** Thousands of entries may have to be handled. */
 const handleMsMax = 60_000
-/** The others are there when somebody wants to see them. */
+/** Further failures are shown on request. */
 const shownMax = 3
 
 type Action = 'retry' | 'park' | 'drop'
 
-/** What waits behind another one, or is handled again already, follows by itself. */
+/** Held and retrying entries need no action, because they proceed automatically. */
 const canBeChosen = ({ state }: Failure): boolean =>
   state === 'failing' || state === 'failed' || state === 'refused'
 
@@ -33,7 +33,7 @@ const idOfOwner = ({ kind, name }: Pick<FailuresOf, 'kind' | 'name'>): string =>
 
 export function Failures(props: {
   readonly list: FailureList
-  /** One of them alone: `query mails`. */
+  /** Shows only this owner, such as `query mails`. */
   readonly wanted?: string
   readonly onDone: () => void
 }): JSX.Element {
@@ -81,7 +81,7 @@ function OwnerFailures(props: {
           json: JSON.stringify(chosen),
           timeoutMs: handleMsMax,
         })
-        return tell(action, outcome)
+        return describeOutcome(action, outcome)
       } finally {
         onDone()
       }
@@ -100,7 +100,7 @@ function OwnerFailures(props: {
   return (
     <section class="failures" aria-label={id}>
       <h3>
-        <a href={placeOf(['processing', kind, name])}>
+        <a href={hrefOf(['processing', kind, name])}>
           {kind} {name}
         </a>{' '}
         <span class="dim">{formatCount(total, 'failure')}</span>
@@ -120,7 +120,7 @@ function OwnerFailures(props: {
               <p class={canBeChosen(one) ? 'bad' : 'dim'}>
                 {one.state === 'held' ? 'waits behind an earlier one of its aggregate' : one.message}
               </p>
-              {waitingWords(one) !== null && <p>{waitingWords(one)}</p>}
+              {describeBlocked(one) !== null && <p>{describeBlocked(one)}</p>}
               <EventOfFailure failure={one} />
             </div>
             {canBeChosen(one) && may('operate') && (
@@ -149,8 +149,8 @@ function OwnerFailures(props: {
   )
 }
 
-/** In words, what it led to. Throws CallError for what failed again. */
-function tell(action: Action, { handled, failed, silent }: FailureOutcome): string {
+/** Describes the outcome of an action. Throws CallError if an entry failed again. */
+function describeOutcome(action: Action, { handled, failed, silent }: FailureOutcome): string {
   const [again] = failed
   if (again !== undefined)
     throw new CallError(null, `It failed again: ${again.message ?? 'without a reason'}`)
@@ -163,15 +163,15 @@ function tell(action: Action, { handled, failed, silent }: FailureOutcome): stri
   return `${done[action]}${missing}`
 }
 
-/** Its data are asked for when somebody wants to see them. */
+/** Loads the event's data when it is expanded. */
 function EventOfFailure({ failure }: { readonly failure: Failure }): JSX.Element {
   const { event, stack, aggregate } = failure
   const [found, setFound] = useState<EventEnvelope | CallError | null>(null)
   const may = useMay()
   const load = (isOpen: boolean): void => {
-    const place = event === null ? null : parseEventId(event)
-    if (!isOpen || found !== null || place === null || !may('events')) return
-    loadEvent(place).then(setFound, setFound)
+    const parsed = event === null ? null : parseEventId(event)
+    if (!isOpen || found !== null || parsed === null || !may('events')) return
+    loadEvent(parsed).then(setFound, setFound)
   }
   return (
     <details onToggle={({ currentTarget: { open } }) => load(open)}>
@@ -180,9 +180,7 @@ function EventOfFailure({ failure }: { readonly failure: Failure }): JSX.Element
         {found instanceof Error && <Trouble error={found} />}
         {found !== null && !(found instanceof Error) && <pre tabIndex={0}>{formatJson(found.data)}</pre>}
         <p>
-          <a href={placeOfStory(event ?? `${aggregate.type}/${aggregate.id}`)}>
-            The story that it belongs to
-          </a>
+          <a href={hrefOfStory(event ?? `${aggregate.type}/${aggregate.id}`)}>The story that it belongs to</a>
         </p>
         {stack !== null && <pre tabIndex={0}>{stack}</pre>}
       </div>
@@ -192,8 +190,8 @@ function EventOfFailure({ failure }: { readonly failure: Failure }): JSX.Element
 
 /** Throws CallError. */
 export async function loadEvent({ aggregate: { type, id }, sequence }: EventPlace): Promise<EventEnvelope> {
-  const place = `${encodeURIComponent(type)}/${encodeURIComponent(id)}`
-  const response = await send(`v1/aggregates/${place}/events?from=${sequence}&limit=1`)
+  const path = `${encodeURIComponent(type)}/${encodeURIComponent(id)}`
+  const response = await send(`v1/aggregates/${path}/events?from=${sequence}&limit=1`)
   const [line = ''] = (await response.text()).split('\n')
   if (line === '') throw new CallError('ENTITY_NOT_FOUND', `${type}/${id} has no event ${sequence}`)
   return JSON.parse(line) as EventEnvelope

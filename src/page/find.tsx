@@ -1,14 +1,14 @@
-// One box on every view: an id, or how it begins, an event, a command, a correlation, or somebody's name. Below it, what there is.
+// The search box and its results: ids or id prefixes, events, commands, correlations and reader names.
 import type { JSX } from 'preact'
 import type { NodeStatus } from '../api/node-api.ts'
 import type { Found, FoundList } from '../api/story-api.ts'
 import { usePolled } from './calls.ts'
 import { Failure, Section } from './elements.tsx'
 import { formatCount, formatTime } from './format.ts'
-import { placeOf, placeOfAggregate, placeOfEvent, placeOfStory } from './places.ts'
 import { useMay } from './rights.ts'
+import { hrefOf, hrefOfAggregate, hrefOfEvent, hrefOfStory } from './routes.ts'
 
-/** What is found stays so for a while. */
+/** Search results rarely change. */
 const pollMs = 30_000
 
 export function FindBox({ text }: { readonly text: string }): JSX.Element {
@@ -19,7 +19,7 @@ export function FindBox({ text }: { readonly text: string }): JSX.Element {
         onSubmit={event => {
           event.preventDefault()
           const wanted = String(new FormData(event.currentTarget).get('text') ?? '').trim()
-          if (wanted !== '') location.hash = placeOf(['find', wanted])
+          if (wanted !== '') location.hash = hrefOf(['find', wanted])
         }}
       >
         <input
@@ -39,7 +39,7 @@ export function FindBox({ text }: { readonly text: string }): JSX.Element {
 
 export function FindView(props: {
   readonly text: string
-  /** Null: this token may not see it. */
+  /** Null if the token lacks permission. */
   readonly status: NodeStatus | null
 }): JSX.Element {
   const { text, status } = props
@@ -78,7 +78,7 @@ export function FindView(props: {
           {workers.map(([kind, name]) => (
             <li key={`${kind} ${name}`}>
               <span>
-                {kind} <a href={placeOf(['processing', kind, name])}>{name}</a>
+                {kind} <a href={hrefOf(['processing', kind, name])}>{name}</a>
               </span>
             </li>
           ))}
@@ -92,7 +92,7 @@ function FoundItem({ one }: { readonly one: Found }): JSX.Element {
   if (one.kind === 'type')
     return (
       <span>
-        <a href={placeOf(['events'], { aggregateType: one.aggregateType, eventType: one.eventType })}>
+        <a href={hrefOf(['events'], { aggregateType: one.aggregateType, eventType: one.eventType })}>
           {one.eventType}
         </a>{' '}
         <span class="dim">
@@ -104,12 +104,12 @@ function FoundItem({ one }: { readonly one: Found }): JSX.Element {
   return (
     <>
       <span>
-        <a href={placeOfStory(name)}>The story of {name}</a>
+        <a href={hrefOfStory(name)}>The story of {name}</a>
       </span>
       {one.kind === 'event' ? (
-        <a href={placeOfEvent(one.event)}>The event</a>
+        <a href={hrefOfEvent(one.event)}>The event</a>
       ) : (
-        <a href={placeOfAggregate(one.aggregate)}>State and events</a>
+        <a href={hrefOfAggregate(one.aggregate)}>State and events</a>
       )}
     </>
   )

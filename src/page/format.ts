@@ -1,4 +1,4 @@
-// Numbers and times in words, for people.
+// Formats numbers and times for display.
 import { formatDuration } from '../core/format.ts'
 
 export const formatNumber = new Intl.NumberFormat('en', { maximumFractionDigits: 0 }).format
@@ -7,7 +7,7 @@ export const formatNumber = new Intl.NumberFormat('en', { maximumFractionDigits:
 export const formatCount = (count: number, one: string, many = `${one}s`): string =>
   `${formatNumber(count)} ${count === 1 ? one : many}`
 
-/** `3.4`, `120`: of what comes in a second, small numbers matter. */
+/** Formats a rate such as `3.4` or `120`. Small rates keep one decimal. */
 export const formatRate = (rate: number): string =>
   rate > 0 && rate < 10 ? rate.toFixed(1) : formatNumber(rate)
 
@@ -18,20 +18,20 @@ export const formatMs = (ms: number): string =>
 const clock = new Intl.DateTimeFormat('en', { timeStyle: 'medium', hourCycle: 'h23' })
 const day = new Intl.DateTimeFormat('en', { dateStyle: 'medium' })
 
-/** The time of day, with the day if that is another one. */
+/** Formats the time of day, and adds the date unless it is today. */
 export function formatTime(time: number | string, now: number = Date.now()): string {
   const date = new Date(time)
   const today = date.toDateString() === new Date(now).toDateString()
   return today ? clock.format(date) : `${day.format(date)}, ${clock.format(date)}`
 }
 
-/** `35 s`, from then until now. */
+/** Formats the elapsed time, such as `35 s`. */
 export const formatSince = (time: string | null, now: number = Date.now()): string =>
   formatDuration(now - Date.parse(time ?? ''))
 
 export const formatJson = (value: unknown): string => JSON.stringify(value, null, 2) ?? 'nothing'
 
-/** One line that is not too long. */
+/** Truncates long text with an ellipsis. */
 export function shorten(text: string, charactersMax = 200): string {
   return text.length <= charactersMax ? text : `${text.slice(0, charactersMax)} …`
 }

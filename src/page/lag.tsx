@@ -1,4 +1,4 @@
-// How far somebody is behind, as a curve of the last minutes, and when it will be done. The page remembers what it was told.
+// Shows a reader's lag as a sparkline with an estimated catch-up time. The page keeps the samples.
 import type { JSX } from 'preact'
 import { formatDuration } from '../core/format.ts'
 import { formatCount } from './format.ts'
@@ -10,9 +10,9 @@ interface Sample {
 
 /** Ten minutes at one each two seconds. */
 const samplesMax = 300
-/** A shorter look says little about the speed. */
-const lookMsMin = 6000
-/** What is done sooner need not be told. */
+/** A shorter window gives an unreliable rate. */
+const windowMsMin = 6000
+/** A shorter estimate is not shown. */
 const soonMs = 10_000
 
 const history = new Map<string, Sample[]>()
@@ -28,14 +28,16 @@ export function rememberLags(
   }
 }
 
-/** Milliseconds until nothing is left, at the speed of the last half minute; null when it does not get nearer. */
+/**
+ * Estimates the milliseconds until the lag is zero, from the last 30 seconds. Returns null if the lag is not shrinking.
+ */
 export function timeLeft(samples: readonly Sample[]): number | null {
   const last = samples.at(-1)
   if (last === undefined || last.lag === 0) return null
   const first = samples.find(({ atMs }) => last.atMs - atMs <= 30_000) ?? last
   const tookMs = last.atMs - first.atMs
   const done = first.lag - last.lag
-  return tookMs < lookMsMin || done <= 0 ? null : (last.lag * tookMs) / done
+  return tookMs < windowMsMin || done <= 0 ? null : (last.lag * tookMs) / done
 }
 
 export function Lag({ id, lag }: { readonly id: string; readonly lag: number }): JSX.Element {
@@ -45,7 +47,7 @@ export function Lag({ id, lag }: { readonly id: string; readonly lag: number }):
   const most = Math.max(1, ...samples.map(each => each.lag))
   const width = Math.max(1, samples.length - 1)
   const line = samples
-    .map((each, place) => `${place === 0 ? 'M' : 'L'}${place} ${(19 - (18 * each.lag) / most).toFixed(1)}`)
+    .map((each, index) => `${index === 0 ? 'M' : 'L'}${index} ${(19 - (18 * each.lag) / most).toFixed(1)}`)
     .join('')
   return (
     <>

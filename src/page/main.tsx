@@ -1,5 +1,5 @@
-// The page of a node, for people: whether all is well, and a view for each thing there is to do. Whatever the node answers becomes
-// text, never markup.
+// The dashboard's entry point: the health summary, navigation and views. Data from the node is always rendered as text,
+// never as markup.
 import { type JSX, render } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { NodeStatus } from '../api/node-api.ts'
@@ -12,25 +12,25 @@ import { EventsView } from './events.tsx'
 import { FindBox, FindView } from './find.tsx'
 import { formatCount, formatTime } from './format.ts'
 import { MapView } from './map.tsx'
-import { eventOfPlace, type Place, parsePlace, placeOf } from './places.ts'
 import { countParked, ProcessingView } from './processing.tsx'
 import { QuestionsView } from './questions.tsx'
 import { mayWith, Rights, useMay } from './rights.ts'
+import { eventOfRoute, hrefOf, parseRoute, type Route } from './routes.ts'
 import { SpeedView } from './speed.tsx'
 import { StoryView } from './story.tsx'
 
 const pollMs = 2000
-/** Rights change seldom. */
+/** Permissions rarely change. */
 const accessPollMs = 60_000
 
-function usePlace(): Place {
+function useRoute(): Route {
   const [hash, setHash] = useState(location.hash)
   useEffect(() => {
     const read = (): void => setHash(location.hash)
     addEventListener('hashchange', read)
     return () => removeEventListener('hashchange', read)
   }, [])
-  return parsePlace(hash)
+  return parseRoute(hash)
 }
 
 interface Verdict {
@@ -88,11 +88,11 @@ function App(): JSX.Element {
   const version = useRef<string | null>(null)
   useEffect(() => {
     if (answer === null) return
-    // Another version of the node has another page.
+    // Reload after an upgrade, because each version has its own page.
     if (version.current !== null && version.current !== answer.node.version) location.reload()
     version.current = answer.node.version
   }, [answer])
-  const place = usePlace()
+  const route = useRoute()
   const verdict: Verdict = isLocked
     ? { state: 'locked', words: wasTried ? 'That is not its token' : 'This node wants a token' }
     : may('status')
@@ -102,11 +102,11 @@ function App(): JSX.Element {
   return (
     <Rights.Provider value={may}>
       <div class="page" data-state={verdict.state}>
-        <Header {...{ verdict, place, status: answer }} />
+        <Header {...{ verdict, route, status: answer }} />
         {isLocked ? (
-          <Door onOpen={() => setLocked(false)} />
+          <TokenForm onOpen={() => setLocked(false)} />
         ) : (
-          (answer !== null || !may('status')) && <View {...{ place, refresh, status: answer }} />
+          (answer !== null || !may('status')) && <View {...{ route, refresh, status: answer }} />
         )}
         <footer>
           {!isLocked && token.get() !== null && (
@@ -131,32 +131,32 @@ const describeAccess = (access: OwnAccess | null): string =>
   `The token ${access?.name ?? ''} may ${access?.may.join(', ') ?? 'nothing'}. How the cluster is needs the right status.`
 
 function View(props: {
-  readonly place: Place
-  /** Null: this token may not see it. */
+  readonly route: Route
+  /** Null if the token lacks permission. */
   readonly status: NodeStatus | null
   readonly refresh: () => void
 }): JSX.Element {
-  const { place, status, refresh } = props
-  const { view, path } = place
+  const { route, status, refresh } = props
+  const { view, path } = route
   const [type, ...id] = path
   if (view === 'find' && type !== undefined) return <FindView key={type} text={type} status={status} />
   if (view === 'story' && type !== undefined) return <StoryView key={type} of={type} />
-  if (view === 'questions') return <QuestionsView place={place} status={status} />
+  if (view === 'questions') return <QuestionsView route={route} status={status} />
   if (view === 'aggregates' || (status === null && view !== 'events'))
     return (
       <AggregatesView
         aggregate={type === undefined || id.length === 0 ? null : { type, id: id.join('/') }}
-        event={eventOfPlace(place)}
+        event={eventOfRoute(route)}
       />
     )
-  if (view === 'events' || status === null) return <EventsView place={place} />
+  if (view === 'events' || status === null) return <EventsView route={route} />
   if (view === 'speed') return <SpeedView />
   if (view === 'map') return <MapView />
   if (view === 'processing') return <ProcessingView status={status} refresh={refresh} path={path} />
   return <ClusterView status={status} />
 }
 
-/** With the right that each needs. */
+/** The route, title and required permission of each view. */
 const views = [
   ['', 'Cluster', 'status'],
   ['aggregates', 'Aggregates', 'load'],
@@ -169,10 +169,10 @@ const views = [
 
 function Header(props: {
   readonly verdict: Verdict
-  readonly place: Place
+  readonly route: Route
   readonly status: NodeStatus | null
 }): JSX.Element {
-  const { verdict, place, status } = props
+  const { verdict, route, status } = props
   const parked = status === null ? 0 : countParked(status)
   const may = useMay()
   const allowed = views.filter(([, , right]) => may(right))
@@ -189,9 +189,9 @@ function Header(props: {
         <div class="bar">
           <nav aria-label="Views">
             {allowed.map(([view, name]) => {
-              const isHere = view === place.view
+              const isHere = view === route.view
               return (
-                <a key={view} href={placeOf([view])} aria-current={isHere ? 'page' : undefined}>
+                <a key={view} href={hrefOf([view])} aria-current={isHere ? 'page' : undefined}>
                   {name}
                   {view === 'processing' && parked > 0 && (
                     <span class="badge">
@@ -203,14 +203,14 @@ function Header(props: {
               )
             })}
           </nav>
-          {may('events') && <FindBox text={place.view === 'find' ? (place.path[0] ?? '') : ''} />}
+          {may('events') && <FindBox text={route.view === 'find' ? (route.path[0] ?? '') : ''} />}
         </div>
       )}
     </header>
   )
 }
 
-function Door({ onOpen }: { readonly onOpen: () => void }): JSX.Element {
+function TokenForm({ onOpen }: { readonly onOpen: () => void }): JSX.Element {
   const input = useRef<HTMLInputElement>(null)
   useEffect(() => input.current?.focus(), [])
   return (
@@ -249,7 +249,7 @@ const colors = {
   partly: grey,
 }
 
-/** The tab says it, too. */
+/** Shows the health in the tab's title and icon. */
 function useTitle({ state, words }: Verdict, name: string): void {
   useEffect(() => {
     document.title = state === 'well' ? name : `${words} – ${name}`

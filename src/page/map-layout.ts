@@ -1,4 +1,4 @@
-// The map of the flow: who stands where, how thick a line is, and which lines are red. Pure.
+// Lays out the flow map: box positions, line widths and stalled lines. Pure.
 import type { Flow, FlowBox, FlowLine } from '../api/activity.ts'
 import type { FailureList } from '../api/failures-api.ts'
 import type { Rectangle } from './story-layout.ts'
@@ -9,22 +9,22 @@ const columnOf = ({ kind }: FlowBox): 0 | 1 | 2 => (kind === 'process' ? 0 : kin
 /** More rounds change little. */
 const rounds = 4
 
-/** Places of the boxes in three columns, from top to bottom: whoever has much to do with each other stands at the same height. */
+/** Returns box indexes in three columns, from top to bottom. Connected boxes are placed at similar heights. */
 export function columnsOf({ boxes, lines }: Pick<Flow, 'boxes' | 'lines'>): readonly (readonly number[])[] {
   const columns = [0, 1, 2].map(column =>
-    boxes.flatMap((box, place) => (columnOf(box) === column ? [place] : [])),
+    boxes.flatMap((box, index) => (columnOf(box) === column ? [index] : [])),
   )
-  const partners = boxes.map((_, place) =>
-    lines.flatMap(({ from, to }) => (from === place ? [to] : to === place ? [from] : [])),
+  const partners = boxes.map((_, index) =>
+    lines.flatMap(({ from, to }) => (from === index ? [to] : to === index ? [from] : [])),
   )
   const heights = new Map<number, number>()
   const measure = (column: readonly number[]): void =>
-    column.forEach((place, row) => {
-      heights.set(place, (row + 0.5) / column.length)
+    column.forEach((index, row) => {
+      heights.set(index, (row + 0.5) / column.length)
     })
   columns.forEach(measure)
-  const wanted = (place: number): number => {
-    const near = partners[place]?.map(other => heights.get(other) ?? 0) ?? []
+  const wanted = (index: number): number => {
+    const near = partners[index]?.map(other => heights.get(other) ?? 0) ?? []
     return near.length === 0 ? 1 : near.reduce((sum, height) => sum + height, 0) / near.length
   }
   for (let round = 0; round < rounds; round += 1)
@@ -39,11 +39,11 @@ export function columnsOf({ boxes, lines }: Pick<Flow, 'boxes' | 'lines'>): read
 const thinnest = 1.5
 const thickest = 11
 
-/** Ten times the traffic is one step thicker: a line of ten is seen beside one of a million. `share`: less where there are many lines. */
+/** The scale is logarithmic, so that 10 is visible beside a million. `share` thins the lines of a crowded map. */
 export const widthOf = (count: number, share = 1): number =>
   count === 0 ? 1 : Math.min(thickest, thinnest + 1.5 * share * Math.log10(count))
 
-/** Something of this aggregate type waits there: an event that somebody fails at, or a command that was refused. */
+/** Returns whether the line has a failed event or refused command of its aggregate type. */
 export function isStuck(
   { boxes }: Pick<Flow, 'boxes'>,
   { from, to }: FlowLine,
@@ -58,7 +58,7 @@ export function isStuck(
   )
 }
 
-/** From one side of a box to the near side of the other one. Commands and events between the same two lie side by side. */
+/** Returns a curve between the facing sides of two boxes. Command and event lines between the same boxes are offset. */
 export function pathOf(from: Rectangle, to: Rectangle): string {
   const isRight = to.left > from.left
   const beside = isRight ? -0.2 : 0.2

@@ -1,5 +1,5 @@
-// The map of the flow: types of aggregates, processes, handlers, queries and consumers as boxes, lines as thick as the traffic of the last
-// hour, red where something waits. Each box leads to its view.
+// The flow map. Aggregate types and readers are boxes that link to their views. Line width shows the last hour's
+// traffic, and red marks a failure.
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Flow, FlowBox } from '../api/activity.ts'
@@ -8,19 +8,19 @@ import { usePolled } from './calls.ts'
 import { Failure, Section, useRectangles } from './elements.tsx'
 import { formatCount, formatNumber } from './format.ts'
 import { columnsOf, isStuck, pathOf, widthOf } from './map-layout.ts'
-import { placeOf } from './places.ts'
+import { hrefOf } from './routes.ts'
 
 const pollMs = 5000
-/** From here on everything is drawn smaller. */
+/** With more boxes than this, everything is drawn smaller. */
 const manyBoxes = 15
-/** On a phone, there is little room between the columns. */
+/** A narrower window gets thin lines, because the columns are close together. */
 const deskPx = 720
 const nothing: FailureList = { owners: [], silent: [] }
 
 const titles = ['Processes', 'Aggregates', 'Readers'] as const
 
-const placeOfBox = ({ kind, name }: FlowBox): string =>
-  kind === 'aggregate' ? placeOf(['events'], { aggregateType: name }) : placeOf(['processing', kind, name])
+const hrefOfBox = ({ kind, name }: FlowBox): string =>
+  kind === 'aggregate' ? hrefOf(['events'], { aggregateType: name }) : hrefOf(['processing', kind, name])
 
 export function MapView(): JSX.Element {
   const { answer, error } = usePolled<Flow>('v1/flow', pollMs)
@@ -57,17 +57,17 @@ export function MapView(): JSX.Element {
 
 function Drawing({ flow, failures }: { readonly flow: Flow; readonly failures: FailureList }): JSX.Element {
   const { boxes, lines } = flow
-  /** Whose lines somebody wants to follow. */
+  /** The box whose lines are highlighted. */
   const [chosen, setChosen] = useState<number | null>(null)
-  const { grid, places } = useRectangles(flow)
+  const { grid, rectangles } = useRectangles(flow)
   const columns = columnsOf(flow)
-    .map((places, column) => ({ title: titles[column], places }))
-    .filter(column => column.places.length > 0)
+    .map((indexes, column) => ({ title: titles[column], indexes }))
+    .filter(column => column.indexes.length > 0)
   const isMany = boxes.length > manyBoxes
   const isThin = isMany || innerWidth < deskPx
   const drawn = lines
     .map(line => ({ ...line, isRed: isStuck(flow, line, failures) }))
-    // What is red lies on top.
+    // Draw red lines last, so that they are on top.
     .toSorted((a, b) => Number(a.isRed) - Number(b.isRed))
   return (
     <div class={`map ${isMany ? 'many' : ''}`} ref={grid} style={{ '--columns': columns.length }}>
@@ -90,7 +90,7 @@ function Drawing({ flow, failures }: { readonly flow: Flow; readonly failures: F
           ))}
         </defs>
         {drawn.map(({ from, to, count, isRed }) => {
-          const [start, end] = [places.get(String(from)), places.get(String(to))]
+          const [start, end] = [rectangles.get(String(from)), rectangles.get(String(to))]
           if (start === undefined || end === undefined) return null
           const kind = isRed ? 'stuck' : boxes[to]?.kind === 'aggregate' ? 'commands' : 'events'
           const isFaint = chosen !== null && chosen !== from && chosen !== to
@@ -105,7 +105,7 @@ function Drawing({ flow, failures }: { readonly flow: Flow; readonly failures: F
           )
         })}
       </svg>
-      {columns.map(({ title, places: column }) => (
+      {columns.map(({ title, indexes: column }) => (
         <div key={title} class="column">
           <h2>{title}</h2>
           <ul>
@@ -138,7 +138,7 @@ function Box(props: {
     <a
       class={`box ${kind} ${failed > 0 ? 'failed' : ''}`}
       data-box={index}
-      href={placeOfBox(box)}
+      href={hrefOfBox(box)}
       onMouseEnter={choose}
       onFocus={choose}
       onMouseLeave={leave}
@@ -161,10 +161,10 @@ function Box(props: {
   )
 }
 
-/** For whoever wants numbers, or does not see the drawing. */
+/** The same data as a table, for exact numbers and screen readers. */
 function Table({ flow: { boxes, lines } }: { readonly flow: Flow }): JSX.Element {
-  const nameOf = (place: number): string => {
-    const box = boxes[place]
+  const nameOf = (index: number): string => {
+    const box = boxes[index]
     return box === undefined ? '' : box.kind === 'aggregate' ? box.name : `${box.kind} ${box.name}`
   }
   return (

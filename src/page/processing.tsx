@@ -1,4 +1,4 @@
-// Everything that works on events: queries, handlers, processes and consumers; what they fail at, and how far they are.
+// The view of queries, handlers, processes and consumers, with their failures and lag.
 import type { ComponentChildren, JSX } from 'preact'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import type { FailureList } from '../api/failures-api.ts'
@@ -10,19 +10,19 @@ import { Failure, Section, useDoing } from './elements.tsx'
 import { Failures } from './failures.tsx'
 import { formatCount, formatNumber, formatRate, formatSince } from './format.ts'
 import { Lag, rememberLags } from './lag.tsx'
-import { placeOf } from './places.ts'
 import { useMay } from './rights.ts'
+import { hrefOf } from './routes.ts'
 
 const pollMs = 3000
 
 interface ViewProps {
   readonly status: NodeStatus
   readonly refresh: () => void
-  /** One alone: `query`, `mails`. */
+  /** Selects one reader, such as `query`, `mails`. */
   readonly path: readonly string[]
 }
 
-/** Things that wait for somebody. */
+/** Counts the parked events and refused commands that need an operator. */
 export const countParked = ({ queries, reactions, consumers }: NodeStatus): number =>
   [
     ...queries.map(({ parked }) => parked),
@@ -59,7 +59,7 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
       <h1 class="unseen">Processing</h1>
       {wanted !== undefined && (
         <p>
-          <a href={placeOf(['processing'])}>All queries, handlers, processes and consumers</a>
+          <a href={hrefOf(['processing'])}>All queries, handlers, processes and consumers</a>
         </p>
       )}
       {error !== null && <Failure error={error} />}
@@ -108,8 +108,8 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
   )
 }
 
-/** One line of facts: the same for all that works on events. */
-function Facts(props: {
+/** The summary line that all kinds of reader share. */
+function ReaderSummary(props: {
   readonly kind: string
   readonly name: string
   readonly state: string
@@ -122,7 +122,7 @@ function Facts(props: {
   return (
     <div class="what">
       <h3>
-        <a href={placeOf(['processing', kind, name])}>{name}</a>
+        <a href={hrefOf(['processing', kind, name])}>{name}</a>
       </h3>
       <p class={props.isBad ? 'bad' : 'dim'}>
         {state}, <Lag id={`${kind} ${name}`} lag={lag} />
@@ -164,7 +164,7 @@ function QueryItem({
   return (
     <li>
       <div class="worker">
-        <Facts
+        <ReaderSummary
           {...{ name, state, isBad, lag }}
           kind="query"
           more={[
@@ -207,7 +207,7 @@ function QueryItem({
           {building !== null && ' for the new version'}
         </p>
       )}
-      {/* One that goes on has got over it. */}
+      {/* A running query has recovered from its last error. */}
       {(isBad || building?.lastError != null) && <LastError error={building?.lastError ?? query.lastError} />}
     </li>
   )
@@ -218,7 +218,7 @@ function ReactionItem(props: { readonly reaction: NodeStatus['reactions'][number
   const isBad = state !== 'running' && state !== 'loading'
   return (
     <li>
-      <Facts
+      <ReaderSummary
         {...{ kind, name, isBad, lag }}
         state={`${kind}, ${state}`}
         more={timers > 0 ? [formatCount(timers, 'timer')] : []}
@@ -233,7 +233,7 @@ function ConsumerItem(props: { readonly consumer: ConsumerStatus }): JSX.Element
   const isBad = state === 'retrying'
   return (
     <li>
-      <Facts
+      <ReaderSummary
         {...{ name, state, isBad, lag }}
         kind="consumer"
         more={

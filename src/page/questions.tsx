@@ -1,5 +1,5 @@
-// A question to a query: a form made of the schema of its parameters, or a box for JSON, and the answer as a table. The address holds the
-// question with its parameters, so that it can be pasted; whoever opens it gets the answer of that moment.
+// Asks a query from a schema-derived form or a JSON text box, and shows the answer as a table. The URL holds the
+// question and its parameters, so a shared link gives the current answer.
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { NodeStatus } from '../api/node-api.ts'
@@ -15,38 +15,38 @@ import {
 import { checkJson, FieldInput } from './command-form.tsx'
 import { Failure, Section } from './elements.tsx'
 import { formatCount, formatJson, formatNumber } from './format.ts'
-import { type Place, placeOf } from './places.ts'
 import { useMay } from './rights.ts'
+import { hrefOf, type Route } from './routes.ts'
 
-/** New ones appear when a file is saved. */
+/** Poll, because saving a query file can add questions. */
 const pollMs = 10_000
-/** The node ends a question sooner, and says why. */
+/** Longer than the node's timeout, whose error is more specific. */
 const answerMsMax = 15_000
-/** Nobody reads more, and a browser would be busy for long. */
+/** Rendering more rows at once would block the browser. */
 const rowsAtOnce = 200
 
 export function QuestionsView(props: {
-  readonly place: Place
-  /** Null: this token may not see it. */
+  readonly route: Route
+  /** Null if the token lacks permission. */
   readonly status: NodeStatus | null
 }): JSX.Element {
   const {
     path: [query = '', question = ''],
-    query: given,
-  } = props.place
+    query: search,
+  } = props.route
   const may = useMay()
   const { answer: document, error } = usePolled<ApiDocument>('openapi.json', pollMs)
   const known = document === null ? [] : readQuestions(document)
   const allowed = known.filter(one => may('query', { name: one.query, question: one.question }))
   const chosen = allowed.find(one => one.query === query && one.question === question)
   const byQuery = Map.groupBy(allowed, one => one.query)
-  const parameters = chosen === undefined ? null : parametersOf(chosen.fields, given)
+  const parameters = chosen === undefined ? null : parametersOf(chosen.fields, search)
   const lag = props.status?.queries.find(({ name }) => name === query)?.lag ?? 0
   const [round, setRound] = useState(0)
   const ask = (form: FormData): void => {
     const typed = (name: string): string => form.get(name)?.toString() ?? ''
     const wanted = queryOfParameters(chosen?.fields ?? null, name => typed(`field ${name}`), typed('data'))
-    const address = placeOf(['questions', query, question], wanted)
+    const address = hrefOf(['questions', query, question], wanted)
     if (location.hash === address) setRound(round + 1)
     else location.hash = address
   }
@@ -64,7 +64,7 @@ export function QuestionsView(props: {
             <select
               value={chosen === undefined ? '' : `${query} ${question}`}
               onChange={({ currentTarget: { value } }) => {
-                location.hash = placeOf(['questions', ...value.split(/ (.*)/s, 2)])
+                location.hash = hrefOf(['questions', ...value.split(/ (.*)/s, 2)])
               }}
             >
               <option value="" disabled>
@@ -82,7 +82,7 @@ export function QuestionsView(props: {
             </select>
           </label>
           {chosen !== undefined && (
-            <Form key={`${query} ${question} ${given}`} fields={chosen.fields} given={given} onAsk={ask} />
+            <Form key={`${query} ${question} ${search}`} fields={chosen.fields} search={search} onAsk={ask} />
           )}
         </div>
       )}
@@ -93,7 +93,7 @@ export function QuestionsView(props: {
               <h2>{name}</h2>
               <span class="what buttons">
                 {questions.map(one => (
-                  <a key={one.question} href={placeOf(['questions', name, one.question])}>
+                  <a key={one.question} href={hrefOf(['questions', name, one.question])}>
                     {one.question}
                   </a>
                 ))}
@@ -119,10 +119,10 @@ export function QuestionsView(props: {
 
 function Form(props: {
   readonly fields: Fields
-  readonly given: URLSearchParams
+  readonly search: URLSearchParams
   readonly onAsk: (form: FormData) => void
 }): JSX.Element {
-  const { fields, given, onAsk } = props
+  const { fields, search, onAsk } = props
   const [error, setError] = useState<CallError | null>(null)
   return (
     <form
@@ -148,7 +148,7 @@ function Form(props: {
             name="data"
             rows={3}
             spellcheck={false}
-            defaultValue={parametersOf(fields, given) ?? '{}'}
+            defaultValue={parametersOf(fields, search) ?? '{}'}
           />
         </label>
       ) : (
@@ -157,7 +157,7 @@ function Form(props: {
             key={field.name}
             field={field}
             id={`field-${field.name}`}
-            value={given.get(field.name) ?? ''}
+            value={search.get(field.name) ?? ''}
           />
         ))
       )}
@@ -225,8 +225,8 @@ function Rows({ table }: { readonly table: NonNullable<ReturnType<typeof tableOf
             </tr>
           </thead>
           <tbody>
-            {rows.slice(0, shown).map((row, place) => (
-              <tr key={place}>
+            {rows.slice(0, shown).map((row, index) => (
+              <tr key={index}>
                 {columns.map(column => (
                   <td key={column} class={isNumeric(row[column]) ? 'number' : ''}>
                     {cellOf(row[column])}

@@ -1,13 +1,13 @@
-// What the token of this page may do: nobody is offered what would be refused.
+// The permissions of the page's token, used to hide actions that would be refused.
 import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
 import type { OwnAccess } from '../api/tokens-api.ts'
 import { type About, covers, knownRights, type Verb } from '../core/rights.ts'
 
-/** `about`: exactly this. Left out: anything of the kind. */
+/** Checks a permission for the target `about` or, if that is omitted, for any target. */
 export type May = (verb: Verb, about?: About) => boolean
 
-/** Null: until the node has said so, everything. */
+/** Allows everything while `access` is null, that is, until the node has responded. */
 export function mayWith(access: OwnAccess | null): May {
   if (access === null) return () => true
   const rights = knownRights(access.may)

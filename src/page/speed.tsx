@@ -1,4 +1,4 @@
-// What is slow: commands by type, questions to queries, and handlers, in the last hour of the whole cluster.
+// Shows the cluster-wide latency of commands, questions and handlers in the last hour.
 import type { JSX } from 'preact'
 import type { Speed, SpeedItem } from '../api/activity.ts'
 import { usePolled } from './calls.ts'
@@ -76,7 +76,7 @@ function Curve({ values }: { readonly values: readonly number[] }): JSX.Element 
   if (values.length < 3) return null
   const most = Math.max(1, ...values)
   const line = values.map(
-    (value, place) => `${place === 0 ? 'M' : 'L'}${place} ${(19 - (18 * value) / most).toFixed(1)}`,
+    (value, index) => `${index === 0 ? 'M' : 'L'}${index} ${(19 - (18 * value) / most).toFixed(1)}`,
   )
   return (
     <svg class="curve" viewBox={`0 0 ${values.length - 1} 20`} preserveAspectRatio="none" aria-hidden="true">

@@ -1,4 +1,4 @@
-// The state of an aggregate: as it is, or as it was after any of its events, with what that event changed. The address names the event.
+// Shows an aggregate's current state, or its state after the event in the URL with the changes that the event made.
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { LoadedAggregate } from '../api/node-api.ts'
@@ -9,26 +9,26 @@ import { type Change, changesBetween } from './changes.ts'
 import { Failure, Section, Time } from './elements.tsx'
 import { loadEvent } from './failures.tsx'
 import { formatCount, formatJson, formatNumber, shorten } from './format.ts'
-import { placeOfAggregate, placeOfEvent } from './places.ts'
 import { useMay } from './rights.ts'
+import { hrefOfAggregate, hrefOfEvent } from './routes.ts'
 
-/** Whoever moves the slider wants to see where it ends. */
-const restMs = 150
-/** The others are there when somebody wants to see them. */
+/** Debounces the slider, so that only its final position is loaded. */
+const debounceMs = 150
+/** Further changes are shown on request. */
 const changesShown = 12
 const valueMax = 120
 
 interface Past {
   readonly sequence: number
-  /** Null: this token may not see it. */
+  /** Null if the token lacks permission. */
   readonly event: EventEnvelope | null
-  /** Null: there was nothing before the first event. */
+  /** Null for the first event. */
   readonly before: unknown
   readonly after: unknown
 }
 
 export function StateSection(props: {
-  /** As it is now. */
+  /** The current state. */
   readonly loaded: LoadedAggregate
   /** The event that the address names. */
   readonly at: number | null
@@ -42,11 +42,11 @@ export function StateSection(props: {
   useEffect(() => {
     if (moved === null) return
     const timer = setTimeout(() => {
-      // A step of the slider is no page to come back to.
-      history.replaceState(null, '', placeOfAggregate(aggregate, moved))
+      // Slider steps do not add entries to the browser history.
+      history.replaceState(null, '', hrefOfAggregate(aggregate, moved))
       dispatchEvent(new Event('hashchange'))
       setMoved(null)
-    }, restMs)
+    }, debounceMs)
     return () => clearTimeout(timer)
   }, [moved])
   useEffect(() => {
@@ -91,7 +91,7 @@ export function StateSection(props: {
             <span>
               {formatNumber(chosen)} of {formatNumber(sequence)}
             </span>
-            {at !== null && <a href={placeOfAggregate(aggregate)}>Now</a>}
+            {at !== null && <a href={hrefOfAggregate(aggregate)}>Now</a>}
           </div>
         )}
         {at !== null && past.error !== null && <Failure error={past.error} />}
@@ -114,7 +114,7 @@ function WhatChanged({ past }: { readonly past: Past }): JSX.Element {
           `Event ${sequence}`
         ) : (
           <>
-            <a href={placeOfEvent(event.id)}>{event.type}</a>, <Time time={event.time} />,
+            <a href={hrefOfEvent(event.id)}>{event.type}</a>, <Time time={event.time} />,
           </>
         )}{' '}
         {changes.length === 0
@@ -155,7 +155,7 @@ function ChangeRow(props: { readonly change: Change; readonly isFirst: boolean }
   )
 }
 
-/** After this event, and before it. */
+/** Loads the states before and after the event `at`. */
 function usePast(
   aggregate: AggregateKey,
   at: number | null,
@@ -167,14 +167,12 @@ function usePast(
     if (at === null) return
     const stop = new AbortController()
     const { signal } = stop
-    const place = `v1/aggregates/${encodeURIComponent(aggregate.type)}/${encodeURIComponent(aggregate.id)}`
+    const path = `v1/aggregates/${encodeURIComponent(aggregate.type)}/${encodeURIComponent(aggregate.id)}`
     const stateAt = async (sequence: number): Promise<unknown> => {
-      // One step of the slider needs one state more.
+      // Reuse the known states, so that one slider step loads only one more.
       if (found?.sequence === sequence) return found.after
       if (found?.sequence === sequence + 1) return found.before
-      return sequence === 0
-        ? null
-        : (await call<LoadedAggregate>(`${place}?at=${sequence}`, { signal })).state
+      return sequence === 0 ? null : (await call<LoadedAggregate>(`${path}?at=${sequence}`, { signal })).state
     }
     const read = async (): Promise<Past> => {
       const event = may('events') ? loadEvent({ aggregate, sequence: at }) : null

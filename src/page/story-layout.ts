@@ -1,10 +1,10 @@
-// Where the boxes of a story lie, and the arrows between them. Pure.
+// Lays out the boxes of a story and the arrows between them. Pure.
 import type { StoryBox } from '../api/story-api.ts'
 
-/** What a process was told, and what it made of that, lie side by side: the rows, from 0, in the order of the boxes. */
+/** Returns the zero-based row of each box. A process step shares the row of its input event where possible. */
 export function rowsOf(boxes: readonly Pick<StoryBox, 'id' | 'lane' | 'told'>[]): readonly number[] {
   const rows = new Map<string, number>()
-  /** By lane: no box lies above an earlier one. */
+  /** The last used row of each lane. A box is never above an earlier one. */
   const last = new Map<number, number>()
   let end = -1
   for (const { id, lane, told } of boxes) {
@@ -26,35 +26,35 @@ export interface Rectangle {
 }
 
 export interface Arrow {
-  /** `led`: a command and what came of it. `told`: what the process was told of. */
+  /** `led` links a command to its result. `told` links an event to the process step that received it. */
   readonly kind: 'led' | 'told'
-  /** Of an SVG. */
+  /** The SVG path data. */
   readonly path: string
 }
 
-/** So far apart are arrows that begin or end at one box. */
-const apart = 9
+/** The distance between arrows that start or end at the same box. */
+const spacing = 9
 
 export function arrowsOf(
   boxes: readonly Pick<StoryBox, 'id' | 'because' | 'told'>[],
-  places: ReadonlyMap<string, Rectangle>,
+  rectangles: ReadonlyMap<string, Rectangle>,
 ): readonly Arrow[] {
   return boxes.flatMap(({ id, because, told }) => {
-    const box = places.get(id)
+    const box = rectangles.get(id)
     if (box === undefined) return []
-    const cause = places.get(because ?? '')
-    const news = places.get(told ?? '')
+    const cause = rectangles.get(because ?? '')
+    const input = rectangles.get(told ?? '')
     return [
-      ...(cause === undefined ? [] : [{ kind: 'led' as const, path: curve(cause, box, 2 * apart) }]),
-      ...(news === undefined ? [] : [{ kind: 'told' as const, path: curve(news, box, apart) }]),
+      ...(cause === undefined ? [] : [{ kind: 'led' as const, path: curve(cause, box, 2 * spacing) }]),
+      ...(input === undefined ? [] : [{ kind: 'told' as const, path: curve(input, box, spacing) }]),
     ]
   })
 }
 
-/** From one side of a box to the near side of the other one; within a lane, around their left side. */
+/** Returns a curve between the facing sides of two boxes. Within a lane, it goes around their left side. */
 function curve(from: Rectangle, to: Rectangle, down: number): string {
-  const startY = from.top + Math.min(down, from.height / 2) + apart
-  const endY = to.top + Math.min(down, to.height / 2) + apart
+  const startY = from.top + Math.min(down, from.height / 2) + spacing
+  const endY = to.top + Math.min(down, to.height / 2) + spacing
   const round = Math.round
   if (from.left === to.left) {
     const x = from.left

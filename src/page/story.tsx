@@ -1,12 +1,12 @@
-// The story of a business case: a lane for each process and aggregate, time downwards, an arrow from a command to what came of it, and a
-// dotted one to the process that was told. It grows while one looks, and each box opens.
+// Draws a story with one lane per process and aggregate, and time running downwards. Solid arrows link a command to its
+// result, and dotted ones an event to the process that received it. The view updates live.
 import type { JSX } from 'preact'
 import { askedAgain, type Story, type StoryBox, type StoryLane, storyWords } from '../api/story-api.ts'
 import { formatDuration } from '../core/format.ts'
 import { usePolled } from './calls.ts'
 import { Failure, useRectangles } from './elements.tsx'
 import { formatJson, formatTime, shorten } from './format.ts'
-import { placeOf, placeOfAggregate, placeOfEvent } from './places.ts'
+import { hrefOf, hrefOfAggregate, hrefOfEvent } from './routes.ts'
 import { arrowsOf, rowsOf } from './story-layout.ts'
 
 const pollMs = 2000
@@ -32,7 +32,7 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
         <h1>{about.id}</h1>
         <p class="dim">
           {first !== undefined && `Since ${formatTime(first.time)}, ${formatDuration(tookMs)}. `}
-          <a href={placeOf(['find', about.id])}>More about it</a>
+          <a href={hrefOf(['find', about.id])}>More about it</a>
         </p>
       </div>
       <ul class="words" aria-label="Where it stands">
@@ -51,22 +51,22 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
   )
 }
 
-/** Boxes lie in a grid; the arrows are drawn over it, when it is known where each of them is. */
+/** Lays out the boxes in a grid, and draws the arrows over it once the boxes are measured. */
 function Drawing({ story }: { readonly story: Story }): JSX.Element {
   const { lanes, boxes } = story
   const rows = rowsOf(boxes)
-  const { grid, places } = useRectangles(story)
-  const arrows = arrowsOf(boxes, places)
+  const { grid, rectangles } = useRectangles(story)
+  const arrows = arrowsOf(boxes, rectangles)
   const startMs = Date.parse(boxes[0]?.time ?? '')
   return (
     <section class="story" tabIndex={0} aria-label="What led to what">
       <div class="grid" ref={grid} style={{ '--lanes': lanes.length }}>
-        {lanes.map((lane, place) => (
-          <LaneTitle key={lane.name + lane.aggregate.id} lane={lane} place={place} />
+        {lanes.map((lane, index) => (
+          <LaneTitle key={lane.name + lane.aggregate.id} lane={lane} index={index} />
         ))}
-        {boxes.map((box, place) => {
-          const row = rows[place] ?? 0
-          const isFirst = rows.indexOf(row) === place
+        {boxes.map((box, index) => {
+          const row = rows[index] ?? 0
+          const isFirst = rows.indexOf(row) === index
           const lane = lanes[box.lane]
           return (
             <>
@@ -111,15 +111,15 @@ function Drawing({ story }: { readonly story: Story }): JSX.Element {
   )
 }
 
-function LaneTitle({ lane, place }: { readonly lane: StoryLane; readonly place: number }): JSX.Element {
+function LaneTitle({ lane, index }: { readonly lane: StoryLane; readonly index: number }): JSX.Element {
   const { kind, name, aggregate } = lane
   return (
-    <div class="lane" style={{ gridColumn: place + 2 }}>
+    <div class="lane" style={{ gridColumn: index + 2 }}>
       <h2>
         {kind === 'aggregate' ? (
-          <a href={placeOfAggregate(aggregate)}>{name}</a>
+          <a href={hrefOfAggregate(aggregate)}>{name}</a>
         ) : (
-          <a href={placeOf(['processing', 'process', name])}>{name}</a>
+          <a href={hrefOf(['processing', 'process', name])}>{name}</a>
         )}
       </h2>
       <p class="dim">{kind === 'aggregate' ? 'what happened' : `what it decided for ${aggregate.id}`}</p>
@@ -152,7 +152,7 @@ function Box(props: {
             <code>{shorten(json, dataMax)}</code>
           </summary>
           <pre tabIndex={0}>{formatJson(data)}</pre>
-          <a href={placeOfEvent(id)}>The event with its metadata</a>
+          <a href={hrefOfEvent(id)}>The event with its metadata</a>
         </details>
       )}
       {kind === 'refusal' && (

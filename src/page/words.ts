@@ -1,4 +1,4 @@
-// What the page says in sentences that depend on several things. Pure, so that a table of cases shows all of them.
+// Builds the page's conditional sentences. The functions are pure, so that table-driven tests can cover every case.
 import type { Failure } from '../api/failures-api.ts'
 import type { PlacementStatus } from '../api/node-api.ts'
 import { capitalized } from '../core/format.ts'
@@ -7,8 +7,8 @@ import { formatCount } from './format.ts'
 /** `bank_account`, 2: `2 bank accounts`. */
 const inWords = (type: string, count: number): string => formatCount(count, type.replaceAll(/[_-]+/g, ' '))
 
-/** What waits behind a failure: `7 orders wait behind order/typo.` Null where nothing does. */
-export function waitingWords({
+/** Describes what a failure blocks, as in `7 orders wait behind order/typo.`, or returns null. */
+export function describeBlocked({
   state,
   behind,
   aggregate,
@@ -20,21 +20,21 @@ export function waitingWords({
   return state === 'failing' || state === 'failed' ? `What comes later for ${name} waits behind it.` : null
 }
 
-/** Whom a problem is about that the view of processing shows: `query`, `mails`. */
+/** Extracts the kind and name of the reader that a problem is about, such as `query`, `mails`. */
 export function failingIn(what: string): readonly [kind: string, name: string] | null {
   const match =
     /^(?:(?:an?|\d+) commands? or (?:an )?events? of )?(query|handler|process|consumer) ([\w.-]+)/.exec(what)
   return match === null ? null : [match[1] ?? '', match[2] ?? '']
 }
 
-/** Some say what a command is for, some are the command. */
+/** Formats advice as a sentence. A bare command gets the prefix "Run". */
 export function adviceOf(todo: string): string {
   if (!todo.startsWith('glyn-node ')) return capitalized(todo)
   return / (says|lets|shows|finds) /.test(todo) ? todo : `Run ${todo}`
 }
 
-/** "May I sleep?": whether commands go on while members are away, and whether they would if another one failed. */
-export function sleepWords(
+/** Describes fault tolerance: whether commands still commit, and whether they would after another failure. */
+export function describeFaultTolerance(
   partitions: readonly Pick<PlacementStatus['partitions'][number], 'voters'>[],
   reachable: ReadonlySet<string>,
 ): { readonly isBad: boolean; readonly words: string } {

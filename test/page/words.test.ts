@@ -1,7 +1,7 @@
 // Sentences of the page that depend on several things.
 import t from 'tap'
-import { parsePlace, placeOf, placeOfEvent } from '../../src/page/places.ts'
-import { adviceOf, failingIn, sleepWords, waitingWords } from '../../src/page/words.ts'
+import { hrefOf, hrefOfEvent, parseRoute } from '../../src/page/routes.ts'
+import { adviceOf, describeBlocked, describeFaultTolerance, failingIn } from '../../src/page/words.ts'
 
 t.test(
   'whoever reads of a dead node learns whether commands go on, and whether they still would after the next failure',
@@ -10,7 +10,7 @@ t.test(
     const three = [partition('a', 'b', 'c'), partition('a', 'b', 'c')]
     const five = partition('a', 'b', 'c', 'd', 'e')
     const words = (partitions: typeof three, ...there: readonly string[]): string =>
-      sleepWords(partitions, new Set(there)).words
+      describeFaultTolerance(partitions, new Set(there)).words
     t.equal(words(three, 'a', 'b'), 'Commands go on. If another node fails, they stop.')
     t.equal(words(three, 'a'), 'Commands wait until a node is back. Do not sleep yet.')
     t.equal(words([five], 'a', 'b', 'c', 'd'), 'Commands go on, and would also go on if another node failed.')
@@ -30,12 +30,12 @@ t.test(
 t.test('what waits behind a failure is told in words of the business', t => {
   const typo = { aggregate: { type: 'order', id: 'typo' }, state: 'failing' } as const
   const behind = (...counts: readonly [type: string, aggregates: number][]) =>
-    waitingWords({ ...typo, behind: counts.map(([type, aggregates]) => ({ type, aggregates })) })
+    describeBlocked({ ...typo, behind: counts.map(([type, aggregates]) => ({ type, aggregates })) })
   t.equal(behind(['order', 7]), '7 orders wait behind order/typo.')
   t.equal(behind(['order', 1]), '1 order waits behind order/typo.')
   t.equal(behind(['order', 1], ['bank_account', 2]), '1 order and 2 bank accounts wait behind order/typo.')
   t.equal(behind(), 'What comes later for order/typo waits behind it.')
-  t.equal(waitingWords({ ...typo, state: 'refused', behind: [] }), null)
+  t.equal(describeBlocked({ ...typo, state: 'refused', behind: [] }), null)
   t.end()
 })
 
@@ -56,11 +56,11 @@ t.test('a problem leads to whom it is about, and its advice is a sentence', t =>
 
 t.test('an address names what it shows, whatever characters are in a name', t => {
   const id = 'a/b?c=d e'
-  t.same(parsePlace(placeOf(['aggregates', 'order', id])).path, ['order', id])
+  t.same(parseRoute(hrefOf(['aggregates', 'order', id])).path, ['order', id])
   t.same(
-    parsePlace(placeOf(['events'], { eventType: 'A&B', aggregateId: '' })).query.toString(),
+    parseRoute(hrefOf(['events'], { eventType: 'A&B', aggregateId: '' })).query.toString(),
     'eventType=A%26B',
   )
-  t.equal(placeOfEvent('order/a/1'), '#/events/order/a/1')
+  t.equal(hrefOfEvent('order/a/1'), '#/events/order/a/1')
   t.end()
 })
