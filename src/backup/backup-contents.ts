@@ -1,4 +1,4 @@
-// What the frames of a backup hold.
+// The contents of a backup's frames.
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { AggregateKey } from '../core/command.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -7,24 +7,34 @@ export const backupVersion = 1
 
 export interface BackupHeader {
   readonly version: number
-  /** Of the cluster it was taken from. */
+  /** The settings of the source cluster. */
   readonly cluster: ClusterSettings
-  /** How far each partition is in it. */
+  /** A position token for the end of each partition in the backup. */
   readonly token: string
-  /** ISO 8601: when it was begun. */
+  /** The ISO 8601 time at which the backup started. */
   readonly takenAt: string
   readonly nodeVersion: string
-  /** Whether the partitions end at one: see `runtime/parts/restore-points.ts`. Earlier releases leave it out, and made none. */
+  /**
+   * Whether the backup ends at a restore point (see `restore-points.ts`). Older releases made no restore points and
+   * omit this field.
+   */
   readonly restorePoint?:
     | { readonly isMade: true; readonly closedMs: number }
     | { readonly isMade: false; readonly why: string }
-  /** The entries of partitions come in turns, and not one partition after the other: it was read from an archive. */
+  /**
+   * True if the entries of different partitions are interleaved, as they are in a backup that is read from an archive.
+   */
   readonly isMixed?: boolean
-  /** Aggregates that were deleted after that moment: a restore does not bring them back. `unreadable`: why there may be more. */
+  /**
+   * Aggregates that were deleted after the restore point, which a restore keeps deleted. `unreadable` describes damage
+   * that may hide further deletions.
+   */
   readonly removedLater?: {
     readonly aggregates: readonly AggregateKey[]
     readonly unreadable: string | null
-    /** A damaged part was written again then, without the events that had been removed since that moment. */
+    /**
+     * The time at which a damaged part was rewritten, without the events that had been removed since the restore point.
+     */
     readonly writtenAgainAt?: string
     /** Deleted aggregates that the operator wants back. `nextSequence` is that of the aggregate's first event after the restore point. */
     readonly undeleted?: readonly { readonly aggregate: AggregateKey; readonly nextSequence: number }[]
@@ -39,7 +49,10 @@ export interface RequestedTime {
   /** How much older the restore point is. */
   readonly behindMs: number
   readonly nextRestorePoint: string | null
-  /** The number of events that were stored up to `at` and are not in the restore point. Null if the archive cannot tell. */
+  /**
+   * The number of events that were stored up to `at` and are not in the restore point. Null if the archive does not
+   * show it.
+   */
   readonly missingEvents: number | null
 }
 
@@ -54,7 +67,7 @@ export interface Gap {
   readonly isLengthUnknown?: true
 }
 
-/** The next entries of a partition, or a gap in their place. */
+/** The next entries of a partition, or a gap that replaces them. */
 export type HistoryPart = { readonly partition: number; readonly entries: readonly Entry[] } | Gap
 
 export interface LostRange {
@@ -69,13 +82,16 @@ export interface LostRange {
 }
 
 export interface BackupEnd {
-  /** `hash`: of the last entry, hex, which proves all before it; empty for a partition without entries. */
+  /**
+   * `hash` is the hex hash of the partition's last entry, which covers all earlier entries. It is empty for a partition
+   * without entries.
+   */
   readonly partitions: readonly {
     readonly partition: number
     readonly index: number
     readonly hash: string
   }[]
-  /** SHA-256, hex, of all bytes before this frame. */
+  /** The hex SHA-256 of all bytes before this frame. */
   readonly sha256: string
   /** The last field, so that the final bytes of a file show it. */
   readonly hasGaps?: true
@@ -84,10 +100,10 @@ export interface BackupEnd {
 export interface BackupSummary extends BackupHeader {
   readonly bytes: number
   readonly entries: number
-  /** Of users' aggregates. */
+  /** The number of events of application aggregates. */
   readonly events: number
   readonly commands: number
-  /** The content hash of those, as exports have it. */
+  /** The content hash of those events, computed as for an export. */
   readonly hash: string
   /** Present only if the backup has gaps. */
   readonly lostRanges?: readonly LostRange[]
@@ -95,7 +111,10 @@ export interface BackupSummary extends BackupHeader {
 
 export type BackupPart =
   | { readonly type: 'header'; readonly header: BackupHeader }
-  /** Proven, in order: all of partition 1, then of 2, … */
+  /**
+   * Verified entries, in order: all of partition 1, then all of partition 2, and so on, unless the header has
+   * `isMixed`.
+   */
   | { readonly type: 'entries'; readonly partition: number; readonly entries: readonly Entry[] }
   | { readonly type: 'gap'; readonly gap: Gap }
   | { readonly type: 'end'; readonly summary: BackupSummary }
@@ -103,7 +122,7 @@ export type BackupPart =
 /** `<type>/<id>`. It is unambiguous, because a type cannot contain a slash. */
 export const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
-/** Why the restore may be wrong about aggregates that were removed after its restore point, as lines for people. */
+/** Returns warnings about aggregates that were removed after the restore point and may be restored incorrectly. */
 export function removalWarnings({ removedLater }: Pick<BackupHeader, 'removedLater'>): readonly string[] {
   const { unreadable = null, writtenAgainAt } = removedLater ?? {}
   return [
@@ -120,7 +139,7 @@ export function removalWarnings({ removedLater }: Pick<BackupHeader, 'removedLat
   ]
 }
 
-/** What it means that the backup ends at no restore point, as a line for people; none where it does. */
+/** Returns a warning if the backup does not end at a restore point. */
 export const missingPoint = ({ restorePoint }: Pick<BackupHeader, 'restorePoint'>): readonly string[] =>
   restorePoint?.isMade === true
     ? []

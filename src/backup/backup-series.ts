@@ -1,4 +1,5 @@
-// Backups that are made again and again, for example by a timer: each has the date in its name, and old ones go once there is a new one.
+// Names and prunes recurring backups, such as those of a nightly timer. Each has the date in its name, and old ones are
+// removed after a new one succeeds.
 import { createReadStream, existsSync, statSync } from 'node:fs'
 import { open, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
@@ -7,7 +8,7 @@ import { syncDirectory } from '../store/sync-directory.ts'
 import type { BackupHeader } from './backup-contents.ts'
 import { readBackup } from './read-backup.ts'
 
-/** What a folder gets. */
+/** The file name that is used if the target is a folder. */
 const nameInFolder = 'glyn-node-{date}-{time}.backup'
 const placeholders: Readonly<
   Record<string, { readonly pattern: string; readonly read: (iso: string) => string }>
@@ -17,13 +18,19 @@ const placeholders: Readonly<
 }
 
 export interface BackupName {
-  /** Where the backup goes. */
+  /** The path of the backup file. */
   readonly file: string
-  /** Others of the series have such names in the same folder. Null: it has no date, and is none of a series. */
+  /**
+   * Matches the names of the other backups of the series in the same folder. Null if the name has no placeholder, so
+   * that there is no series.
+   */
   readonly pattern: RegExp | null
 }
 
-/** `path`: a folder that is there, or a file, whose name may have `{date}` and `{time}`. Both are UTC. Throws INVALID_ARGUMENT. */
+/**
+ * `path` is an existing folder, or a file name that may contain `{date}` and `{time}`, both in UTC. Throws
+ * INVALID_ARGUMENT.
+ */
 export function nameBackup(path: string, timeMs: number): BackupName {
   const isFolder = existsSync(path) && statSync(path).isDirectory()
   const [folder, name] = isFolder ? [path, nameInFolder] : [dirname(path), basename(path)]
@@ -40,23 +47,27 @@ export function nameBackup(path: string, timeMs: number): BackupName {
   return { file: join(folder, file), pattern: file === name ? null : new RegExp(`^${pattern}$`) }
 }
 
-/** What a backup is called until it is whole. */
+/** The name of a backup file until it is complete. */
 export const partOf = (file: string): string => `${file}.part`
-const partEnd = partOf('')
-/** One that nobody has written to for so long was left behind by a process that was killed: the next night has another name. */
+const partSuffix = partOf('')
+/**
+ * A partial file that is unmodified for this long was left by a killed process. No later backup replaces it, because
+ * the name changes.
+ */
 const partMsMax = 3_600_000
 
 const escapeRegExp = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 export interface Pruned {
   readonly removed: readonly string[]
-  /** What could not be read or removed, in words. */
+  /** Messages about files that could not be read or removed. */
   readonly problems: readonly string[]
 }
 
 /**
- * Removes all but the newest `keep` of the series, the one that was made just now among them. Only files with such a name that are backups of
- * this cluster are touched, and the newest one with a restore point stays in any case, as does the newest one without gaps. What was left behind half-written goes, too.
+ * Removes all but the newest `keep` backups of the series, counting the one that was just made, and removes abandoned
+ * partial files. It touches only files that match the pattern and are backups of this cluster. The newest backup with a
+ * restore point and the newest one without gaps are always kept.
  */
 export async function pruneBackups(
   { file, pattern }: { readonly file: string; readonly pattern: RegExp },
@@ -67,17 +78,17 @@ export async function pruneBackups(
   const found: { readonly path: string; readonly header: BackupHeader; readonly hasGaps: boolean }[] = [
     { path: file, header: newest, hasGaps: await hasGaps(file) },
   ]
-  const halves: string[] = []
+  const partialFiles: string[] = []
   for (const entry of await readdir(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name)
-    const isHalf = entry.name.endsWith(partEnd)
-    const name = isHalf ? entry.name.slice(0, -partEnd.length) : entry.name
+    const isPartial = entry.name.endsWith(partSuffix)
+    const name = isPartial ? entry.name.slice(0, -partSuffix.length) : entry.name
     if (!entry.isFile() || path === file || !pattern.test(name)) continue
     try {
-      if (isHalf && Date.now() - (await stat(path)).mtimeMs < partMsMax) continue
+      if (isPartial && Date.now() - (await stat(path)).mtimeMs < partMsMax) continue
       const header = await readHeader(path)
       if (header.cluster.clusterId !== newest.cluster.clusterId || header.takenAt > newest.takenAt) continue
-      if (isHalf) halves.push(path)
+      if (isPartial) partialFiles.push(path)
       else found.push({ path, header, hasGaps: await hasGaps(path) })
     } catch (error) {
       problems.push(`${path} stays: ${error instanceof Error ? error.message : String(error)}`)
@@ -88,7 +99,7 @@ export async function pruneBackups(
   const complete = found.find(one => !one.hasGaps)
   const removed: string[] = []
   const old = found.slice(keep).filter(one => one !== best && one !== complete && one.path !== file)
-  for (const path of [...halves, ...old.map(one => one.path)]) {
+  for (const path of [...partialFiles, ...old.map(one => one.path)]) {
     try {
       await rm(path)
       removed.push(path)
@@ -100,7 +111,7 @@ export async function pruneBackups(
   return { removed, problems }
 }
 
-/** Only the end of a backup says so, because the header is written before the gaps are known. */
+/** Only the end frame records gaps, because the header is written before they are known. */
 async function hasGaps(path: string): Promise<boolean> {
   const handle = await open(path)
   try {

@@ -1,4 +1,5 @@
-// An aggregate that `restore --undelete` brings back must come back whole. An archive lacks its events if they were copied after the deletion.
+// Checks that an aggregate that `restore --undelete` brings back is complete. An archive lacks its events if they were
+// copied after the deletion.
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -10,9 +11,9 @@ const pageEvents = 1000
 export function checkUndeleted(
   store: Pick<LocalStore, 'readAggregate'>,
   { aggregate, nextSequence }: { readonly aggregate: AggregateKey; readonly nextSequence: number },
-  place: { readonly partition: number; readonly throughIndex: number; readonly lastRemovedIndex: number },
+  location: { readonly partition: number; readonly throughIndex: number; readonly lastRemovedIndex: number },
 ): void {
-  const { partition, throughIndex, lastRemovedIndex } = place
+  const { partition, throughIndex, lastRemovedIndex } = location
   const refuse = (why: string, cause?: unknown): GlynError =>
     new GlynError('INVALID_ARGUMENT', `--undelete ${nameOf(aggregate)}: ${why}`, { cause })
   const incomplete =

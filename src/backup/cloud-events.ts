@@ -1,40 +1,40 @@
-// CloudEvents 1.0 in the JSON event format, one per line: https://github.com/cloudevents/spec. What an envelope has beyond
-// the attributes of the specification stands in extension attributes, so that nothing is lost on the way back.
+// CloudEvents 1.0 in the JSON event format, one per line: https://github.com/cloudevents/spec. Envelope fields without
+// a standard attribute become extension attributes, so that an import loses nothing.
 import type { Metadata } from '../core/command.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { parseEnvelope } from '../core/json.ts'
 import { parseToken, tokenOf } from '../core/token.ts'
 import { type ControlName, controlNames, type ExportFormat, type Fields } from './export-format.ts'
 
-/** As the extension `sequence` wants it: texts that sort as the numbers do. */
+/** The `sequence` extension requires strings that sort in numeric order. */
 const sequenceDigits = 16
 const controlTypePrefix = 'glyn.export.'
 
 interface CloudEvent {
   readonly specversion: '1.0'
   readonly id: string
-  /** {@link sourceOf}: ids are unique within it. In files of 0.1.0 it has no cluster: `/glyn/<scope>`. */
+  /** See {@link sourceOf}. Ids are unique within a source. Files of release 0.1.0 omit the cluster: `/glyn/<scope>`. */
   readonly source: string
   readonly type: string
-  /** `<aggregate type>/<aggregate id>`, for people; the extension attributes say it exactly. */
+  /** `<aggregate type>/<aggregate id>`, for display. The extension attributes hold the exact values. */
   readonly subject: string
   readonly time: string
   readonly datacontenttype: 'application/json'
-  /** Within the aggregate, with leading zeros. */
+  /** The sequence within the aggregate, with leading zeros. */
   readonly sequence: string
   readonly aggregatetype: string
   readonly aggregateid: string
   /** The version of the event's schema. */
   readonly eventversion: number
   readonly commandid: string
-  /** As a token: `<partition>:<index>`. */
+  /** A position token: `<partition>:<index>`. */
   readonly logposition: string
-  /** JSON text: attributes hold no objects. */
+  /** A JSON string, because attributes cannot hold objects. */
   readonly metadata: string
   readonly data: unknown
 }
 
-/** `/glyn/<cluster>/<scope>`. */
+/** Returns `/glyn/<cluster>/<scope>`. */
 export const sourceOf = ({ cluster, scope }: { readonly cluster: string; readonly scope: string }): string =>
   `/glyn/${encodeURIComponent(cluster)}/${encodeURIComponent(scope)}`
 
@@ -51,14 +51,14 @@ export function cloudEventsLines(source: string): ExportFormat {
         datacontenttype: 'application/json',
         data: fields,
       }),
-    controlOf: line => controlNames.find(name => line.startsWith(controlBeginning(name))) ?? null,
+    controlOf: line => controlNames.find(name => line.startsWith(controlPrefix(name))) ?? null,
     parseControl: line => (JSON.parse(line) as { readonly data: Fields }).data,
     parseEvent: line => fromCloudEvent(parseEnvelope<Partial<CloudEvent>>(line)),
   }
 }
 
-/** Of events `id` is the second attribute, so that no event begins so. */
-const controlBeginning = (name: ControlName): string =>
+/** No event line starts with this prefix, because an event's second attribute is `id`. */
+const controlPrefix = (name: ControlName): string =>
   `{"specversion":"1.0","type":"${controlTypePrefix}${name}",`
 
 function toCloudEvent(event: EventEnvelope, source: string): CloudEvent {
@@ -82,7 +82,7 @@ function toCloudEvent(event: EventEnvelope, source: string): CloudEvent {
   }
 }
 
-/** Texts of attributes have no control characters and no noncharacters; in JSON text they can be escaped. */
+/** Attribute strings must not contain control characters or noncharacters, so these are escaped in the JSON. */
 const withoutControls = (json: string): string =>
   json.replace(
     /[\u007f-\u009f\ufdd0-\ufdef\ufffe\uffff]/g,
@@ -94,12 +94,12 @@ function fromCloudEvent(event: Partial<CloudEvent>): EventEnvelope {
     throw new Error(`specversion is ${String(event.specversion)}; allowed: 1.0`)
   const { id, aggregatetype = '', aggregateid = '', sequence, logposition = '', type = '' } = event
   const { eventversion, data, metadata, commandid = '', time = '' } = event
-  const [place] = parseToken(logposition)
+  const [position] = parseToken(logposition)
   return {
     id: id ?? '',
     aggregate: { type: aggregatetype, id: aggregateid },
     sequence: Number(sequence),
-    position: { partition: place?.[0] ?? 0, index: place?.[1] ?? 0 },
+    position: { partition: position?.[0] ?? 0, index: position?.[1] ?? 0 },
     type,
     version: Number(eventversion),
     data,

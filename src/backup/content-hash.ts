@@ -1,25 +1,24 @@
-// One hash for a history, whatever store holds it and in whatever order it is read: the sum of the hashes of its events.
+// A hash of a history that is independent of the store and of the read order: the sum of the hashes of its events.
 //
-// An event's hash covers its place in its aggregate, so the sum says which events there are and in which order each
-// aggregate has them, and nothing of partitions and positions, which another store has otherwise. It tells accident
-// from what was; it is no signature. Source of adding hashes: Bellare and Micciancio, A New Paradigm for Collision-free
-// Hashing (AdHash), 1997.
+// An event's hash covers its sequence, so the sum reflects the set of events and their order within each aggregate. It
+// does not cover partitions and positions, which differ between stores. It detects accidental changes and is not a
+// signature. Adding hashes comes from Bellare and Micciancio, A New Paradigm for Collision-free Hashing (AdHash), 1997.
 import { hash } from 'node:crypto'
 import { GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 
 export interface ContentHash {
   add(event: EventEnvelope): void
-  /** `sha256-sum:` and 64 hex digits. Of no events: 64 zeros. */
+  /** Returns `sha256-sum:` and 64 hex digits, which are all zeros for an empty history. */
   text(): string
 }
 
 const prefix = 'sha256-sum:'
 const modulus = 2n ** 256n
-/** Sums grow by so many additions before they are cut to their size: one division for many. */
+/** The sum is reduced only after this many additions, to save divisions. */
 const additionsMax = 1024
 
-/** `from`: the text of another one, to go on from. Throws INVALID_ARGUMENT for what is no such text. */
+/** `from` is the `text` of an earlier hash to continue from. Throws INVALID_ARGUMENT if it is malformed. */
 export function createContentHash(from?: string): ContentHash {
   let sum = from === undefined ? 0n : parse(from)
   let additions = 0
@@ -35,7 +34,10 @@ export function createContentHash(from?: string): ContentHash {
   }
 }
 
-/** SHA-256, hex, of the JSON text without blanks of [type, id, sequence, event type, version, data, metadata, command id, time]. */
+/**
+ * Returns the hex SHA-256 of the compact JSON of [type, id, sequence, event type, version, data, metadata, command id,
+ * time].
+ */
 export function hashOfEvent(event: EventEnvelope): string {
   const { aggregate, sequence, type, version, data, metadata, commandId, time } = event
   const content = [aggregate.type, aggregate.id, sequence, type, version, data, metadata, commandId, time]

@@ -1,39 +1,42 @@
-// Where an export reads from: a store that somebody runs on, or one that nobody does.
+// The source that an export reads from: a running node, or a store without one.
 import type { NodeApi, SubscribeOptions } from '../api/node-api.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import type { Positions } from '../core/position.ts'
 import { parseToken } from '../core/token.ts'
 
 export interface EventSource {
-  /** Names the history that positions are of. */
+  /** Identifies the history that the positions refer to. */
   readonly history: string
-  /** Id of the cluster that the events are of. */
+  /** The id of the cluster that the events belong to. */
   readonly cluster: string
   readonly scope: string
   readonly partitions: number
-  /** How far each partition is: for progress. */
+  /** The head of each partition, for progress reports. */
   readonly heads: Positions
-  /** True: events are as the code of a node has them now. Left out: as they are stored. */
+  /** True if events are upcast by the node's current code. If omitted, they are exported as stored. */
   readonly upcast?: boolean
-  /** Events come in the one order of the cluster. Left out: each partition is in order. */
+  /** Set if events arrive in the global order. If omitted, they are ordered only within each partition. */
   readonly order?: 'cluster'
-  /** Committed events after a token, until now, the events of one command after each other. `token`: where it is, if it can say that. */
+  /**
+   * Yields the committed events from after a position token up to now, keeping the events of a command together.
+   * `token`, if present, returns the current position.
+   */
   events(options: {
     readonly from: string
     readonly types: readonly string[] | null
     readonly signal: AbortSignal
   }): AsyncIterable<EventEnvelope> & { token?(): string }
-  /** What was left out, and why, in words. Known at the end. */
+  /** Describes what was left out and why. The list is complete only after all events were read. */
   remarks(): readonly string[]
 }
 
-/** A running node, in this process or through its control server. */
+/** Reads from a running node, in this process or through its control server. */
 export async function runningSource(
   node: Pick<NodeApi, 'status' | 'heads' | 'subscribe'>,
   { upcast = false, order }: Pick<SubscribeOptions, 'upcast' | 'order'> = {},
 ): Promise<EventSource> {
   const { cluster } = await node.status()
-  // What this node itself knows may be behind what others have acknowledged.
+  // The node's local heads may lag behind what other nodes have acknowledged.
   const until = await node.heads()
   const inOrder = order === undefined ? {} : { order }
   return {
@@ -57,7 +60,7 @@ export async function runningSource(
   }
 }
 
-/** How much of the way from one token to the heads is done: indexes, as numbers. */
+/** Measures the progress from a position token to the heads, in log entries. */
 export function wayOf(
   heads: Positions,
   from: string,

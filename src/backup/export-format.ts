@@ -1,5 +1,5 @@
-// How events look in the lines of an export: envelopes as the HTTP API has them, or CloudEvents 1.0 in their JSON format.
-// Between them stand control lines, which prove that the file is whole.
+// The line formats of an export: event envelopes as in the HTTP API, or CloudEvents 1.0 in JSON. Control lines between
+// the events let a reader verify that the file is complete.
 import type { EventEnvelope } from '../core/event.ts'
 import { parseEnvelope } from '../core/json.ts'
 
@@ -14,10 +14,10 @@ export type Fields = Readonly<Record<string, unknown>>
 
 export interface ExportFormat {
   readonly name: ExportFormatName
-  /** Without the end of line. */
+  /** Formats an event, without a line terminator. */
   event(event: EventEnvelope): string
   control(name: ControlName, fields: Fields): string
-  /** Which control line this is, told by its beginning; null for every other line. */
+  /** Identifies a control line by its prefix. Returns null for any other line. */
   controlOf(line: string): ControlName | null
   /** Throws SyntaxError, or an Error that says what is wrong. */
   parseControl(line: string): Fields

@@ -1,4 +1,4 @@
-// The first line of an export: what it is of.
+// The first line of an export, which describes its contents.
 import { formatToken, parseToken } from '../core/token.ts'
 import type { ExportFormatName, Fields } from './export-format.ts'
 
@@ -7,19 +7,19 @@ export const exportVersion = 1
 export interface ExportHeader {
   readonly version: number
   readonly format: ExportFormatName
-  /** Names the history that the positions are of: of a cluster its id. */
+  /** Identifies the history that the positions refer to. For a cluster, this is its id. */
   readonly history: string
   readonly scope: string
   readonly partitions: number
-  /** A token: what comes after it is exported. Empty for everything. */
+  /** The position token after which the export starts. Empty for the whole history. */
   readonly from: string
-  /** Only aggregates of these types; null for all. */
+  /** The exported aggregate types, or null for all. */
   readonly types: readonly string[] | null
-  /** Events in the version and under the names of that time, and not as they were stored. */
+  /** True if events were upcast to the versions and names that were current at the time of the export. */
   readonly upcast?: boolean
-  /** Events in the one order of the cluster, and not only those of each partition. */
+  /** Set if events are in the global order, and not only ordered within each partition. */
   readonly order?: 'cluster'
-  /** ISO 8601. */
+  /** An ISO 8601 timestamp. */
   readonly startedAt: string
 }
 
@@ -39,7 +39,9 @@ export function parseHeader(fields: Fields): ExportHeader {
   } as ExportHeader
 }
 
-/** Null when `found` can be gone on with in place of `wanted`; else what is different, in words. */
+/**
+ * Returns null if an export with the header `found` can be resumed as `wanted`, and otherwise describes the difference.
+ */
 export function differenceOf(found: ExportHeader, wanted: ExportHeader): string | null {
   const shown = (value: unknown): string => JSON.stringify(value)
   for (const field of ['format', 'history', 'scope', 'partitions', 'types'] as const)

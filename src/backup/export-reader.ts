@@ -1,5 +1,5 @@
-// Reads an export and believes nothing: hands out a block of events when the line that proves it was found good, and says
-// which line is not as it was written.
+// Reads and verifies an export. It yields a block of events only after verifying the block's control line, and reports
+// which line is damaged.
 import { otherKindOf } from '../api/decode-text.ts'
 import { GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -14,28 +14,28 @@ import { type ExportProgress, lineSum, newProgress, sealedControl } from './expo
 
 export type ExportPart =
   | { readonly type: 'header'; readonly header: ExportHeader; readonly format: ExportFormat }
-  /** Good, and followed by more. `progress` is that after it, as its owner sees it now. */
+  /** A verified block. `progress` is the reader's live state after the block. */
   | {
       readonly type: 'block'
       readonly commands: readonly (readonly EventEnvelope[])[]
       readonly progress: Readonly<ExportProgress>
-      /** Of the line of the first event. */
+      /** The line number of the first event. */
       readonly firstLine: number
-      /** The end follows. */
+      /** True if the end line closes this block. */
       readonly isLast: boolean
     }
   | { readonly type: 'end'; readonly progress: Readonly<ExportProgress> }
 
 /**
- * Of one block. A writer ends blocks far below, but never within a command: each of its up to a thousand events has the metadata,
- * and that may be large.
+ * The limits of one block. A writer closes blocks much earlier, but never within a command, which can have a thousand
+ * events that each repeat large metadata.
  */
 const blockLinesMax = 4000
 const blockBytesMax = 1024 * 1024 * 1024
 
 /**
- * Yields the header, the blocks, the end. Throws FILE_DAMAGED, with `{ line }` as details, for a line that is not as it was
- * written and for a file that is cut off: after the last part that is good.
+ * Yields the header, the blocks and the end. For a modified line or a truncated file, throws FILE_DAMAGED with `{ line
+ * }` as details, after yielding the last valid part.
  */
 export async function* readExport(
   source: AsyncIterable<Uint8Array | string>,
@@ -61,30 +61,30 @@ export async function* readExport(
     }
   }
 
-  /** The fields of a control line that is what its writer made of the bytes before it. */
-  function proven(line: ByteLine, kind: ControlName, lines: ExportFormat): Fields {
+  /** Verifies a control line against the bytes before it, and returns its fields. */
+  function verifyControlLine(line: ByteLine, kind: ControlName, lines: ExportFormat): Fields {
     const at = progress.lines + block.length + 1
     const { sha256, ...fields } = attempt(at, () => lines.parseControl(line.text))
     const before = progress.sha256.copy()
     for (const { bytes } of block) before.update(bytes)
     if (typeof sha256 === 'string' && line.text === sealedControl(lines, kind, { fields, before }))
       return fields
-    throw damaged(...firstWrong(fields, at))
+    throw damaged(...findFirstDamagedLine(fields, at))
   }
 
-  /** The control line names the sums of its block's lines: the first that has another one is the culprit. */
-  function firstWrong(fields: Fields, at: number): [line: number, why: string] {
+  /** Locates the first damaged line, using the per-line checksums in the control line. */
+  function findFirstDamagedLine(fields: Fields, at: number): [line: number, why: string] {
     const notAsWritten = 'it is not as it was written'
     const { lines: sums, block: count, line } = fields
     if (typeof sums !== 'string' || typeof count !== 'number' || sums.length !== count * 8)
       return [at, notAsWritten]
-    // A damaged control line before looks like one of the block.
+    // A damaged earlier control line looks like an event line of this block.
     const ahead = block.length - count
-    if (ahead > 0 && block.slice(ahead).every(({ text }, place) => sums.startsWith(lineSum(text), place * 8)))
+    if (ahead > 0 && block.slice(ahead).every(({ text }, index) => sums.startsWith(lineSum(text), index * 8)))
       return line === at ? [at - count - 1, notAsWritten] : [at - count, 'a line before it is missing']
-    for (const [place, { text }] of block.entries())
-      if (!sums.startsWith(lineSum(text), place * 8) || place >= count)
-        return [progress.lines + place + 1, notAsWritten]
+    for (const [index, { text }] of block.entries())
+      if (!sums.startsWith(lineSum(text), index * 8) || index >= count)
+        return [progress.lines + index + 1, notAsWritten]
     if (count > block.length) return [at, `${count - block.length} lines before it are missing`]
     if (line !== at) return [at, `it was line ${String(line)}: lines before it are missing or too many`]
     return [at, notAsWritten]
@@ -98,10 +98,10 @@ export async function* readExport(
 
   function takeBlock(line: ByteLine, kind: ControlName, lines: ExportFormat): ExportPart[] {
     const at = progress.lines + block.length + 1
-    const fields = proven(line, kind, lines)
+    const fields = verifyControlLine(line, kind, lines)
     const first = progress.lines + 1
-    const events = block.map(({ text }, place) => attempt(first + place, () => lines.parseEvent(text)))
-    const commands = toRecordedCommands(events, isUpcast, (place, why) => damaged(first + place, why))
+    const events = block.map(({ text }, index) => attempt(first + index, () => lines.parseEvent(text)))
+    const commands = toRecordedCommands(events, isUpcast, (index, why) => damaged(first + index, why))
     for (const one of [...block, line]) note(one)
     block = []
     blockBytesRead = 0
@@ -115,13 +115,13 @@ export async function* readExport(
     if (!isSame) throw damaged(at, 'its counts or its hash do not fit the events before it')
     progress.positions = attempt(at, () => new Map(parseToken(String(fields['token']))))
     isEnded = kind === 'end'
-    const whole: ExportPart[] =
+    const parts: ExportPart[] =
       commands.length === 0 ? [] : [{ type: 'block', commands, firstLine: first, progress, isLast: isEnded }]
-    return whole
+    return parts
   }
 
   function takeFirst(line: ByteLine): ExportPart {
-    const rewritten = rewrittenHow(line.text)
+    const rewritten = describeReencoding(line.text)
     if (rewritten !== null) throw damaged(1, rewritten)
     const found = attempt(1, () => formatOfFirstLine(line.text))
     if (found === null)
@@ -129,7 +129,7 @@ export async function* readExport(
     const header = attempt(1, () => parseHeader(found.parseControl(line.text)))
     format = found
     isUpcast = header.upcast === true
-    proven(line, 'export', format)
+    verifyControlLine(line, 'export', format)
     progress = { ...progress, positions: attempt(1, () => new Map(parseToken(header.from))) }
     note(line)
     return { type: 'header', header, format }
@@ -167,8 +167,11 @@ export async function* readExport(
   throw damaged(last, 'the file is cut off after it: the line that says the end is missing')
 }
 
-/** Null for a first line that no program for texts has touched. An export is proven byte by byte, so that these are others. */
-function rewrittenHow(text: string): string | null {
+/**
+ * Describes how a text tool has re-encoded the first line, or returns null if none has. An export is verified byte by
+ * byte, so a re-encoded file is invalid.
+ */
+function describeReencoding(text: string): string | null {
   const what = text.includes('\0')
     ? 'it is UTF-16, as PowerShell writes what comes through a pipe'
     : text.startsWith('\ufeff')
@@ -179,7 +182,7 @@ function rewrittenHow(text: string): string | null {
   return what === null ? null : `${what}: another program has rewritten it; take the file as it was exported`
 }
 
-/** For whoever goes on writing after what was read. */
+/** Copies the progress of a reader, so that a writer can resume from it. */
 export function toProgress(read: Readonly<ExportProgress>): ExportProgress {
   return {
     ...read,
@@ -189,23 +192,23 @@ export function toProgress(read: Readonly<ExportProgress>): ExportProgress {
   }
 }
 
-// Lines of a byte stream with their ends, one at a time: what is hashed has to be what is there, byte by byte.
+// Splits a byte stream into lines and keeps their terminators, because the hash must cover the exact bytes.
 
 interface ByteLine {
-  /** Without its end. */
+  /** The line without its terminator. */
   readonly text: string
-  /** Of the line with its end. */
+  /** The line with its terminator. */
   readonly bytes: Buffer
-  /** False: the stream ends within it. */
+  /** False if the stream ends in the middle of the line. */
   readonly isWhole: boolean
 }
 
-/** An event of a mebibyte with its metadata twice escaped, and the lines of sums, are far below. */
+/** This is far above the size of a 1 MiB event with doubly escaped metadata, and of a control line. */
 const lineBytesMax = 16 * 1024 * 1024
 
 const newline = 0x0a
 
-/** Ends after a line of more than {@link lineBytesMax} bytes, which is then not whole. */
+/** Stops after a line of more than {@link lineBytesMax} bytes, and yields that line as incomplete. */
 async function* readByteLines(source: AsyncIterable<Uint8Array | string>): AsyncGenerator<ByteLine[]> {
   let rest: Buffer[] = []
   let restBytes = 0
@@ -239,25 +242,25 @@ const lineOf = (bytes: Buffer, isWhole: boolean): ByteLine => ({
   isWhole,
 })
 
-// Events of an export, checked one by one and put together as they were stored: those of one command in one entry.
+// Validates the events of an export and groups them as they were stored, with one entry per command.
 
-/** `complain` makes the error of the event at this place. */
+/** `errorAt` creates the error for the event at an index. */
 function toRecordedCommands(
   events: readonly EventEnvelope[],
   isUpcast: boolean,
-  complain: (place: number, why: string) => Error,
+  errorAt: (index: number, why: string) => Error,
 ): EventEnvelope[][] {
   const commands: EventEnvelope[][] = []
   let last: EventEnvelope | undefined
-  for (const [place, event] of events.entries()) {
+  for (const [index, event] of events.entries()) {
     try {
       checkEvent(event)
     } catch (cause) {
-      throw complain(place, cause instanceof Error ? cause.message : String(cause))
+      throw errorAt(index, cause instanceof Error ? cause.message : String(cause))
     }
     if (last !== undefined && isSameEntry(last, event)) {
       const why = whyNotNext(last, event, isUpcast)
-      if (why !== null) throw complain(place, why)
+      if (why !== null) throw errorAt(index, why)
       commands.at(-1)?.push(event)
     } else commands.push([event])
     last = event
@@ -268,18 +271,23 @@ function toRecordedCommands(
 const isSameEntry = (a: EventEnvelope, b: EventEnvelope): boolean =>
   a.position.partition === b.position.partition && a.position.index === b.position.index
 
-/** Of a stored event, an upcast may have made several, or none. */
+/**
+ * Returns why an event cannot follow `last` in its command, or null. An upcast may have split or dropped a stored
+ * event.
+ */
 function whyNotNext(last: EventEnvelope, event: EventEnvelope, isUpcast: boolean): string | null {
   const isSameAggregate =
     last.aggregate.type === event.aggregate.type && last.aggregate.id === event.aggregate.id
   if (!isSameAggregate || last.commandId !== event.commandId)
     return 'it has the position of the event before it, and another aggregate or command'
-  const isNext = isUpcast ? isBefore(placeOf(last), placeOf(event)) : event.sequence === last.sequence + 1
+  const isNext = isUpcast
+    ? isBefore(partPositionOf(last), partPositionOf(event))
+    : event.sequence === last.sequence + 1
   if (!isNext) return `its sequence is ${event.sequence} after ${last.sequence} of the same command`
   return null
 }
 
-const placeOf = ({ id, sequence }: EventEnvelope): PartPlace => parseEventId(id) ?? { sequence }
+const partPositionOf = ({ id, sequence }: EventEnvelope): PartPlace => parseEventId(id) ?? { sequence }
 
 function checkEvent(event: EventEnvelope): void {
   if (typeof event !== 'object' || event === null) throw new Error('it is no event')
@@ -298,8 +306,8 @@ function checkEvent(event: EventEnvelope): void {
     if (!Number.isSafeInteger(value) || (value as number) < 1)
       throw new Error(`${field} is ${JSON.stringify(value)}; allowed: a positive whole number`)
   const { part } = parseEventId(String(id)) ?? {}
-  const place = { aggregateType: aggregate.type, aggregateId: aggregate.id, sequence, ...partIn({ part }) }
-  if (id !== eventIdOf(place))
+  const identity = { aggregateType: aggregate.type, aggregateId: aggregate.id, sequence, ...partIn({ part }) }
+  if (id !== eventIdOf(identity))
     throw new Error(`id is ${JSON.stringify(id)}; allowed: that of its aggregate and sequence`)
   if (typeof time !== 'string' || !isIsoTime(time))
     throw new Error(`time is ${JSON.stringify(time)}; allowed: ISO 8601 in UTC`)

@@ -1,4 +1,5 @@
-// Turns events into the lines of an export: blocks of events, each ended by a line that proves it and says where to go on.
+// Turns events into the lines of an export. Each block of events ends with a control line, which verifies the block and
+// records where to resume.
 import { createHash, type Hash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import type { EventEnvelope } from '../core/event.ts'
@@ -7,30 +8,32 @@ import { formatToken } from '../core/token.ts'
 import { type ContentHash, createContentHash } from './content-hash.ts'
 import type { ControlName, ExportFormat, Fields } from './export-format.ts'
 
-/** A block ends after so many events or bytes, at the end of a command: readers hold one in memory, and no more. */
+/**
+ * A block ends at the first command boundary after this many events or bytes. Readers hold only one block in memory.
+ */
 const blockEvents = 500
 const blockBytes = 1024 * 1024
 
-/** What has been written, or read and found good, so far. The owner changes it. */
+/** The state of what has been written, or read and verified, so far. The writer or reader that owns it mutates it. */
 export interface ExportProgress {
-  /** Lines, control lines included. */
+  /** The number of lines, including control lines. */
   lines: number
   bytes: number
   events: number
   commands: number
-  /** Over all bytes. */
+  /** The running hash of all bytes. */
   readonly sha256: Hash
   content: ContentHash
-  /** Where everything of a partition up to an index is in the file, or was before it. */
+  /** For each partition, the index up to which all events are in the file or precede its start. */
   positions: Map<number, number>
 }
 
 export interface ExportWriter {
-  /** The first line. */
+  /** Returns the first line. */
   begin(fields: Fields): string
-  /** The lines to write next; the events of a command have to follow each other. */
+  /** Returns the lines to write next. The events of a command must be added consecutively. */
   add(event: EventEnvelope): string
-  /** The last line. */
+  /** Returns the last line. */
   end(): string
   readonly progress: Readonly<ExportProgress>
 }
@@ -45,11 +48,12 @@ export const newProgress = (from: Positions): ExportProgress => ({
   positions: new Map(from),
 })
 
-/** Eight hex digits. */
+/** Returns the CRC-32 of a line as eight hex digits. */
 export const lineSum = (line: string): string => crc32(line).toString(16).padStart(8, '0')
 
 /**
- * A control line with its `sha256`: over all bytes before it and the JSON text of its other fields. So it proves itself, too.
+ * Formats a control line with a `sha256` field. The hash covers all preceding bytes and the JSON of the line's other
+ * fields, so it also protects the line itself.
  */
 export function sealedControl(
   format: ExportFormat,

@@ -1,9 +1,10 @@
-// Writes commands of an export so that an aggregate gets them in order, or nothing beyond the first that does not fit: one
-// written behind a conflict would stand on a history that is not its own.
+// Writes the commands of an export in order, and stops an aggregate at its first conflict. A command written after a
+// conflict would build on the wrong history.
 //
-// Commands of one aggregate go to the store together when it is known to stand exactly before the first of them. Where that
-// is not known, the last one is sent first, expecting a sequence that no aggregate has: so it writes nothing, and the answer
-// says whether it is there, or how far the aggregate is. What is not beyond that can only be there already, or conflict.
+// An aggregate's commands are sent together only if the aggregate is known to end just before the first of them.
+// Otherwise the last command is sent first as a probe, with an expected sequence that no aggregate has. The probe
+// writes nothing, and its result shows either that the command exists or the aggregate's current sequence. Commands up
+// to that sequence can only be duplicates or conflicts.
 import { LRUCache } from 'lru-cache'
 import type { GivenAppend, GivenAppendResult } from '../api/node-api.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -13,7 +14,7 @@ import { hashOfEvent } from './content-hash.ts'
 
 export interface ImportCommand {
   readonly events: readonly EventEnvelope[]
-  /** Of the first event, in the file. */
+  /** The line number of the first event in the file. */
   readonly line: number
 }
 
@@ -22,41 +23,44 @@ export interface Conflict {
   readonly commandId: string
   readonly line: number
   readonly expected: number
-  /** The sequence that the aggregate has; null when the command is there with other events. */
+  /** The aggregate's current sequence. Null if the command already exists with different events. */
   readonly found: number | null
 }
 
 export interface BatchResult {
   readonly appended: number
   readonly there: number
-  /** The first of each aggregate. */
+  /** The first conflict of each aggregate. */
   readonly conflicts: readonly Conflict[]
 }
 
 export type SendAppends = (appends: readonly GivenAppend[]) => Promise<readonly GivenAppendResult[]>
 
 export interface ImportWriter {
-  /** Commands of the file in their order. Throws what `send` throws: then the same commands can be written again. */
+  /**
+   * Writes commands, which must be in file order. Throws what `send` throws, after which the same commands can be
+   * written again.
+   */
   write(commands: readonly ImportCommand[]): Promise<BatchResult>
 }
 
-/** No aggregate is there. */
-const nowhere = Number.MAX_SAFE_INTEGER - 1
-/** Aggregates whose end is known; others are asked. */
-const knownMax = 100_000
+/** No aggregate reaches this sequence. */
+const probeSequence = Number.MAX_SAFE_INTEGER - 1
+/** The number of aggregates whose last sequence is cached. Others are probed. */
+const cachedSequencesMax = 100_000
 
 interface Group {
   readonly name: string
   readonly commands: readonly ImportCommand[]
-  /** Of the first that does not fit. */
+  /** The first conflict, if any. */
   conflict: Conflict | null
-  /** How many are settled. */
+  /** The number of commands that were written or found to exist. */
   done: number
 }
 
 export function createImportWriter(send: SendAppends): ImportWriter {
-  /** The sequence of aggregates whose last command was written by this import. */
-  const ends = new LRUCache<string, number>({ max: knownMax })
+  /** The last sequence of each aggregate whose last command this import wrote. */
+  const ends = new LRUCache<string, number>({ max: cachedSequencesMax })
 
   async function write(commands: readonly ImportCommand[]): Promise<BatchResult> {
     const counts = { appended: 0, there: 0 }
@@ -64,7 +68,7 @@ export function createImportWriter(send: SendAppends): ImportWriter {
     const unknown = groups.filter(({ name, commands: own }) => ends.get(name) !== expectedOf(own[0]))
     const reached = await probe(unknown)
     await settle(
-      unknown.map(group => ({ group, count: countThere(group, reached.get(group) ?? 0) })),
+      unknown.map(group => ({ group, count: countExisting(group, reached.get(group) ?? 0) })),
       counts,
     )
     await settle(
@@ -74,22 +78,22 @@ export function createImportWriter(send: SendAppends): ImportWriter {
     return { ...counts, conflicts: groups.flatMap(({ conflict }) => conflict ?? []) }
   }
 
-  /** How far each aggregate is. */
+  /** Returns the current sequence of each aggregate. */
   async function probe(groups: readonly Group[]): Promise<ReadonlyMap<Group, number>> {
     if (groups.length === 0) return new Map()
     const results = await send(
-      groups.map(({ commands }) => ({ ...toAppend(commands.at(-1)), expectedSequence: nowhere })),
+      groups.map(({ commands }) => ({ ...toAppend(commands.at(-1)), expectedSequence: probeSequence })),
     )
     return new Map(
-      groups.map((group, place) => {
-        const result = results[place]
+      groups.map((group, index) => {
+        const result = results[index]
         const last = group.commands.at(-1)?.events.at(-1)?.sequence ?? 0
         return [group, result?.type === 'conflict' ? result.sequence : last]
       }),
     )
   }
 
-  /** Sends commands up to `count` of each group, those that are settled left out; those behind a conflict never. */
+  /** Sends the unsettled commands among the first `count` of each group. Groups with a conflict are skipped. */
   async function settle(
     wanted: readonly { readonly group: Group; readonly count: number }[],
     counts: { appended: number; there: number },
@@ -100,12 +104,12 @@ export function createImportWriter(send: SendAppends): ImportWriter {
         : [],
     )
     if (sent.length === 0) return
-    // What fails may have been written in part: nothing is known of those aggregates then.
+    // A failed call may have written some commands, so the cached sequences are dropped first.
     for (const { group } of sent) ends.delete(group.name)
     const results = await send(sent.map(({ command }) => toAppend(command)))
-    for (const [place, { group, command }] of sent.entries()) {
+    for (const [index, { group, command }] of sent.entries()) {
       if (group.conflict !== null) continue
-      const result = results[place]
+      const result = results[index]
       group.conflict = conflictOf(command, result)
       if (group.conflict !== null) continue
       group.done += 1
@@ -132,8 +136,10 @@ function groupsOf(commands: readonly ImportCommand[]): Group[] {
 
 const expectedOf = (command: ImportCommand | undefined): number => (command?.events[0]?.sequence ?? 1) - 1
 
-/** Commands that begin before the end of the aggregate: they are there, or conflict, and write nothing. */
-const countThere = ({ commands }: Group, sequence: number): number =>
+/**
+ * Counts the commands that start before the end of the aggregate. They are duplicates or conflicts, and write nothing.
+ */
+const countExisting = ({ commands }: Group, sequence: number): number =>
   commands.filter(command => expectedOf(command) < sequence).length
 
 function toAppend(command: ImportCommand | undefined): GivenAppend {
@@ -159,21 +165,24 @@ function conflictOf({ events, line }: ImportCommand, result: GivenAppendResult |
   const stored = result.events.map(toExactEnvelope)
   const isSame =
     stored.length === events.length &&
-    events.every((event, place) => {
-      const other = stored[place]
+    events.every((event, index) => {
+      const other = stored[index]
       return other !== undefined && (isSameEvent(other, event) || isForgotten(other, event))
     })
   return isSame ? null : { ...conflict, found: null }
 }
 
-/** Where the file does not say who wrote an event, the store has the name of the access token that it was imported with. */
+/**
+ * If the file does not name an event's author, the stored event names the access token of the import, which the
+ * comparison ignores.
+ */
 function isSameEvent(stored: EventEnvelope, event: EventEnvelope): boolean {
   const isSigned = withoutOwnMetadata(event.metadata) !== event.metadata
   const metadata = isSigned ? stored.metadata : withoutOwnMetadata(stored.metadata)
   return hashOfEvent({ ...stored, metadata }) === hashOfEvent(event)
 }
 
-/** The store had this event, and its subject was forgotten since: it is there, and nothing is to be written. */
+/** Whether the store has this event, but its subject has since been erased. It then counts as already imported. */
 const isForgotten = (stored: EventEnvelope, { sequence, type }: EventEnvelope): boolean =>
   stored.type === forgottenEventType &&
   stored.sequence === sequence &&

@@ -1,4 +1,5 @@
-// Collects the gaps of a backup as ranges for people: adjacent gaps are merged, and the commands around a range give its times.
+// Collects the gaps of a backup as ranges for reports. Adjacent gaps are merged, and the commands around a range give
+// its times.
 import type { Gap, LostRange } from './backup-contents.ts'
 
 export interface LostRanges {

@@ -1,4 +1,4 @@
-// What a restore and a recovery write after the entries that are left.
+// Builds the entries that a restore or a recovery appends after the surviving history.
 import type { AggregateKey } from '../core/command.ts'
 import { hasCode } from '../core/errors.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -10,7 +10,7 @@ import { hashEntry } from '../store/hash-entry.ts'
 import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore } from '../store/store.ts'
 
-/** Entries that follow each other after the last one that is there. */
+/** Assigns consecutive indexes and chained hashes to entries that follow `last`. */
 export function chainEntries(
   last: Pick<Entry, 'index' | 'hash'>,
   drafts: readonly Omit<Entry, 'hash' | 'index'>[],
@@ -24,7 +24,7 @@ export function chainEntries(
   })
 }
 
-/** The mark that the partition begins anew: see `reaction/restores.ts`. */
+/** Builds the record that marks a restore of the partition. See `restores.ts`. */
 export function restoredPayload(
   store: Pick<LocalStore, 'readAggregate'>,
   partition: number,
@@ -35,10 +35,13 @@ export function restoredPayload(
 }
 
 const pageEvents = 1000
-/** What cannot be read beyond this is damage, and no gap. */
+/** An unreadable sequence above this indicates corruption rather than a gap. */
 const gapSequenceMax = 2 ** 40
 
-/** The word that all events of the aggregate are removed; null where it has none, or that is known already. */
+/**
+ * Builds the tombstone that removes all events of an aggregate. Returns null if the aggregate has no events or is
+ * already deleted.
+ */
 export function removedPayload(
   store: Pick<LocalStore, 'readAggregate'>,
   aggregate: AggregateKey,
@@ -56,7 +59,10 @@ export function removedPayload(
       return null
     }
   }
-  /** A part of an archive that was written again after the deletion lacks some of them: these are passed over. */
+  /**
+   * Skips missing sequences. A part of the archive that was rewritten after the deletion lacks some of the aggregate's
+   * events.
+   */
   const readPastGap = (from: number): readonly StoredEvent[] => {
     let [low, high] = [from, from]
     let page = read(high)

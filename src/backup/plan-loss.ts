@@ -20,7 +20,10 @@ import { type BackupHeader, type BackupSummary, type Gap, nameOf } from './backu
 import { type BackupProgress, readToEnd } from './save-backup.ts'
 
 export interface AffectedAggregate extends AggregateKey {
-  /** The number of events that are known to be lost. It is 0 if the archive cannot tell whether the aggregate had events in a lost range. */
+  /**
+   * The number of events that are known to be lost. It is 0 if the archive does not show whether the aggregate had
+   * events in a lost range.
+   */
   readonly lostEvents: number
 }
 
@@ -84,7 +87,7 @@ export async function planLoss(
   })
   for (const [partition, survey] of surveys) {
     if (survey.gaps.length === 0) surveys.delete(partition)
-    else placeHoles(survey)
+    else assignHoles(survey)
   }
   const isAffected = affectedIn(summary)
   const streams = [...surveys.values()].flatMap(survey =>
@@ -174,7 +177,7 @@ function addRecord(
  * Assigns the holes to lost entries, earliest deadline first. The lost events fitted into those entries, so their placeholders fit, too. Only
  * events that were also removed can be left over, and the store refuses to load an aggregate with such a hole.
  */
-function placeHoles({ streams, gaps }: Survey): void {
+function assignHoles({ streams, gaps }: Survey): void {
   const holes = [...streams.values()].flatMap(({ aggregate, holes }) =>
     holes.map(hole => ({ aggregate, ...hole })),
   )

@@ -1,5 +1,5 @@
-// Reads a backup and believes nothing: every frame by its checksum, every entry by the hash chain of its partition, the whole
-// by what its end says.
+// Reads and verifies a backup: each frame by its checksum, each entry by its partition's hash chain, and the whole file
+// by its end frame.
 import { createHash } from 'node:crypto'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 import { toStoredEvents } from '../core/record.ts'
@@ -21,19 +21,20 @@ import { backupMagic, type Cut, type Frame, readFrames } from './backup-frames.t
 import { createContentHash } from './content-hash.ts'
 import { createLostRanges } from './lost-ranges.ts'
 
-interface Place {
+interface ChainEnd {
   readonly index: number
   readonly hash: Uint8Array
 }
 
-/** `onBytes` is handed all bytes in order, as far as they are good: to write them on. */
+/** `onBytes` receives all verified bytes in order, so that the caller can copy them. */
 export interface ReadBackupOptions {
   readonly onBytes?: (bytes: Buffer) => Promise<void>
 }
 
 /**
- * Yields the header, the entries of each partition in turn, the end. Throws FILE_DAMAGED that names the byte, and the partition
- * and index where they are known, also as details; and what the node said that failed to send it.
+ * Yields the header, the entries of each partition, and the end. Throws FILE_DAMAGED with the byte offset and, if
+ * known, the partition and index, in both the message and the details. Rethrows the error of a node that failed while
+ * sending the backup.
  */
 export async function* readBackup(
   source: AsyncIterable<Uint8Array>,
@@ -41,7 +42,7 @@ export async function* readBackup(
   { onBytes = async () => {} }: ReadBackupOptions = {},
 ): AsyncGenerator<BackupPart, void, undefined> {
   const sha256 = createHash('sha256').update(backupMagic)
-  const places = new Map<number, Place>()
+  const chainEnds = new Map<number, ChainEnd>()
   const content = createContentHash()
   const lost = createLostRanges()
   const counts = { entries: 0, events: 0, commands: 0 }
@@ -61,13 +62,14 @@ export async function* readBackup(
       details: { file: name, offset, ...at },
     })
   }
-  const placeOf = (partition: number): Place => places.get(partition) ?? { index: 0, hash: genesisHash }
-  /** Where the next entry is, as far as that can be told. */
+  const chainEndOf = (partition: number): ChainEnd =>
+    chainEnds.get(partition) ?? { index: 0, hash: genesisHash }
+  /** Returns the expected position of the next entry, as far as it is known. */
   const next = (): { partition?: number; index?: number } => {
     if (header === null) return {}
-    while (current < header.cluster.partitions && placeOf(current).index >= (heads.get(current) ?? 0))
+    while (current < header.cluster.partitions && chainEndOf(current).index >= (heads.get(current) ?? 0))
       current += 1
-    return { partition: current, index: placeOf(current).index + 1 }
+    return { partition: current, index: chainEndOf(current).index + 1 }
   }
 
   function parse<T>(frame: Frame): T {
@@ -78,12 +80,12 @@ export async function* readBackup(
     }
   }
 
-  /** The first entry of a frame that does not follow. A frame whose checksum is wrong may be unreadable. */
+  /** Finds the first entry of a frame that breaks the chain. A frame with a wrong checksum may be undecodable. */
   function findFault(frame: Frame): { partition?: number; index?: number } {
     try {
       const { partition, entries } = decodeEntries(frame.body)
       if (partition !== next().partition) return next()
-      let { index, hash } = placeOf(partition)
+      let { index, hash } = chainEndOf(partition)
       for (const entry of entries) {
         if (entry.index !== index + 1 || !isSame(hashEntry(hash, entry), entry.hash))
           return { partition, index: index + 1 }
@@ -92,7 +94,7 @@ export async function* readBackup(
       }
       return { partition, index }
     } catch {
-      // Bytes that are no entries any more: they begin where the last good one ended.
+      // The frame cannot be decoded, so the damage is reported right after the last valid entry.
       return next()
     }
   }
@@ -109,13 +111,13 @@ export async function* readBackup(
     if (partition !== expected.partition && header?.isMixed !== true)
       throw damaged(frame.offset, `partition ${partition} stands in its place`, expected)
     for (const entry of entries) {
-      const { index, hash } = placeOf(partition)
+      const { index, hash } = chainEndOf(partition)
       const at = { partition, index: index + 1 }
       if (entry.index !== index + 1)
         throw damaged(frame.offset, `index ${entry.index} stands in its place`, at)
       if (!isSame(hashEntry(hash, entry), entry.hash))
         throw damaged(frame.offset, 'its content, or the entry before it, does not fit its hash', at)
-      places.set(partition, { index: entry.index, hash: entry.hash })
+      chainEnds.set(partition, { index: entry.index, hash: entry.hash })
       counts.entries += 1
       addContent(partition, entry)
     }
@@ -137,13 +139,13 @@ export async function* readBackup(
   function takeGap(frame: Frame): BackupPart {
     const gap = parse<Gap>(frame)
     const { partition, firstIndex, lastIndex } = gap
-    const index = placeOf(partition).index + 1
+    const index = chainEndOf(partition).index + 1
     if (firstIndex !== index || !(lastIndex >= firstIndex && lastIndex <= (heads.get(partition) ?? 0)))
       throw damaged(frame.offset, `a gap from ${firstIndex} to ${lastIndex} does not fit there`, {
         partition,
         index,
       })
-    places.set(partition, { index: lastIndex, hash: Buffer.from(gap.hash, 'hex') })
+    chainEnds.set(partition, { index: lastIndex, hash: Buffer.from(gap.hash, 'hex') })
     lost.addGap(gap)
     return { type: 'gap', gap }
   }
@@ -162,9 +164,9 @@ export async function* readBackup(
   function takeEnd(frame: Frame, known: BackupHeader): BackupPart {
     const end = parse<BackupEnd>(frame)
     for (const { partition, index, hash } of end.partitions) {
-      const place = placeOf(partition)
-      const at = { partition, index: place.index + 1 }
-      if (place.index !== index || (index > 0 && Buffer.from(place.hash).toString('hex') !== hash))
+      const chainEnd = chainEndOf(partition)
+      const at = { partition, index: chainEnd.index + 1 }
+      if (chainEnd.index !== index || (index > 0 && Buffer.from(chainEnd.hash).toString('hex') !== hash))
         throw damaged(frame.offset, `the partition ends there, and should end at ${index}`, at)
     }
     const token = formatToken(new Map(end.partitions.map(({ partition, index }) => [partition, index])))

@@ -1,5 +1,5 @@
-// Carries out a recovery plan on the stores of stopped nodes: an unsafe change of the configuration. Consensus promises
-// nothing about what only the lost nodes knew; that is why nobody does this by accident.
+// Applies a recovery plan to the stores of stopped nodes. This is an unsafe Raft configuration change: anything that
+// only the lost nodes had may be lost, so it requires explicit confirmation.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ControllerCommand } from '../cluster/cluster-state.ts'
@@ -22,12 +22,12 @@ import { verifyLog } from '../store/verify-log.ts'
 import { chainEntries, restoredPayload } from './own-entries.ts'
 import { type GroupPlan, planRecovery, type RecoveryPlan, type Survivor } from './recovery-plan.ts'
 
-/** Of the controller's log, read at a time. */
+/** The number of bytes of the controller's log that are read at a time. */
 const pageBytesMax = 1024 * 1024
 
 /**
- * Writes each survivor in one transaction. When it is interrupted between two, it can be done again. Throws STORE_CORRUPT
- * for a replica whose hash chain is broken, before anything is written.
+ * Writes each survivor's store in one transaction, and can be repeated after an interruption between two stores. Throws
+ * STORE_CORRUPT, before writing anything, if a replica's hash chain is broken.
  */
 export async function recover(
   plan: RecoveryPlan,
@@ -39,7 +39,8 @@ export async function recover(
   const controller = written.find(({ partition }) => partition === controllerPartition)
   const mayMark = levelOfSurvivors(survivors) >= levelForRestores
   const isFirst = ({ peerId }: Survivor): boolean => peerId === controller?.holder
-  // Its holder first: the others must not know of a recovery that was never done.
+  // The holder of the controller's log is written first, so that no other survivor records a recovery that never
+  // happened.
   for (const survivor of [...survivors.filter(isFirst), ...survivors.filter(one => !isFirst(one))]) {
     const { store, peerId } = survivor
     const partitions = written
@@ -47,7 +48,7 @@ export async function recover(
       .map(group => writeOf(group, { plan, store, peerId, timeMs: now.timeMs, mayMark }))
     if (controller !== undefined && !isFirst(survivor))
       partitions.push(copyOfController(storeOf(survivors, controller), store))
-    // Queries may have seen what is lost, from other replicas: their read models are built again.
+    // Queries may have received lost events from other replicas, so their read models are rebuilt.
     await store.write({
       partitions,
       snapshots: [],
@@ -56,7 +57,7 @@ export async function recover(
   }
 }
 
-/** Any copy of the controller's log may be behind. */
+/** Takes the highest level, because any copy of the controller's log may lag. */
 const levelOfSurvivors = (survivors: readonly Survivor[]): number =>
   Math.max(
     ...survivors.map(({ store }) => {
@@ -67,8 +68,8 @@ const levelOfSurvivors = (survivors: readonly Survivor[]): number =>
   )
 
 /**
- * Every survivor knows from its first moment who was removed: the lost may be alive, and speak to it before the holder
- * does. Where the two hashes are the same, all that comes before is the same.
+ * Copies the controller's log to another survivor, which must know at startup which nodes were removed: a lost node may
+ * be alive and contact it before the holder does. Equal hashes at an index imply equal logs up to that index.
  */
 function copyOfController(from: LocalStore, to: LocalStore): PartitionWrite {
   const find = (store: LocalStore) =>
@@ -93,7 +94,7 @@ function copyOfController(from: LocalStore, to: LocalStore): PartitionWrite {
 }
 
 const isSameHash = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
-  a !== undefined && b !== undefined && a.every((byte, place) => byte === b[place])
+  a !== undefined && b !== undefined && a.every((byte, offset) => byte === b[offset])
 
 function storeOf(survivors: readonly Survivor[], { holder, partition }: GroupPlan): LocalStore {
   const survivor = survivors.find(({ peerId }) => peerId === holder)
@@ -123,7 +124,7 @@ function writeOf(
     readonly store: LocalStore
     readonly peerId: string
     readonly timeMs: number
-    /** All members know what the mark of a restore means. */
+    /** Whether all members understand the restore marker. */
     readonly mayMark: boolean
   },
 ): PartitionWrite {
@@ -147,14 +148,14 @@ function writeOf(
       ...commands.map(payload => ({ term, kind: 'command' as const, payload })),
     ],
   )
-  // All that this replica has is the history from now on.
+  // Everything in this replica's log becomes committed history.
   const commit = lastIndex + entries.length
   return { partition, hardState: { term, vote: null, commit }, truncateFrom: null, entries }
 }
 
 /**
- * Lost nodes can never come back: the majority that they once were would lead a history of its own. And the cuts of before may name entries
- * that are lost.
+ * Removes the lost nodes permanently, because as a former majority they could continue a divergent history. It also
+ * restarts the global order, because earlier ordering barriers may refer to lost entries.
  */
 function recoveryCommands(
   { lastIndex, nextTerm }: GroupPlan,
@@ -170,8 +171,8 @@ function recoveryCommands(
     ...plan.lost.map(({ peerId }) => ({ type: 'remove-node', peerId }) as const),
     ...(replaces === undefined ? [] : [{ type: 'begin-cuts', list: `${timeMs}`, replaces } as const]),
   ]
-  return commands.map((command, place) => {
-    const firstSequence = sequence + 1 + place
+  return commands.map((command, offset) => {
+    const firstSequence = sequence + 1 + offset
     return encodeRecord({
       aggregate: { type: 'glyn.controller', id: 'cluster' },
       commandId: `recover-${nextTerm}-${firstSequence}`,
@@ -183,11 +184,12 @@ function recoveryCommands(
   })
 }
 
-// Opens the data directories of stopped nodes, plans a recovery, and carries it out when it is confirmed.
+// Opens the data directories of stopped nodes, plans a recovery, and applies it after confirmation.
 
 /**
- * `confirm` is shown the plan before anything is written; false leaves everything as it is. Throws what `planRecovery`
- * throws, ALREADY_RUNNING for the directory of a node that runs, and ENTITY_NOT_FOUND for one without a database.
+ * Calls `confirm` with the plan before writing anything, and changes nothing if it returns false. Throws what
+ * `planRecovery` throws, ALREADY_RUNNING for the directory of a running node, and ENTITY_NOT_FOUND for a directory
+ * without a database.
  */
 export async function recoverDirectories(
   paths: readonly string[],
@@ -195,7 +197,7 @@ export async function recoverDirectories(
     readonly log: Log
     readonly confirm: (plan: RecoveryPlan) => Promise<boolean>
     readonly timeMs: () => number
-    /** Who does it, for the audit. */
+    /** The operator's identity, for the audit. */
     readonly caller: string
   },
 ): Promise<{ readonly plan: RecoveryPlan; readonly isDone: boolean }> {

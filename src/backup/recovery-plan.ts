@@ -1,10 +1,10 @@
-// Which replicas a cluster goes on with after its majority is lost for good: read from the stores of those that are left.
+// Plans the recovery from a permanent loss of quorum, from the stores of the surviving nodes.
 //
-// For each group: where the survivors are a majority, consensus goes on by itself, and nothing is touched (but for the
-// controller, which has to record who is lost). Elsewhere the replica that is furthest ahead, by (term, index) of its last
-// entry as in an election, becomes the only voter. It holds everything that any survivor knows to be committed. The other
-// survivors follow it; lost nodes are removed for ever. A survivor whose disk is an older copy counts for no majority: it has forgotten
-// votes and entries.
+// A Raft group whose survivors form a quorum is left alone, except for the controller, which must record the lost
+// nodes. In any other group, the most advanced replica, by the (term, index) of its last entry as in an election,
+// becomes the only voter. It holds everything that any survivor knows to be committed. The other survivors follow it,
+// and the lost nodes are removed permanently. A survivor with a stale data directory does not count towards a quorum,
+// because it has forgotten votes and entries.
 import { type ClusterNode, type ClusterState, replicaIdOfNode } from '../cluster/cluster-state.ts'
 import { GlynError } from '../core/errors.ts'
 import { controllerPartition } from '../core/partition-of.ts'
@@ -17,7 +17,7 @@ import { majorityOf } from '../raft/quorum.ts'
 import type { LocalStore, RecoveredPartition } from '../store/store.ts'
 
 export interface Survivor {
-  /** For people: its data directory. */
+  /** The data directory, for messages. */
   readonly path: string
   readonly peerId: string
   readonly store: LocalStore
@@ -26,35 +26,38 @@ export interface Survivor {
 export interface GroupPlan {
   readonly partition: number
   /**
-   * `keep`: its majority survived. `recover`: one replica goes on alone; when another group is recovered, so does the
-   * controller with its majority if nodes are lost or events have an order, and every group if there are older copies. `begin-anew`: no replica survived.
+   * What to do with the group.
+   * - `keep`: its quorum survived.
+   * - `recover`: one replica continues as the only voter. If any group needs recovery, this also applies to the
+   *   controller when nodes are lost or the global order is in use, and to all groups when a data directory is stale.
+   * - `begin-anew`: no replica survived.
    */
   readonly action: 'keep' | 'recover' | 'begin-anew'
-  /** Peer id of who goes on; null for `keep`. */
+  /** The peer id of the node whose replica continues. Null for `keep`. */
   readonly holder: string | null
-  /** The partition had moved away from the holder: what was decided since then is lost. */
+  /** True if the partition had moved away from the holder. Everything committed since that move is lost. */
   readonly isFormer: boolean
   readonly voters: number
   readonly votersLeft: number
-  /** Of the holder, or of who is furthest ahead. */
+  /** The last index of the holder, or of the most advanced replica. */
   readonly lastIndex: number
   readonly lastTerm: number
-  /** Known to be committed there. What lies above may have been acknowledged, or not; it is kept. */
+  /** The commit index of that replica. Later entries may or may not have been acknowledged, and are kept. */
   readonly commitIndex: number
-  /** The term that it goes on in. */
+  /** The term in which the group continues. */
   readonly nextTerm: number
-  /** Survivors whose replica ends earlier: they follow. */
+  /** The survivors with a shorter log, which become followers. */
   readonly shorter: readonly { readonly peerId: string; readonly lastIndex: number }[]
 }
 
 export interface RecoveryPlan {
   readonly clusterId: string
   readonly survivors: readonly { readonly peerId: string; readonly name: string; readonly path: string }[]
-  /** Survivors whose disks are older copies of what they were, as the others bear witness. */
+  /** The survivors whose data directories are stale, according to the records of the other survivors. */
   readonly olderCopies: readonly { readonly peerId: string; readonly name: string; readonly path: string }[]
-  /** Members that are removed for ever, also if they are alive. */
+  /** The members that are removed permanently, even if they are alive. */
   readonly lost: readonly { readonly peerId: string; readonly name: string }[]
-  /** The controller first. */
+  /** The plans of all groups, starting with the controller. */
   readonly groups: readonly GroupPlan[]
 }
 
@@ -65,8 +68,8 @@ interface Replica {
 }
 
 /**
- * Throws INVALID_ARGUMENT for a directory that belongs to no cluster or is given twice, CLUSTER_MISMATCH for those of
- * two clusters, MEMBER_REMOVED for one that was removed, and STORE_CORRUPT.
+ * Throws INVALID_ARGUMENT for a directory that belongs to no cluster or is listed twice, CLUSTER_MISMATCH for
+ * directories of different clusters, MEMBER_REMOVED for that of a removed member, and STORE_CORRUPT.
  */
 export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const { clusterId, partitions } = checkedCluster(survivors)
@@ -83,7 +86,7 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
     .filter(node => node.state !== 'removed' && !here.has(node.peerId))
     .map(({ peerId, name }) => ({ peerId, name }))
   const olderCopies = survivors.filter(one => survivors.some(other => isOlderCopy(one, other)))
-  const groups = planned(state, partitions, { replicas, survivors, olderCopies })
+  const groups = planGroups(state, partitions, { replicas, survivors, olderCopies })
   checkMembers(state, survivors)
   const named = ({ peerId, path }: Survivor) => ({ peerId, name: nameOf(state, peerId), path })
   const isControllerWritten = lost.length > 0 || state.settings?.cuts !== undefined
@@ -94,16 +97,17 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
     survivors: survivors.map(named),
     olderCopies: olderCopies.map(named),
     lost,
-    groups: withOthers(groups, replicas, isRecoveredToo),
+    groups: extendRecovery(groups, replicas, isRecoveredToo),
   }
 }
 
 /**
- * Where a partition is recovered, the lost ones must be removed before anybody starts, and the order of events begins anew, because cuts may
- * name what is lost: so the controller is written too. And older copies are taken back then, so they must not be voters anywhere. Of a majority
- * nothing is lost: whoever is furthest ahead in it has all that was ever committed.
+ * Extends a recovery to groups that still have a quorum. The controller is included because lost nodes must be removed
+ * before any node starts, and because the global order must restart if its barriers may refer to lost entries. Stale
+ * data directories are accepted again after a recovery, so they must not remain voters in any group. A group with a
+ * quorum loses nothing, because its most advanced replica has every committed entry.
  */
-function withOthers(
+function extendRecovery(
   groups: readonly GroupPlan[],
   replicas: readonly Replica[],
   isRecoveredToo: (group: GroupPlan) => boolean,
@@ -127,7 +131,7 @@ const furthestOf = (replicas: readonly Replica[], partition: number): Replica | 
     .filter(({ recovered }) => recovered.partition === partition && recovered.lastIndex > 0)
     .sort(furthestFirst)[0]
 
-function planned(
+function planGroups(
   state: ClusterState,
   partitions: number,
   found: {
@@ -139,7 +143,7 @@ function planned(
   return Array.from({ length: partitions + 1 }, (_, partition) => {
     const own = found.replicas.filter(({ recovered }) => recovered.partition === partition)
     const wanted = state.wanted.get(partition)
-    // Once the lost ones are removed, nobody waits for their seats.
+    // Replicas that were assigned to removed nodes no longer count.
     const seated = [...(wanted?.voters ?? []), ...(wanted?.learners ?? [])]
       .map(peerIdOf)
       .filter(peerId => state.nodes.get(peerId)?.state !== 'removed')
@@ -172,7 +176,10 @@ function checkedCluster(survivors: readonly Survivor[]): { clusterId: string; pa
   return { clusterId: ours?.clusterId ?? '', partitions: ours?.partitions ?? 0 }
 }
 
-/** `isSeated`: a survivor is among those who shall hold it. Others may only remember a majority that was. */
+/**
+ * `isSeated` is true if the placement assigns this partition to a survivor. Other survivors may only remember a former
+ * quorum.
+ */
 function planGroup(
   partition: number,
   all: readonly Replica[],
@@ -187,7 +194,7 @@ function planGroup(
   },
 ): Omit<GroupPlan, 'isFormer'> {
   const [best, ...others] = all.filter(({ recovered }) => recovered.lastIndex > 0).sort(furthestFirst)
-  // Also of replicas without an entry: a term never goes back.
+  // Replicas without entries count too, because a term must never decrease.
   const nextTerm = Math.max(0, ...all.map(({ recovered }) => recovered.hardState.term)) + 1
   if (best === undefined) {
     const holder = survivors[partition % survivors.length]?.peerId ?? null
@@ -215,7 +222,7 @@ function planGroup(
   }
 }
 
-/** As the most advanced replica of the controller has it, all of its log included: all of it will be committed. */
+/** Folds the whole log of the most advanced controller replica, because the recovery commits all of it. */
 function controllerState(survivors: readonly Survivor[], replicas: readonly Replica[]): ClusterState {
   const best = furthestOf(replicas, controllerPartition)
   if (best === undefined) {

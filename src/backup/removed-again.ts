@@ -1,11 +1,12 @@
-// A backup may hold events that were removed from the cluster later, or before it was made: a restore brings none of them back.
+// A backup can contain events that the cluster removed before or after the backup was made. A restore must not bring
+// them back.
 import { removedEventType } from '../core/system-types.ts'
 import { removalsOf, removingTypes } from '../store/removed-events.ts'
 import type { LocalStore } from '../store/store.ts'
 
-const removalsAtOnce = 50
+const removalsPerPage = 50
 
-/** What the restored log itself says of removed events holds from the first moment. */
+/** Applies the removals that the restored log records, so that they hold from the node's first start. */
 export async function removeAgain(
   store: Pick<LocalStore, 'readPartition' | 'readAggregate' | 'removeEvents' | 'eventKinds'>,
   ends: ReadonlyMap<number, number>,
@@ -14,7 +15,7 @@ export async function removeAgain(
   const filter = { eventTypes: removingTypes }
   for (const [partition, throughIndex] of ends) {
     for (let afterIndex = 0; afterIndex < throughIndex; ) {
-      const range = { afterIndex, throughIndex, limit: removalsAtOnce, filter }
+      const range = { afterIndex, throughIndex, limit: removalsPerPage, filter }
       const page = store.readPartition(partition, range)
       const removals = page.events.flatMap(event => removalsOf(event, store))
       if (removals.length > 0) await store.removeEvents(partition, removals)

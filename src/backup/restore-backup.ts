@@ -1,4 +1,5 @@
-// Makes a data directory from a backup: the same history at the same positions, for a new node of a new cluster.
+// Creates a data directory from a backup. It has the same history at the same positions, and belongs to a new node of a
+// new cluster.
 import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { v7 as uuidv7 } from 'uuid'
@@ -31,7 +32,7 @@ import type { AffectedAggregate, LossPlan } from './plan-loss.ts'
 import { readBackup } from './read-backup.ts'
 import { removeAgain } from './removed-again.ts'
 
-/** Bytes of entries in one transaction. */
+/** The number of bytes of entries per transaction. */
 const writeBytes = 4 * 1024 * 1024
 
 export interface RestoreOptions {
@@ -45,7 +46,7 @@ export interface RestoreOptions {
 }
 
 export interface RestoreSummary extends BackupSummary {
-  /** Of the new cluster, which has one node so far. */
+  /** The id of the new cluster, which has one node so far. */
   readonly clusterId: string
   readonly peerId: string
   /** The aggregates that had events at the restore point, but were deleted later and therefore stay deleted. */
@@ -56,11 +57,12 @@ export interface RestoreSummary extends BackupSummary {
 }
 
 /**
- * All or nothing: until everything is durable the directory says that it is half a backup, and no node starts on it. An
- * interrupted restore begins anew in the same directory. The node is nobody that was there before: its identity, its storage
- * and its cluster are new, so that it can vote in nobody's name (rule R9) and meets the old cluster as a stranger. Throws
- * INVALID_ARGUMENT for a directory that is not empty, ALREADY_RUNNING, FILE_DAMAGED, STORE_FULL and those of the store;
- * what was made is taken away again then.
+ * Restores atomically. Until everything is durable, a marker file prevents a node from starting on the directory, and
+ * an interrupted restore starts over in the same directory. The node's identity, storage id and cluster are new, so it
+ * cannot vote in place of an old member (rule R9) and is foreign to the old cluster.
+ *
+ * Throws INVALID_ARGUMENT for a directory that is not empty, ALREADY_RUNNING, FILE_DAMAGED, STORE_FULL and the store's
+ * errors. After an error, the created files are removed.
  */
 export async function restoreBackup(
   source: AsyncIterable<Uint8Array>,
@@ -76,7 +78,7 @@ export async function restoreBackup(
       await finish(directory)
       return summary
     } catch (error) {
-      await takeBack(directory, options.log)
+      await rollBack(directory, options.log)
       throw error
     }
   } finally {
@@ -84,15 +86,15 @@ export async function restoreBackup(
   }
 }
 
-/** Files of the lock. */
-const isOfLock = (file: string): boolean => /^lock(-journal|-wal|-shm)?$/.test(file)
-/** Files that a restore makes. */
-const isOurs = (file: string): boolean =>
+/** Whether a file belongs to the directory lock. */
+const isLockFile = (file: string): boolean => /^lock(-journal|-wal|-shm)?$/.test(file)
+/** Whether a restore creates a file of this name. */
+const isRestoredFile = (file: string): boolean =>
   /^((glyn|keys)\.db(-wal|-shm|-journal)?|keys\.bin|identity\.key(\..*\.tmp)?)$/.test(file)
 
 /** A fresh ext4 volume has a lost+found folder, which only root can read. It does not count. */
 async function begin(directory: string, name: string): Promise<void> {
-  const found = (await readdir(directory)).filter(file => !isOfLock(file) && file !== 'lost+found')
+  const found = (await readdir(directory)).filter(file => !isLockFile(file) && file !== 'lost+found')
   if (found.includes(restoringName)) await clear(directory)
   else if (found.length > 0) {
     const text = `${directory} is not empty: it holds ${found.slice(0, 3).join(', ')}; a restore makes a new data directory`
@@ -109,11 +111,11 @@ async function begin(directory: string, name: string): Promise<void> {
 }
 
 async function clear(directory: string): Promise<void> {
-  for (const file of await readdir(directory)) if (isOurs(file)) await rm(join(directory, file))
+  for (const file of await readdir(directory)) if (isRestoredFile(file)) await rm(join(directory, file))
 }
 
-/** Where that fails, too, the directory goes on saying that it is half a backup. */
-async function takeBack(directory: string, log: Log): Promise<void> {
+/** If the cleanup fails too, the marker of an incomplete restore stays in the directory. */
+async function rollBack(directory: string, log: Log): Promise<void> {
   try {
     await clear(directory)
     await finish(directory)
@@ -122,7 +124,7 @@ async function takeBack(directory: string, log: Log): Promise<void> {
   }
 }
 
-/** From now on what lies there is what it is. */
+/** Removes the marker of an incomplete restore, durably. */
 async function finish(directory: string): Promise<void> {
   syncDirectory(directory)
   await rm(join(directory, restoringName))
@@ -149,7 +151,7 @@ async function fill(
   }
 }
 
-/** Makes an empty store that of the only node of a new cluster, which begins with what the backup holds. */
+/** Fills an empty store with the backup's history, as the store of the only node of a new cluster. */
 export async function fillStore(
   source: AsyncIterable<Uint8Array>,
   name: string,
@@ -191,13 +193,16 @@ export async function fillStore(
         return { partition, throughIndex: filler.last(partition)?.index ?? 0 }
       }
       for (const wanted of summary.removedLater?.undeleted ?? []) {
-        const place = locate(wanted.aggregate)
-        checkUndeleted(store, wanted, { ...place, lastRemovedIndex: lastRemoved.get(place.partition) ?? 0 })
+        const location = locate(wanted.aggregate)
+        checkUndeleted(store, wanted, {
+          ...location,
+          lastRemovedIndex: lastRemoved.get(location.partition) ?? 0,
+        })
       }
       const deletions = (summary.removedLater?.aggregates ?? []).flatMap(aggregate => {
-        const place = locate(aggregate)
-        const payload = removedPayload(store, aggregate, { ...place, timeMs })
-        return payload === null ? [] : [{ aggregate, partition: place.partition, payload }]
+        const location = locate(aggregate)
+        const payload = removedPayload(store, aggregate, { ...location, timeMs })
+        return payload === null ? [] : [{ aggregate, partition: location.partition, payload }]
       })
       const deletionsIn = Map.groupBy(deletions, ({ partition }) => partition)
       const partitions = Array.from({ length: cluster.partitions + 1 }, (_, partition) => {
@@ -232,9 +237,9 @@ export async function fillStore(
 }
 
 /**
- * The order of events goes on where the backup ends at a restore point: nodes write no cuts while that is made, so it has all that its cuts
- * name. Without one, cuts may name entries that are not in the backup, and another list begins when somebody asks for the order. The
- * same holds if cuts may be lost.
+ * Keeps the global order if the backup ends at a restore point. Nodes write no ordering barriers while that point is
+ * made, so the backup has every entry that its barriers refer to. Without a restore point, or if barriers may be lost,
+ * a new list of barriers starts when the order is first requested.
  */
 function restoredSettings(summary: BackupSummary, timeMs: number): ClusterSettings {
   const { cluster, restorePoint, takenAt, lostRanges } = summary
@@ -246,8 +251,8 @@ function restoredSettings(summary: BackupSummary, timeMs: number): ClusterSettin
 }
 
 /**
- * After the history, in a term that nobody of the old cluster has led it in: the node is its only voter. The controller begins
- * anew, because its history is that of the old cluster's nodes.
+ * Builds the entries that follow the history and make this node the only voter, in a term above that of the last
+ * restored entry. The controller starts with a new log, because its old one describes the old cluster's nodes.
  */
 function firstOwnEntries(
   partition: number,
@@ -259,7 +264,7 @@ function firstOwnEntries(
     timeMs,
   }: {
     readonly last: Entry | undefined
-    /** Records that follow the mark of the restore. */
+    /** Records that follow the restore marker. */
     readonly payloads: readonly Uint8Array[]
     readonly voter: string
     readonly store: LocalStore
@@ -281,22 +286,22 @@ function firstOwnEntries(
   return { partition, hardState: { term, vote: null, commit }, truncateFrom: null, entries }
 }
 
-/** Few large transactions, over all partitions whose entries come: each of them is synced. */
+/** Batches the entries of all partitions into a few large transactions, because each transaction is synced. */
 function createWriter(store: LocalStore): {
   add(partition: number, entries: readonly Entry[]): Promise<void>
   flush(): Promise<void>
 } {
-  let gathered = new Map<number, Entry[]>()
+  let batch = new Map<number, Entry[]>()
   let bytes = 0
 
   async function flush(): Promise<void> {
-    const partitions = [...gathered].flatMap(([partition, entries]) => {
+    const partitions = [...batch].flatMap(([partition, entries]) => {
       const last = entries.at(-1)
       if (last === undefined) return []
       const hardState = { term: last.term, vote: null, commit: last.index }
       return [{ partition, hardState, truncateFrom: null, entries }]
     })
-    gathered = new Map()
+    batch = new Map()
     bytes = 0
     if (partitions.length > 0) await store.write({ partitions, snapshots: [], settings: {} })
   }
@@ -304,8 +309,8 @@ function createWriter(store: LocalStore): {
   return {
     flush,
     async add(partition, entries) {
-      const known = gathered.get(partition)
-      if (known === undefined) gathered.set(partition, [...entries])
+      const known = batch.get(partition)
+      if (known === undefined) batch.set(partition, [...entries])
       else known.push(...entries)
       for (const entry of entries) bytes += entryBytes(entry)
       if (bytes >= writeBytes) await flush()

@@ -1,4 +1,5 @@
-// Writes an export: to a stream, or to a file that gets its name when it is whole. An interrupted one goes on where it was.
+// Writes an export to a stream, or to a file that is renamed once it is complete. An interrupted export to a file can
+// be resumed.
 import { hash } from 'node:crypto'
 import { existsSync, realpathSync, rmSync } from 'node:fs'
 import { type FileHandle, open, rename } from 'node:fs/promises'
@@ -16,16 +17,16 @@ import { differenceOf, type ExportHeader, exportVersion } from './export-header.
 import { readExport, toProgress } from './export-reader.ts'
 import { createExportWriter, type ExportProgress, newProgress } from './export-writer.ts'
 
-/** Text that is gathered before it is written. */
+/** The number of characters that are buffered before a write. */
 const writeCharacters = 256 * 1024
-/** Events between two reports of progress. */
+/** The number of events between progress reports. */
 const progressEvents = 1000
 
 export interface ExportOptions {
   readonly format: ExportFormatName
-  /** A token: what comes after it is exported; empty for everything. */
+  /** The position token after which the export starts. Empty for the whole history. */
   readonly from: string
-  /** Only aggregates of these types; null for all. */
+  /** The aggregate types to export, or null for all. */
   readonly types: readonly string[] | null
   readonly signal: AbortSignal
   readonly onProgress?: (progress: {
@@ -39,21 +40,21 @@ export interface ExportSummary {
   readonly events: number
   readonly commands: number
   readonly hash: string
-  /** Where a later export goes on. */
+  /** The position token from which a later export can continue. */
   readonly token: string
-  /** Events that were in the file already when this run began. */
+  /** The number of events that were already in the file when this run started. */
   readonly resumedAfter: number
-  /** What is not in it, and why, in words. */
+  /** Messages about what was left out and why. */
   readonly remarks: readonly string[]
 }
 
-/** A file that is not whole yet has this ending. */
+/** The name of an export file until it is complete. */
 export const partOf = (file: string): string => `${file}.part`
 
 /**
- * Writes `<file>.part`, and renames it when it is durable. A part that is there and is of the same export is gone on with
- * after its last good block. Throws INVALID_ARGUMENT when `file` is there, or a part of another export or of one that still
- * writes it, and what the source throws; the part stays then, for the next attempt.
+ * Writes `<file>.part`, and renames it once it is durable. An existing partial file of the same export is resumed after
+ * its last valid block. Throws INVALID_ARGUMENT if `file` exists, or if the partial file belongs to another export or
+ * is still being written, and rethrows errors of the source. The partial file is kept for the next attempt.
  */
 export async function exportToFile(
   source: EventSource,
@@ -98,7 +99,7 @@ async function writeFile(source: EventSource, file: string, options: ExportOptio
   }
 }
 
-/** `put` resolves when more may come. */
+/** `put` resolves when the consumer is ready for more data. */
 export const exportToStream = (
   source: EventSource,
   put: (text: string) => Promise<void>,
@@ -133,7 +134,7 @@ async function write(
   options: ExportOptions,
   target: {
     readonly header: ExportHeader
-    readonly found: GoodPart | null
+    readonly found: ValidPrefix | null
     readonly put: (text: string) => Promise<void>
   },
 ): Promise<ExportSummary> {
@@ -143,11 +144,11 @@ async function write(
   const progress = found?.progress ?? newProgress(parseToken(header.from))
   const resumedAfter = progress.events
   const writer = createExportWriter(format, progress)
-  const way = wayOf(source.heads, header.from)
-  const tell = (): void =>
-    onProgress?.({ events: progress.events, done: way.done(progress.positions), total: way.total })
+  const meter = wayOf(source.heads, header.from)
+  const reportProgress = (): void =>
+    onProgress?.({ events: progress.events, done: meter.done(progress.positions), total: meter.total })
   let text = found === null ? writer.begin({ ...header }) : ''
-  // What the file says is of no order, and is gone on with there all the same.
+  // The positions in the file have no global-order suffix, so a resumed export continues from the bare positions.
   const from = `${formatToken(progress.positions)}${found === null ? orderOf(options.from) : ''}`
   let count = 0
   const events = source.events({ from, types: options.types, signal })
@@ -158,15 +159,15 @@ async function write(
       text = ''
     }
     count += 1
-    if (count % progressEvents === 0) tell()
+    if (count % progressEvents === 0) reportProgress()
   }
-  // Whoever reads a source that was told to stop is told the end, and not that it is none.
+  // An aborted source ends without an error, which must not be mistaken for a complete export.
   signal.throwIfAborted()
-  // In an order it matters how far partitions without events for this export are.
+  // With the global order, the final token must also cover partitions that had no events for this export.
   const end = source.order === undefined ? '' : (events.token?.() ?? '')
   for (const [partition, index] of parseToken(end)) progress.positions.set(partition, index)
   await put(text + writer.end())
-  tell()
+  reportProgress()
   return {
     events: progress.events,
     commands: progress.commands,
@@ -177,17 +178,22 @@ async function write(
   }
 }
 
-interface GoodPart {
+interface ValidPrefix {
   readonly progress: ExportProgress
-  /** As its first line has it: a part that 0.1.0 began has its own source of CloudEvents to the end. */
+  /**
+   * The format from the file's first line. A file that release 0.1.0 started keeps its CloudEvents source to the end.
+   */
   readonly format: ExportFormat
 }
 
-/** What of the part is good; null when nothing is. Throws INVALID_ARGUMENT for a part of another export. */
-async function readPart(part: string, wanted: ExportHeader): Promise<GoodPart | null> {
+/**
+ * Returns the valid prefix of a partial file, or null if there is none. Throws INVALID_ARGUMENT if the file belongs to
+ * another export.
+ */
+async function readPart(part: string, wanted: ExportHeader): Promise<ValidPrefix | null> {
   const handle = await openFile(part, 'r')
   let format: ExportFormat | null = null
-  let good: GoodPart | null = null
+  let valid: ValidPrefix | null = null
   try {
     for await (const read of readExport(handle.createReadStream({ autoClose: false }), part)) {
       if (read.type === 'header') {
@@ -197,17 +203,17 @@ async function readPart(part: string, wanted: ExportHeader): Promise<GoodPart | 
         const text = `${part} is the part of another export: ${difference}; move it away, or name another file`
         throw new GlynError('INVALID_ARGUMENT', text)
       }
-      // Whole, but not renamed: it is written anew, with what has happened since.
+      // The file is complete but was not renamed. It is rewritten, so that it includes newer events.
       if (read.type === 'end') return null
-      if (!read.isLast && format !== null) good = { progress: toProgress(read.progress), format }
+      if (!read.isLast && format !== null) valid = { progress: toProgress(read.progress), format }
     }
   } catch (error) {
-    // Cut off by the interruption, or by a power cut somewhere in the middle: what comes before is good.
+    // An interruption or a power failure damaged the file. The blocks before the damage are valid.
     if (!hasCode(error, 'FILE_DAMAGED')) throw toFileError(error, part)
   } finally {
     await handle.close()
   }
-  return good
+  return valid
 }
 
 async function openFile(path: string, flags: string): Promise<FileHandle> {
@@ -225,7 +231,7 @@ async function writeAll(handle: FileHandle, bytes: Buffer, at: number): Promise<
   }
 }
 
-/** The errors of the file system in our words; all others as they are. */
+/** Converts file system errors to a `GlynError`, and returns other errors unchanged. */
 export function toFileError(error: unknown, path: string): unknown {
   const { code, syscall } = (error ?? {}) as NodeJS.ErrnoException
   if (code === 'ENOSPC') return new GlynError('STORE_FULL', `${path}: the disk is full`, { cause: error })
@@ -234,20 +240,20 @@ export function toFileError(error: unknown, path: string): unknown {
   return new GlynError(code === 'EIO' ? 'EVENT_STORE_ERROR' : 'INVALID_ARGUMENT', text, { cause: error })
 }
 
-// One export writes a part at a time: two of them would write into each other, and the first that ends would name what the
-// other still changes.
+// Only one export may write a partial file. Two would corrupt each other's output, and the first to finish would rename
+// a file that the other is still writing.
 
 /**
- * Returns how to let it go. The lock lies in the temporary folder: files may go to network shares, which know no locks. Throws
- * INVALID_ARGUMENT while another process of this machine holds it.
+ * Returns a function that releases the lock. The lock is in the temporary directory, because the target may be a
+ * network share without locks. Throws INVALID_ARGUMENT while another process on this machine holds it.
  */
 function lockPart(part: string): () => void {
   let lock: DirectoryLock
   try {
-    const place = join(realpathSync(dirname(part)), basename(part))
-    lock = lockDirectory(join(tmpdir(), `glyn-export-${hash('sha256', place).slice(0, 32)}`))
+    const realPath = join(realpathSync(dirname(part)), basename(part))
+    lock = lockDirectory(join(tmpdir(), `glyn-export-${hash('sha256', realPath).slice(0, 32)}`))
   } catch (error) {
-    // Without a temporary folder that can be written there is an export all the same.
+    // If the temporary directory is not writable, the export runs without a lock.
     if (!hasCode(error, 'ALREADY_RUNNING')) return () => {}
     const { pid } = error.details as { readonly pid: number | null }
     const who = pid === null ? 'another export' : `another export (process ${pid})`
@@ -256,7 +262,7 @@ function lockPart(part: string): () => void {
     })
   }
   return () => {
-    // Before it is let go: nobody else can have it yet.
+    // Remove the directory before releasing the lock, while no other process can hold it.
     rmSync(lock.directory, { recursive: true, force: true })
     lock.release()
   }

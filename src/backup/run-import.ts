@@ -1,4 +1,5 @@
-// Puts the events of an export into a store: command by command, each exactly once however often it is tried.
+// Imports the events of an export into a store. Each command is written exactly once, however often the import is
+// repeated.
 import type { GivenAppend, GivenAppendResult, NodeApi } from '../api/node-api.ts'
 import { withSuggestion } from '../api/suggest.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
@@ -14,21 +15,21 @@ const retryPolicy = {
   clock: systemClock,
   random: Math.random,
   backoff: { backoffMsMin: 250, backoffMsMax: 1000 },
-  /** Longer than an election. */
+  /** This is longer than an election. */
   attemptMsMax: 15_000,
 }
-/** Blocks go to the store together until they have so many events or bytes: one round for many partitions. */
+/** Blocks are batched up to this many events or bytes, so that one round trip serves many partitions. */
 const appendEvents = 2000
 const appendBytes = 4 * 1024 * 1024
-/** Conflicts that an error names. */
-const conflictsNamedMax = 10
+/** The maximum number of conflicts that an error lists. */
+const listedConflictsMax = 10
 
-/** A node, or a store that has no node in front of it. */
+/** A node, or a store that is accessed directly. */
 export type ImportTarget = Pick<NodeApi, 'append'>
 
 export interface ImportOptions {
   readonly signal: AbortSignal
-  /** How long a block of events is tried again, while the node is away, say. */
+  /** How long a batch of events is retried, for example while the node is down. */
   readonly timeoutMs: number
   readonly onProgress?: (progress: { readonly events: number; readonly bytes: number }) => void
 }
@@ -42,15 +43,15 @@ export interface ExportContents {
 }
 
 export interface ImportSummary extends ExportContents {
-  /** Of the commands: written now, and there already with the same events. */
+  /** The number of commands that were written. `there` counts those that already existed with the same events. */
   readonly appended: number
   readonly there: number
 }
 
 /**
- * Throws FILE_DAMAGED, and SEQUENCE_CONFLICT with `{ conflicts }` as details: the store has other events there. Nothing of a
- * command that conflicts is written; what came before it in its aggregate stays, and so do commands of other aggregates beside it. Throws what
- * the target throws when it cannot be cured in time. In every case the same import again goes on where it was.
+ * Throws FILE_DAMAGED, or SEQUENCE_CONFLICT with `{ conflicts }` as details if the store has different events. A
+ * conflicting command is not written, but earlier commands of its aggregate and commands of other aggregates remain.
+ * Rethrows the target's error if retries do not succeed in time. In every case, repeating the import resumes it.
  */
 export async function runImport(
   source: AsyncIterable<Uint8Array | string>,
@@ -60,19 +61,19 @@ export async function runImport(
 ): Promise<ImportSummary> {
   const counts = { appended: 0, there: 0 }
   const writer = createImportWriter(appends => appendRetrying(target, appends, options))
-  let gathered: ImportCommand[] = []
-  let gatheredEvents = 0
-  let gatheredBytes = 0
+  let batch: ImportCommand[] = []
+  let batchEvents = 0
+  let batchBytes = 0
   let readBytes = 0
 
   async function flush(): Promise<void> {
     options.signal.throwIfAborted()
-    const { appended, there, conflicts } = await writer.write(gathered).catch(error => {
-      throw withLine(error, name, gathered)
+    const { appended, there, conflicts } = await writer.write(batch).catch(error => {
+      throw withLine(error, name, batch)
     })
-    gathered = []
-    gatheredEvents = 0
-    gatheredBytes = 0
+    batch = []
+    batchEvents = 0
+    batchBytes = 0
     counts.appended += appended
     counts.there += there
     const [conflict, ...others] = conflicts
@@ -82,24 +83,25 @@ export async function runImport(
   const contents = await readContents(source, name, async part => {
     let line = part.firstLine
     for (const events of part.commands) {
-      checkWhole(events, `${name}, line ${line}`)
-      gathered.push({ events, line })
+      checkConsecutive(events, `${name}, line ${line}`)
+      batch.push({ events, line })
       line += events.length
-      gatheredEvents += events.length
+      batchEvents += events.length
     }
-    gatheredBytes += part.progress.bytes - readBytes
+    batchBytes += part.progress.bytes - readBytes
     readBytes = part.progress.bytes
-    if (gatheredEvents >= appendEvents || gatheredBytes >= appendBytes) await flush()
+    if (batchEvents >= appendEvents || batchBytes >= appendBytes) await flush()
     options.onProgress?.(part.progress)
   })
-  // Here and not with the last block: the line that says the end may stand behind a checkpoint, without events of its own.
-  if (gathered.length > 0) await flush()
+  // The final flush happens here, because the end line may directly follow a checkpoint and close no block.
+  if (batch.length > 0) await flush()
   return { ...contents, ...counts }
 }
 
 /**
- * Writes commands that were made of something else than an export, exactly once however often it is tried. Throws SEQUENCE_CONFLICT as
- * {@link runImport}, and what `commands` throws: then those before it are written.
+ * Writes commands from a source other than an export, each exactly once however often the call is repeated. Throws
+ * SEQUENCE_CONFLICT as {@link runImport} does. Rethrows errors of `commands`, and keeps the batches that were already
+ * written.
  */
 export async function importCommands(
   commands: AsyncIterable<ImportCommand>,
@@ -109,24 +111,24 @@ export async function importCommands(
 ): Promise<Pick<ImportSummary, 'events' | 'appended' | 'there'>> {
   const counts = { events: 0, appended: 0, there: 0 }
   const writer = createImportWriter(appends => appendRetrying(target, appends, options))
-  let gathered: ImportCommand[] = []
+  let batch: ImportCommand[] = []
   const flush = async (): Promise<void> => {
     options.signal.throwIfAborted()
-    const { appended, there, conflicts } = await writer.write(gathered).catch(error => {
-      throw withLine(error, name, gathered)
+    const { appended, there, conflicts } = await writer.write(batch).catch(error => {
+      throw withLine(error, name, batch)
     })
-    gathered = []
+    batch = []
     counts.appended += appended
     counts.there += there
     const [conflict, ...others] = conflicts
     if (conflict !== undefined) throw conflictError(name, [conflict, ...others])
   }
   for await (const command of commands) {
-    gathered.push(command)
+    batch.push(command)
     counts.events += command.events.length
-    if (gathered.length >= appendEvents) await flush()
+    if (batch.length >= appendEvents) await flush()
   }
-  if (gathered.length > 0) await flush()
+  if (batch.length > 0) await flush()
   return counts
 }
 
@@ -159,7 +161,7 @@ async function readContents(
   throw new GlynError('FILE_DAMAGED', `${name}: it has no end`)
 }
 
-/** Again and again while that may help: what was written is answered as a duplicate. */
+/** Retries transient failures. Commands that were already written are reported as duplicates. */
 const appendRetrying = (
   target: ImportTarget,
   appends: readonly GivenAppend[],
@@ -170,15 +172,15 @@ const appendRetrying = (
     ...options,
   })
 
-/** What `upcast` has made of stored events has no sequences of its own. */
-function checkWhole(events: readonly EventEnvelope[], where: string): void {
+/** Rejects a command whose events `upcast` has split or dropped, because their sequences are not consecutive. */
+function checkConsecutive(events: readonly EventEnvelope[], where: string): void {
   const odd = events.find(({ sequence }, at) => at > 0 && sequence !== (events[at - 1]?.sequence ?? 0) + 1)
   if (odd === undefined) return
   const text = `${where}: ${odd.id} does not follow the event before it, because upcast has split or left out events of this command; export the history again without --upcast`
   throw new GlynError('INVALID_ARGUMENT', text)
 }
 
-/** An error of one command says where that stands in the file. */
+/** Adds the line number to an error that concerns a single command. */
 function withLine(error: unknown, name: string, commands: readonly ImportCommand[]): unknown {
   if (!isGlynError(error)) return error
   const { aggregate, commandId } = (error.details ?? {}) as Partial<EventEnvelope>
@@ -203,6 +205,6 @@ function conflictError(name: string, conflicts: readonly [Conflict, ...Conflict[
       : `expected at sequence ${expected}, and is at ${found}`
   const text = `${name}, line ${line}: ${aggregate.type}/${aggregate.id} in the store is not as in the file: ${what}${more}. Nothing of this command and what follows it was written there`
   return new GlynError('SEQUENCE_CONFLICT', text, {
-    details: { conflicts: conflicts.slice(0, conflictsNamedMax), count: conflicts.length },
+    details: { conflicts: conflicts.slice(0, listedConflictsMax), count: conflicts.length },
   })
 }

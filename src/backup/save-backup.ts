@@ -1,4 +1,4 @@
-// Takes a backup into a file that gets its name when it is whole, proven and durable.
+// Saves a backup to a file, which gets its final name once it is complete, verified and durable.
 import { type BigIntStats, createReadStream, existsSync } from 'node:fs'
 import { open, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -11,11 +11,13 @@ import { toFileError } from './run-export.ts'
 
 export interface BackupProgress {
   readonly onProgress?: (header: BackupHeader, entries: number) => void
-  /** Reading continues when it has finished. */
+  /** Reading waits until this callback has finished. */
   readonly onPart?: (part: BackupPart) => Promise<void> | void
 }
 
-/** Throws INVALID_ARGUMENT when the file is there, or another backup writes it meanwhile; what fails leaves no file. */
+/**
+ * Throws INVALID_ARGUMENT if the file exists or another backup writes it concurrently. A failed backup leaves no file.
+ */
 export async function saveBackup(
   source: AsyncIterable<Uint8Array>,
   file: string,
@@ -27,20 +29,20 @@ export async function saveBackup(
       `${file} is there already; name another file, or one with {date} in its name, or a folder`,
     )
   const part = partOf(file)
-  let made: BigIntStats | undefined
+  let created: BigIntStats | undefined
   try {
-    // A file of its own: whoever still writes the one that was there finds out at its end.
+    // Always create a new file. A process that still writes the old one detects the replacement when it finishes.
     await rm(part, { force: true })
     const handle = await open(part, 'wx', 0o600)
     try {
-      made = await handle.stat({ bigint: true })
+      created = await handle.stat({ bigint: true })
       const onBytes = async (bytes: Buffer): Promise<void> => {
         options.signal.throwIfAborted()
         await handle.writeFile(bytes)
       }
       const summary = await readToEnd(source, 'the backup', { ...options, onBytes })
       await handle.sync()
-      if (!(await isStill(part, made)) || existsSync(file))
+      if (!(await isSameFile(part, created)) || existsSync(file))
         throw new GlynError(
           'INVALID_ARGUMENT',
           `${file}: another one writes a backup there; name another file`,
@@ -53,23 +55,23 @@ export async function saveBackup(
       await handle.close()
     }
   } catch (error) {
-    if (made !== undefined && (await isStill(part, made))) await rm(part, { force: true })
+    if (created !== undefined && (await isSameFile(part, created))) await rm(part, { force: true })
     throw toFileError(error, part)
   }
 }
 
-/** False: somebody else has made the file anew, or taken it away. */
-async function isStill(path: string, made: BigIntStats): Promise<boolean> {
+/** Returns false if another process has replaced or removed the file. */
+async function isSameFile(path: string, created: BigIntStats): Promise<boolean> {
   try {
     const { ino, dev } = await stat(path, { bigint: true })
-    return ino === made.ino && dev === made.dev
+    return ino === created.ino && dev === created.dev
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
     throw error
   }
 }
 
-/** Throws FILE_DAMAGED, which says what is damaged and where; INVALID_ARGUMENT when it cannot be read. */
+/** Throws FILE_DAMAGED with the kind and location of the damage, and INVALID_ARGUMENT if the file cannot be read. */
 export async function verifyBackup(file: string, options: BackupProgress = {}): Promise<BackupSummary> {
   try {
     return await readToEnd(createReadStream(file, { highWaterMark: 1024 * 1024 }), file, options)

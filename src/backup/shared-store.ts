@@ -1,4 +1,4 @@
-// Exports from a shared store, and imports into one, without a node in front of it.
+// Exports from and imports into a shared store directly, without a node.
 
 import { checkAppend } from '../api/check-append.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
@@ -20,15 +20,15 @@ export interface SharedPlace {
 }
 
 /**
- * Opens the database of a `postgres://` URL. What is left out of the binding is what the store is bound to already, or the
- * default of a new one. Throws INVALID_ARGUMENT for another kind of URL, CLUSTER_MISMATCH for another binding, and those of
- * the store.
+ * Opens the database at a `postgres://` URL. Omitted fields of the binding default to the store's existing binding, or
+ * to the node defaults for a new store. Throws INVALID_ARGUMENT for any other kind of URL, CLUSTER_MISMATCH for a
+ * different binding, and the store's errors.
  */
 export async function openSharedPlace(url: string, wanted: Partial<StoreBinding>): Promise<SharedPlace> {
   if (!/^postgres(ql)?:\/\//.test(url))
     throw new GlynError(
       'INVALID_ARGUMENT',
-      // Not even its beginning is shown: it may hold a password.
+      // The message omits the URL, which may contain a password.
       'the store is of no known kind; allowed: postgres://user@host/database',
     )
   const { scope, partitions } = nodeDefaults
@@ -47,7 +47,7 @@ export async function openSharedPlace(url: string, wanted: Partial<StoreBinding>
 }
 
 async function open(url: string, binding: StoreBinding): Promise<SharedPlace> {
-  // An export may read from a standby, where it is in nobody's way.
+  // An export may read from a standby, which keeps load off the primary.
   const readable = url.includes('target_session_attrs=')
     ? url
     : `${url}${url.includes('?') ? '&' : '?'}target_session_attrs=any`
@@ -65,7 +65,7 @@ export async function sharedSource({ store, binding }: SharedPlace): Promise<Eve
   const heads = await store.heads()
   return {
     history: store.location,
-    // Nobody has claimed it: nodes have never worked on it.
+    // A store that no node has ever used has no cluster id.
     cluster: (await store.cluster()) ?? store.location,
     scope: binding.scope,
     partitions: binding.partitions,
@@ -91,14 +91,14 @@ export async function sharedSource({ store, binding }: SharedPlace): Promise<Eve
 }
 
 export const sharedTarget = ({ store, binding }: SharedPlace): ImportTarget => ({
-  async append(given, { signal } = {}) {
-    const appends = given.map((one, place) => ({
-      ...checkAppend(one, `append ${place + 1}`),
+  async append(inputs, { signal } = {}) {
+    const appends = inputs.map((one, index) => ({
+      ...checkAppend(one, `append ${index + 1}`),
       partition: partitionOf(one.aggregate, binding.partitions),
     }))
     const results = await store.append(appends, signal === undefined ? {} : { signal })
-    return results.map((result, place) =>
-      result.type === 'appended' ? { ...result, partition: appends[place]?.partition ?? 0 } : result,
+    return results.map((result, index) =>
+      result.type === 'appended' ? { ...result, partition: appends[index]?.partition ?? 0 } : result,
     )
   },
 })

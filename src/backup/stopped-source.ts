@@ -1,5 +1,5 @@
-// Events of a data directory that no node runs on. What is committed there is known up to a point; beyond it only the
-// cluster knows.
+// Reads events from the data directory of a stopped node. The directory shows entries as committed only up to its
+// commit index; only the cluster knows about later ones.
 import { join } from 'node:path'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -24,12 +24,12 @@ import type { RecoveredPartition } from '../store/store.ts'
 import { hashAt } from '../store/verify-log.ts'
 import type { EventSource } from './event-source.ts'
 
-/** Bytes of entries read at a time. */
+/** The number of bytes of entries that are read at a time. */
 const pageBytes = 1024 * 1024
 
 /**
- * Throws ENTITY_NOT_FOUND for a directory without a database or a cluster, ALREADY_RUNNING, INVALID_ARGUMENT when
- * partitions rest on other nodes only, and STORE_CORRUPT and KEY_UNAVAILABLE while it is read.
+ * Throws ENTITY_NOT_FOUND for a directory without a database or a cluster, ALREADY_RUNNING, and INVALID_ARGUMENT if
+ * some partitions are stored only on other nodes. Reading can throw STORE_CORRUPT and KEY_UNAVAILABLE.
  */
 export function openStoppedSource(directory: string): EventSource & { close(): void } {
   refuseHalfRestored(directory)
@@ -45,7 +45,7 @@ export function openStoppedSource(directory: string): EventSource & { close(): v
     if (settings === undefined)
       throw new GlynError('ENTITY_NOT_FOUND', `${directory} belongs to no cluster yet: it has no events`)
     const replicas = new Map(store.recover().map(recovered => [recovered.partition, recovered]))
-    const partitions = Array.from({ length: settings.partitions }, (_, place) => place + 1)
+    const partitions = Array.from({ length: settings.partitions }, (_, index) => index + 1)
     const givenUp = givenUpIn(store)
     const missing = partitions.filter(
       partition => (replicas.get(partition)?.lastIndex ?? 0) === 0 || givenUp.includes(partition),
@@ -91,13 +91,13 @@ export function openStoppedSource(directory: string): EventSource & { close(): v
   }
 }
 
-/** A sole voter commits what it has written; of others only what they heard of is certain. */
+/** A sole voter's entries are all committed. Any other replica can rely only on its stored commit index. */
 function committedOf({ configurations, lastIndex, hardState }: RecoveredPartition, self: string): number {
   const { voters } = configurations.at(-1)?.configuration ?? emptyConfiguration
   return voters.length === 1 && voters[0] === self ? lastIndex : hardState.commit
 }
 
-/** As readers of a node get them. A node that does not run asks no other one for a key. */
+/** Decrypts events as a running node does for its readers, but cannot ask other nodes for missing keys. */
 function openerOf(keys: SqliteKeyReader | undefined): (row: StoredEvent) => StoredEvent {
   const here = { find: (id: string) => keys?.find(id) }
   return row => {
@@ -111,7 +111,10 @@ function openerOf(keys: SqliteKeyReader | undefined): (row: StoredEvent) => Stor
   }
 }
 
-/** Of users' aggregates. The hash chain is checked on the way; the entry before the first is trusted. */
+/**
+ * Yields the events of application aggregates and verifies the hash chain. The hash of the entry before the range is
+ * trusted.
+ */
 function* eventsOf(
   { store, open }: { readonly store: StoppedStore; readonly open: (row: StoredEvent) => StoredEvent },
   partition: number,

@@ -1,4 +1,5 @@
-// The bytes of a backup, made while the node runs: every partition up to a restore point, made when the backup begins.
+// Produces the bytes of a backup on a running node. It covers every partition up to a restore point that is made when
+// the backup starts.
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { GlynError, toErrorBody } from '../core/errors.ts'
 import { formatToken } from '../core/token.ts'
@@ -9,7 +10,7 @@ import type { BackupHeader, Gap, HistoryPart } from './backup-contents.ts'
 import { backupVersion } from './backup-contents.ts'
 import { encodeBackup, jsonFrame } from './encode-backup.ts'
 
-/** How far every partition is, with everything that was acknowledged before the call. */
+/** Returns the head of every partition, covering everything that was acknowledged before the call. */
 export async function readHeads(
   copy: LogCopy,
   partitions: readonly number[],
@@ -20,28 +21,30 @@ export async function readHeads(
 }
 
 /**
- * Yields the magic, the header, frames of entries, and the end. Entries whose only copy is in a damaged archive become gaps.
- * What fails before the first bytes is thrown; later it is
- * the last frame, and thrown then.
+ * Yields the magic line, the header, the frames of entries, and the end. Entries whose only copy is in a damaged
+ * archive become gaps. An error before the first bytes is thrown directly. A later error is first sent as the last
+ * frame, and then thrown.
  */
 export async function* writeBackup(init: {
   readonly copy: LogCopy
   readonly restorePoints: RestorePoints
-  /** Where the events rest when they do not rest on the nodes: INVALID_ARGUMENT. */
+  /**
+   * The location of the shared store, if the events are not on the nodes. A backup then fails with INVALID_ARGUMENT.
+   */
   readonly elsewhere?: string | null
-  /** Asked once the positions are known: what is in them may depend on a newer setting. */
+  /** Called after the positions are known, because the entries may depend on a newer setting. */
   readonly settings: () => ClusterSettings
   readonly timeMs: number
   readonly signal: AbortSignal
 }): AsyncGenerator<Uint8Array, void, undefined> {
-  const { copy, restorePoints, signal, elsewhere = null } = init
-  if (elsewhere !== null) {
+  const { copy, restorePoints, signal, elsewhere: sharedStoreLocation = null } = init
+  if (sharedStoreLocation !== null) {
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `the events rest in ${elsewhere}, and not on the nodes; allowed: the backup of that database, or glyn-node export`,
+      `the events rest in ${sharedStoreLocation}, and not on the nodes; allowed: the backup of that database, or glyn-node export`,
     )
   }
-  const partitions = Array.from({ length: init.settings().partitions }, (_, place) => place + 1)
+  const partitions = Array.from({ length: init.settings().partitions }, (_, index) => index + 1)
   const point = await restorePoints.make(partitions, signal)
   const heads = point.type === 'made' ? point.positions : await readHeads(copy, partitions, signal)
   const header: BackupHeader = {

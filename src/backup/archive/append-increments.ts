@@ -17,7 +17,7 @@ export interface Appended {
   readonly tail: Tail
   /** The highest series in the location. It is above that of the tail if a copy of the cluster writes there, too. */
   readonly newestSeries: number
-  /** Counts entries. Null when the restore point is reached. */
+  /** Progress in entries. Null once the restore point is reached. */
   readonly progress: { readonly done: number; readonly total: number } | null
 }
 

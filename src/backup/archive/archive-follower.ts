@@ -17,7 +17,9 @@ export function createArchiveFollower(context: WriterContext): ArchiveFollower {
   const highest = new Map<number, number>()
   let newest: ArchiveObject | undefined
 
-  async function list(after?: string): Promise<ReadonlyMap<number, readonly ArchiveObject[]> | undefined> {
+  async function listAfter(
+    after?: string,
+  ): Promise<ReadonlyMap<number, readonly ArchiveObject[]> | undefined> {
     const cluster = context.settings().clusterId
     return sortObjects(await store.list(`${cluster}/`, closed, after === undefined ? {} : { after })).get(
       cluster,
@@ -26,9 +28,9 @@ export function createArchiveFollower(context: WriterContext): ArchiveFollower {
 
   async function poll(): Promise<number> {
     // The listing starts at the newest known object. It is empty only if that object was merged and nothing followed, or is lost.
-    let found = newest && (await list(newest.name.slice(0, newest.name.lastIndexOf('-'))))
+    let found = newest && (await listAfter(newest.name.slice(0, newest.name.lastIndexOf('-'))))
     if (found === undefined) {
-      found = await list()
+      found = await listAfter()
       highest.clear()
     }
     await checkPresence(context, found !== undefined)

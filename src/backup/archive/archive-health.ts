@@ -46,7 +46,7 @@ interface HealthState {
 export function createArchiveHealth(
   context: WriterContext,
   inventory: Inventory,
-  onDamage: (place: Place) => void,
+  onDamage: (ref: Place) => void,
 ): ArchiveHealth {
   const { store, clock, closed } = context
   const never = Number.NEGATIVE_INFINITY
@@ -188,11 +188,7 @@ export function createArchiveHealth(
 /** Stops at a series that has no intact object. The check of its first object then fails. */
 async function ancestorsOf(archive: ArchiveReader, tail: Tail): Promise<readonly Place[]> {
   const ancestors: Place[] = []
-  for (
-    let place = tail.after;
-    place !== null;
-    place = await afterOf(archive, place.series).catch(ignoreDamage)
-  )
-    ancestors.unshift(place)
+  for (let ref = tail.after; ref !== null; ref = await afterOf(archive, ref.series).catch(ignoreDamage))
+    ancestors.unshift(ref)
   return ancestors
 }

@@ -7,26 +7,38 @@ import type { Increment, Place } from './increment.ts'
 /** The increments of one object, or of one gap between objects. */
 export interface Extent extends Span {
   readonly series: number
-  /** A gap has the name that a single object would have in its place. */
+  /** A gap has the name that a single object would have if it filled the gap. */
   readonly name: string
 }
 
 export interface ArchiveLayout {
   readonly archive: ArchiveReader
-  /** The place itself, or the start of the next series if the place is past the end of its own. Null: the archive ends before it. */
-  seek(place: Place): Place | null
-  /** The smallest object or the gap at a place. It is cut where another series branches off, because a repair must keep that boundary. */
-  extentAt(place: Place): Extent
-  /** The increment that precedes a place. Null: the place is the start of the history. Undefined: no object of its series can be read. */
-  before(place: Place): Place | null | undefined
-  /** The increments that continue from a place: the starts of the series that branch off there, then the next one of its own series. */
-  after(place: Place): readonly Place[]
+  /**
+   * Returns `ref`, or the start of the next series if `ref` is past the end of its own. Returns null past the end of
+   * the archive.
+   */
+  seek(ref: Place): Place | null
+  /**
+   * Returns the smallest object or the gap that covers an increment. The extent is cut where another series branches
+   * off, because a repair must keep that boundary.
+   */
+  extentAt(ref: Place): Extent
+  /**
+   * Returns the preceding increment, null at the start of the history, or undefined if no object of the series can be
+   * read.
+   */
+  before(ref: Place): Place | null | undefined
+  /**
+   * Returns the successors of an increment: the starts of the series that branch off there, then the next increment of
+   * its own series.
+   */
+  after(ref: Place): readonly Place[]
   /** True if the newest restore point does not need this increment. */
-  isSuperseded(place: Place): boolean
-  /** True if every object that holds this place is in a cold storage class. */
-  isCold(place: Place): boolean
-  /** The number of objects from a place on. An object and its repaired copy count once. */
-  countFrom(place: Place): number
+  isSuperseded(ref: Place): boolean
+  /** True if every object that holds this increment is in a cold storage class. */
+  isCold(ref: Place): boolean
+  /** Counts the objects from an increment onwards. An object and its repaired copy count once. */
+  countFrom(ref: Place): number
 }
 
 export const firstPlace: Place = { series: 1, number: 1 }
@@ -43,7 +55,7 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
     if (origin !== undefined) origins.set(series, origin)
   }
   const newest = archive.series().at(-1) ?? 0
-  /** For each series on the way to the newest restore point, its last increment on that way. */
+  /** For each series on the path to the newest restore point, its last increment on that path. */
   const needed = new Map([[newest, Number.POSITIVE_INFINITY]])
   for (let at = origins.get(newest); at != null && !needed.has(at.series); at = origins.get(at.series))
     needed.set(at.series, at.number)
@@ -68,14 +80,14 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
 
   return {
     archive,
-    seek(place) {
-      for (let { series, number } = place; series <= newest; series += 1, number = 1)
+    seek(ref) {
+      for (let { series, number } = ref; series <= newest; series += 1, number = 1)
         if (number <= lengthOf(series)) return { series, number }
       return null
     },
-    extentAt(place) {
-      const { series, number } = place
-      const { name, first, last } = objectsWith(archive.objects(series), number).at(-1) ?? gapAt(place)
+    extentAt(ref) {
+      const { series, number } = ref
+      const { name, first, last } = objectsWith(archive.objects(series), number).at(-1) ?? gapAt(ref)
       const branches = branchesOf(series).map(({ at }) => at)
       return {
         series,
@@ -97,10 +109,10 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
       const holders = objectsWith(archive.objects(series), number)
       return holders.length > 0 && holders.every(isColdObject)
     },
-    countFrom(place) {
+    countFrom(ref) {
       let count = 0
-      for (const series of archive.series().filter(one => one >= place.series)) {
-        let through = series === place.series ? place.number - 1 : 0
+      for (const series of archive.series().filter(one => one >= ref.series)) {
+        let through = series === ref.series ? ref.number - 1 : 0
         for (const { last } of archive.objects(series)) {
           if (last > through) count += 1
           through = Math.max(through, last)
@@ -112,8 +124,8 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
 }
 
 /** Throws FILE_DAMAGED. */
-export async function readIncrement(archive: ArchiveReader, place: Place): Promise<Increment> {
-  const increment = (await archive.read(place)).find(({ number }) => number === place.number)
-  invariant(increment !== undefined, () => `the object of increment ${place.number} does not hold it`)
+export async function readIncrement(archive: ArchiveReader, ref: Place): Promise<Increment> {
+  const increment = (await archive.read(ref)).find(({ number }) => number === ref.number)
+  invariant(increment !== undefined, () => `the object of increment ${ref.number} does not hold it`)
   return increment
 }

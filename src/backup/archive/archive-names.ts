@@ -22,7 +22,7 @@ export interface ArchiveObject extends Span {
   readonly coldClass?: string
 }
 
-const form = /^([0-9a-f-]{36})\/(\d{4,})\/(\d{10,})-(\d{10,})(?:\.\d+)?$/
+const namePattern = /^([0-9a-f-]{36})\/(\d{4,})\/(\d{10,})-(\d{10,})(?:\.\d+)?$/
 const padded = (number: number, digits: number): string => String(number).padStart(digits, '0')
 
 export const seriesPrefix = ({ cluster, series }: Series): string => `${cluster}/${padded(series, 4)}/`
@@ -44,7 +44,7 @@ export function sortObjects(
 ): ReadonlyMap<string, ReadonlyMap<number, readonly ArchiveObject[]>> {
   const clusters = new Map<string, Map<number, ArchiveObject[]>>()
   for (const listed of found) {
-    const [, cluster, series, first, last] = form.exec(listed.name) ?? []
+    const [, cluster, series, first, last] = namePattern.exec(listed.name) ?? []
     if (cluster === undefined) continue
     const object = { ...listed, first: Number(first), last: Number(last) }
     if (object.first < 1 || object.last < object.first) continue
@@ -64,7 +64,10 @@ export const objectsWith = (objects: readonly ArchiveObject[], number: number): 
     .filter(({ first, last }) => first <= number && number <= last)
     .sort((a, b) => b.last - b.first - (a.last - a.first))
 
-/** The largest objects that follow each other from increment 1 on. `isWhole`: nothing lies after a gap. */
+/**
+ * Returns the largest objects that form a contiguous chain from increment 1. `isWhole` is true if no object lies beyond
+ * a gap.
+ */
 export function chainOf(objects: readonly ArchiveObject[]): {
   readonly chain: readonly ArchiveObject[]
   readonly last: number
@@ -72,7 +75,7 @@ export function chainOf(objects: readonly ArchiveObject[]): {
 } {
   const chain: ArchiveObject[] = []
   let last = 0
-  // In order, so that none is looked at twice.
+  // The objects are sorted, so one pass is enough.
   for (const object of objects) {
     if (object.first > last + 1) break
     if (object.last <= last) continue

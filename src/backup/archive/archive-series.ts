@@ -1,39 +1,42 @@
-// Reads an archive: which objects there are, and the increments of a series in order.
+// Reads an archive: lists its objects, and iterates over the increments of its series in order.
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import { type ArchiveObject, chainOf, objectName, objectsWith, sortObjects } from './archive-names.ts'
 import { decodeObject, type Increment, type Place } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
 
-/** Enough for the first header of an object. */
-const beginningBytes = 256 * 1024
+/** This many bytes are enough for the first header of an object. */
+const firstHeaderBytes = 256 * 1024
 
 const listsMax = 10
 
 export interface ArchiveReader {
   readonly cluster: string
-  /** Series with objects, ascending. */
+  /** The numbers of the series that have objects, in ascending order. */
   series(): readonly number[]
   objects(series: number): readonly ArchiveObject[]
   /** The storage class of an object that cannot be read without restoring it first. Undefined for other objects. */
   coldClass(name: string): string | undefined
   /**
-   * Returns all increments of an intact object that holds this place. If there is none, throws FILE_DAMAGED with the place (see
-   * {@link damagedPlaceOf}).
+   * Returns all increments of an intact object that holds the requested increment. If there is none, throws
+   * FILE_DAMAGED with a reference to that increment (see {@link damagedIncrementOf}).
    */
-  read(place: Place): Promise<readonly Increment[]>
+  read(ref: Place): Promise<readonly Increment[]>
   /** The first increment of an object, or of its repaired copy. Its entries may be missing. */
   first(series: number, object: ArchiveObject): Promise<Increment>
 }
 
-/** The place that a FILE_DAMAGED error of an archive reader is about. */
+/** Returns the increment that a FILE_DAMAGED error of an archive reader refers to. */
 export const damagedPlaceOf = (error: unknown): Place | undefined =>
   isGlynError(error) ? (error.details as { readonly place?: Place } | undefined)?.place : undefined
 
-export const damagedAt = (place: Place, error: GlynError): GlynError =>
-  new GlynError('FILE_DAMAGED', error.message, { details: { ...(error.details as object), place } })
+export const damagedAt = (ref: Place, error: GlynError): GlynError =>
+  new GlynError('FILE_DAMAGED', error.message, { details: { ...(error.details as object), place: ref } })
 
-/** A list takes time. What was joined meanwhile may be in it neither in parts nor whole, so only one that comes twice counts. */
-async function listSteadily(
+/**
+ * Repeats a listing until two consecutive results match. A listing is not atomic, so during a merge it can miss both
+ * the parts and the merged object.
+ */
+async function listUntilStable(
   store: Pick<ObjectStore, 'location' | 'list'>,
   prefix: string,
   signal: AbortSignal,
@@ -59,7 +62,7 @@ export async function readArchive(
   let found: ReadonlyMap<number, readonly ArchiveObject[]> = new Map()
   let cold: ReadonlyMap<string, string | undefined> = new Map()
   const refresh = async (): Promise<void> => {
-    const listed = await listSteadily(store, `${cluster}/`, signal)
+    const listed = await listUntilStable(store, `${cluster}/`, signal)
     found = sortObjects(listed).get(cluster) ?? new Map()
     cold = new Map(listed.filter(one => one.coldClass !== undefined).map(one => [one.name, one.coldClass]))
   }
@@ -90,13 +93,13 @@ export async function readArchive(
     return fault
   }
 
-  async function read(place: Place): Promise<readonly Increment[]> {
-    const found = await readOne(place)
+  async function read(ref: Place): Promise<readonly Increment[]> {
+    const found = await readOne(ref)
     if (!(found instanceof GlynError)) return found
-    // It may have been joined with others since the list was made.
+    // The object may have been merged since the listing.
     await refresh()
-    const again = await readOne(place)
-    if (again instanceof GlynError) throw damagedAt(place, again)
+    const again = await readOne(ref)
+    if (again instanceof GlynError) throw damagedAt(ref, again)
     return again
   }
 
@@ -108,53 +111,56 @@ export async function readArchive(
     read,
     async first(series, object) {
       const name = `${store.location}: ${object.name}`
-      const place = { series, number: object.first }
+      const ref = { series, number: object.first }
       const hasCopy = (): boolean => objectsWith(objects(series), object.first).length > 1
       const bytes =
         cold.has(object.name) && hasCopy()
           ? null
-          : await store.read(object.name, signal, { bytesMax: beginningBytes })
+          : await store.read(object.name, signal, { bytesMax: firstHeaderBytes })
       try {
         const [increment] =
           bytes === null ? [] : await decodeObject(bytes, name, { span: object, isBeginning: true })
         if (increment !== undefined) return increment
       } catch (error) {
         if (!hasCode(error, 'FILE_DAMAGED')) throw error
-        if (!hasCopy()) throw damagedAt(place, error)
+        if (!hasCopy()) throw damagedAt(ref, error)
       }
-      const increment = (await read(place)).find(({ number }) => number === object.first)
+      const increment = (await read(ref)).find(({ number }) => number === object.first)
       if (increment !== undefined) return increment
-      throw damagedAt(place, new GlynError('FILE_DAMAGED', `${name} has no beginning`))
+      throw damagedAt(ref, new GlynError('FILE_DAMAGED', `${name} has no beginning`))
     },
   }
 }
 
-/** Yields increments backwards from a place, through the series that it goes on from. What is damaged is left out, or thrown. */
+/**
+ * Yields increments backwards, starting at `from` and continuing into the series that it branched from. Damaged
+ * increments are skipped, unless `isStrict` is set, in which case it throws.
+ */
 export async function* backwards(
   archive: ArchiveReader,
   from: Place,
   { isStrict = false }: { readonly isStrict?: boolean } = {},
-): AsyncGenerator<{ readonly place: Place; readonly increment: Increment }, void, undefined> {
-  for (let place: Place | null = from; place !== null && place.number > 0; ) {
-    const { series, number }: Place = place
+): AsyncGenerator<{ readonly ref: Place; readonly increment: Increment }, void, undefined> {
+  for (let ref: Place | null = from; ref !== null && ref.number > 0; ) {
+    const { series, number }: Place = ref
     let increments: readonly Increment[]
     try {
-      increments = await archive.read(place)
+      increments = await archive.read(ref)
     } catch (error) {
       if (isStrict || !(error instanceof GlynError && error.code === 'FILE_DAMAGED')) throw error
       const smallest = objectsWith(archive.objects(series), number).at(-1)
-      place = { series, number: Math.min(smallest?.first ?? number, number) - 1 }
+      ref = { series, number: Math.min(smallest?.first ?? number, number) - 1 }
       continue
     }
     for (const increment of increments.toReversed())
-      if (increment.number <= number) yield { place: { series, number: increment.number }, increment }
+      if (increment.number <= number) yield { ref: { series, number: increment.number }, increment }
     const first = increments[0]
     if (first === undefined) return
-    place = first.number > 1 ? { series, number: first.number - 1 } : first.after
+    ref = first.number > 1 ? { series, number: first.number - 1 } : first.after
   }
 }
 
-/** When the last object of the newest series begins; null without any. */
+/** Returns the time of the first increment in the last object of the newest series, or null if the archive is empty. */
 export async function newestTime(archive: ArchiveReader): Promise<number | null> {
   const series = archive.series().at(-1)
   const object = series === undefined ? undefined : archive.objects(series).at(-1)
@@ -162,7 +168,10 @@ export async function newestTime(archive: ArchiveReader): Promise<number | null>
   return Date.parse((await archive.first(series, object)).madeAt)
 }
 
-/** The place that a series continues from. Every object of the series records it. Throws FILE_DAMAGED if all of them are damaged. */
+/**
+ * Returns the increment that a series continues from, which every object of the series records. Throws FILE_DAMAGED if
+ * all of them are damaged.
+ */
 export async function afterOf(archive: ArchiveReader, series: number): Promise<Place | null> {
   let fault: unknown = new GlynError(
     'FILE_DAMAGED',
@@ -186,8 +195,8 @@ export async function afterOf(archive: ArchiveReader, series: number): Promise<P
 }
 
 /**
- * The series that lead to the end of the newest one, the oldest first, each with its last increment on that way. What else there is was given up.
- * Throws FILE_DAMAGED.
+ * Returns the series that lead to the end of the newest one, oldest first, each with its last increment on that path.
+ * All other increments are superseded. Throws FILE_DAMAGED.
  */
 export async function pathOf(archive: ArchiveReader): Promise<readonly Place[]> {
   const series = archive.series().at(-1)
@@ -199,29 +208,35 @@ export async function pathOf(archive: ArchiveReader): Promise<readonly Place[]> 
   return path
 }
 
-/** The place itself; or where the path turns off before it, for one that was given up. Null: before the beginning. */
-export function ontoPath(path: readonly Place[], place: Place | null): Place | null {
-  if (place === null) return null
-  const end = path.findLast(({ series }) => series <= place.series)
+/**
+ * Returns `ref` if it is on the path. For a superseded increment, returns the point where the path branches off before
+ * it. Returns null to start from the beginning.
+ */
+export function ontoPath(path: readonly Place[], ref: Place | null): Place | null {
+  if (ref === null) return null
+  const end = path.findLast(({ series }) => series <= ref.series)
   if (end === undefined) return null
-  if (end.series === place.series && place.number <= end.number) return place
-  // Beyond the end, it is a place of another archive.
+  if (end.series === ref.series && ref.number <= end.number) return ref
+  // An increment beyond the end of the path belongs to another archive.
   return end === path.at(-1) ? null : end
 }
 
 /**
- * Yields increments forwards from a place on, through the series that go on from there, to the end. Throws FILE_DAMAGED for what is damaged or
- * missing in between.
+ * Yields increments from `from` to the end of the archive, following the series that branch off along the way. Throws
+ * FILE_DAMAGED if an increment is damaged or missing.
  */
 export async function* forwards(
   archive: ArchiveReader,
   from: Place,
-): AsyncGenerator<{ readonly place: Place; readonly increment: Increment }, void, undefined> {
-  /** Where a later series goes on from the one before: what follows there is damaged, or of another history. */
+): AsyncGenerator<{ readonly ref: Place; readonly increment: Increment }, void, undefined> {
+  /**
+   * The increments at which a later series branches off. The rest of the earlier series is damaged or belongs to
+   * another history.
+   */
   const forks = new Map<string, number>()
   for (const series of archive.series()) {
     if (series <= from.series) continue
-    // Nothing of it can be read, so there is no way through it.
+    // A completely unreadable series cannot be followed.
     const after = await afterOf(archive, series).catch(ignoreDamage)
     if (after !== null) forks.set(`${after.series}/${after.number}`, series)
   }
@@ -231,7 +246,7 @@ export async function* forwards(
     for (const increment of increments) {
       if (increment.number < number) continue
       number = increment.number
-      yield { place: { series, number }, increment }
+      yield { ref: { series, number }, increment }
       fork = forks.get(`${series}/${number}`)
       if (fork !== undefined) break
     }
@@ -248,7 +263,7 @@ export function ignoreDamage(error: unknown): null {
   throw error
 }
 
-/** The last increment of a series before a gap. */
+/** Returns the last increment of a series before its first gap. */
 export const lastOf = (archive: ArchiveReader, series: number): Place => ({
   series,
   number: chainOf(archive.objects(series)).last,

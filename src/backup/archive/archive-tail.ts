@@ -50,22 +50,22 @@ export async function findTail(
   const salvaged =
     needsOffloaded && forkAt === undefined ? await lastSalvaged(context, archive, end, offloaded) : null
   const last = salvaged ?? intact
-  const { increment, place = null, match = 'yes' } = last ?? {}
+  const { increment, ref = null, match = 'yes' } = last ?? {}
   const ends = increment?.ends ?? new Map<number, End>()
   const madeAtMs = increment === undefined ? 0 : Date.parse(increment.madeAt)
   const restorePoint = increment?.point == null ? null : increment.madeAt
   const lost = await lostEntries(context, ends, offloaded)
 
-  const isEnd = place?.series === end.series && place.number === end.number
+  const isEnd = ref?.series === end.series && ref.number === end.number
   if (increment !== undefined && isEnd && forkAt === undefined && salvaged === null && lost.size === 0) {
     const { after, point } = increment
     return { tail: { ...end, after, ends, madeAtMs, point, isStored: true }, match, restorePoint }
   }
 
   if (series > 0) {
-    const from = place === null ? 'the first entry' : `increment ${place.number} of series ${place.series}`
+    const from = ref === null ? 'the first entry' : `increment ${ref.number} of series ${ref.series}`
     context.log.warn(
-      { series: place?.series, increment: place?.number },
+      { series: ref?.series, increment: ref?.number },
       `archive: the end of series ${series} is damaged, missing, or from another history. Series ${series + 1} continues from ${from}; nothing is deleted`,
     )
   }
@@ -78,7 +78,7 @@ export async function findTail(
   const tail: Tail = {
     series: series + 1,
     number: lost.size > 0 ? 1 : 0,
-    after: place,
+    after: ref,
     ends: new Map([...ends, ...lost]),
     madeAtMs,
     point: null,
@@ -88,7 +88,7 @@ export async function findTail(
 }
 
 interface Candidate {
-  readonly place: Place
+  readonly ref: Place
   readonly increment: Increment
   readonly match: FoundTail['match']
 }
@@ -99,9 +99,9 @@ async function lastMatching(
   from: Place,
   offloaded: Ends,
 ): Promise<Candidate | null> {
-  for await (const { place, increment } of backwards(archive, from)) {
+  for await (const { ref, increment } of backwards(archive, from)) {
     const match = await matchesHistory(context, increment.ends, offloaded)
-    if (match !== 'no') return { place, increment, match }
+    if (match !== 'no') return { ref, increment, match }
   }
   return null
 }
@@ -120,20 +120,20 @@ async function lastSalvaged(
   const increment = increments.findLast(({ packed }) => packed.length > 0)
   if (increment === undefined) return null
   const match = await matchesHistory(context, increment.ends, offloaded)
-  return match === 'no' ? null : { place: { series: end.series, number: increment.number }, increment, match }
+  return match === 'no' ? null : { ref: { series: end.series, number: increment.number }, increment, match }
 }
 
 /** Checks that the cluster's logs contain these entries. Throws UNAVAILABLE if no partition answers. */
 export async function matchesHistory(context: WriterContext, ends: Ends, offloaded: Ends): Promise<Match> {
   const { clock, copy, closed } = context
-  const late = (): GlynError => new GlynError('UNAVAILABLE', 'an offloaded entry could not be read')
+  const timeoutError = (): GlynError => new GlynError('UNAVAILABLE', 'an offloaded entry could not be read')
   const answers = await Promise.all(
     [...ends].map(async ([partition, end]): Promise<boolean | GlynError> => {
       const isOffloaded = end.index <= (offloaded.get(partition)?.index ?? 0)
       const has = (signal: AbortSignal): Promise<boolean> => copy.has(partition, end, signal)
       try {
         if (!isOffloaded) return await has(closed)
-        return await withHardDeadline(clock, offloadedReadMsMax, has, { late, outer: closed })
+        return await withHardDeadline(clock, offloadedReadMsMax, has, { late: timeoutError, outer: closed })
       } catch (error) {
         if (!hasCode(error, 'UNAVAILABLE')) throw error
         // A replica compared the entry with the archive before it offloaded it.

@@ -11,27 +11,27 @@ export type ReadOnlyStore = Pick<ObjectStore, 'location' | 'list' | 'read'>
 /** Counts the running call and the waiting ones. */
 const callsMax = 100
 
-/** Rejects with UNAVAILABLE where too many wait, and TIMEOUT after `msMax`. */
+/** Serializes reads. A call rejects with UNAVAILABLE if too many are waiting, and with TIMEOUT after `msMax`. */
 export function takeTurns(
   archive: ObjectStore,
   limits: { readonly clock: Clock; readonly msMax: number },
 ): ReadOnlyStore {
   const store = oneCallAtATime(archive, limits)
-  const turns = createOneAtATime()
+  const queue = createOneAtATime()
   let calls = 0
-  const inTurn = async <Result>(call: () => Promise<Result>): Promise<Result> => {
+  const enqueue = async <Result>(call: () => Promise<Result>): Promise<Result> => {
     if (calls >= callsMax)
       throw new GlynError('UNAVAILABLE', `${calls} reads wait for the archive ${store.location}`)
     calls += 1
     try {
-      return await turns.run(call)
+      return await queue.run(call)
     } finally {
       calls -= 1
     }
   }
   return {
     location: store.location,
-    list: (prefix, signal, options) => inTurn(() => store.list(prefix, signal, options)),
-    read: (name, signal, options) => inTurn(() => store.read(name, signal, options)),
+    list: (prefix, signal, options) => enqueue(() => store.list(prefix, signal, options)),
+    read: (name, signal, options) => enqueue(() => store.read(name, signal, options)),
   }
 }

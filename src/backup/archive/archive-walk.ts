@@ -1,4 +1,5 @@
-// Reads an archive slowly, and compares it with the blocks of this node. A block may be offloaded only after it was seen here.
+// Scans an archive at a limited rate and compares it with this node's blocks. A block may be offloaded only after this
+// scan has verified it.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Entry } from '../../raft/entry.ts'
@@ -10,35 +11,36 @@ import { type ArchiveReader, backwards, forwards, ontoPath, pathOf, readArchive 
 import type { ReadOnlyStore } from './archive-turns.ts'
 import { type Ends, type Place, unpack } from './increment.ts'
 
-/** A part of the processor: after each piece there is a pause, so many times as long as the piece took. */
+/** After each piece of work, the scan pauses for this multiple of the time that the piece took. */
 const pauseFactor = 9
 const pauseMsMax = 1000
-/** Blocks that are asked for at once. */
+/** The number of blocks that are looked up per call. */
 const endsMax = 1000
 
 /** Limits background work that began at `startedAt` to a tenth of the CPU time. */
 export const pauseAfterWork = (clock: Clock, startedAt: number, signal: AbortSignal): Promise<void> =>
   pause(clock, Math.min(pauseMsMax, pauseFactor * (clock.now() - startedAt)), signal)
 
-/** A block whose entries the archive has, as this node has just seen. */
+/** A block whose entries this node has just verified in the archive. */
 export interface SeenBlock extends LeavingBlock {
   readonly partition: number
   readonly lastIndex: number
   readonly isArchived: boolean
-  /** Of its last command; of the one before it, where it has none. Null: no command came before it. */
+  /** The time of the last command in or before the block. Null if there is none. */
   readonly timeMs: number | null
 }
 
-/** Where a walk is. It can be written down. */
+/** The position of a scan, as plain data. */
 export interface WalkPlace {
-  readonly place: Place
-  /** ISO 8601. */
+  readonly ref: Place
+  /** An ISO 8601 timestamp. */
   readonly madeAt: string
 }
 
 /**
- * Goes on from a place, or from the beginning. Yields once for each increment, with the blocks that end in it, when its hash chain has been found whole. Throws FILE_DAMAGED,
- * which names the object, also where the archive has another history than this node.
+ * Scans from `from`, or from the beginning. Yields each increment after verifying its hash chain, with the blocks that
+ * end in it. Throws FILE_DAMAGED with the name of the object, also if the archive holds a different history than this
+ * node.
  */
 export async function* walkArchive(init: {
   readonly archive: ReadOnlyStore
@@ -55,40 +57,43 @@ export async function* walkArchive(init: {
   const known = ontoPath(path, init.from)
   const before = known === null ? null : await endsBefore(archive, known)
   const from = known !== null && before !== null ? known : { ...path[0], number: 1 }
-  /** Where the entries of each partition began, increment by increment, for blocks that are not complete. */
-  const begun = new Map<number, { readonly index: number; readonly place: Place }[]>()
+  /**
+   * For each partition, the first index in each scanned increment. It locates the start of blocks that are still
+   * incomplete.
+   */
+  const startsByPartition = new Map<number, { readonly index: number; readonly ref: Place }[]>()
   const times = new Map<number, number>()
   let ends: Ends = before ?? new Map()
-  for await (const { place, increment } of forwards(archive, from)) {
+  for await (const { ref, increment } of forwards(archive, from)) {
     const blocks: SeenBlock[] = []
     let startedAt = clock.now()
-    const name = `${init.archive.location}, series ${place.series}`
+    const name = `${init.archive.location}, series ${ref.series}`
     for await (const { partition, entries } of unpack(increment, { name, ends })) {
-      blocks.push(...blocksIn(partition, entries, place))
+      blocks.push(...blocksIn(partition, entries, ref))
       await pauseAfterWork(clock, startedAt, signal)
       signal.throwIfAborted()
       startedAt = clock.now()
     }
     ends = increment.ends
-    yield { place, madeAt: increment.madeAt, blocks }
+    yield { ref, madeAt: increment.madeAt, blocks }
   }
 
-  function blocksIn(partition: number, entries: readonly Entry[], place: Place): readonly SeenBlock[] {
+  function blocksIn(partition: number, entries: readonly Entry[], ref: Place): readonly SeenBlock[] {
     const [first] = entries
     const last = entries.at(-1)
     if (first === undefined || last === undefined) return []
-    const starts = begun.get(partition) ?? []
-    begun.set(partition, starts)
-    const known = starts.at(-1)?.place
-    if (known?.number !== place.number || known.series !== place.series)
-      starts.push({ index: first.index, place })
-    const seen: SeenBlock[] = []
+    const starts = startsByPartition.get(partition) ?? []
+    startsByPartition.set(partition, starts)
+    const known = starts.at(-1)?.ref
+    if (known?.number !== ref.number || known.series !== ref.series) starts.push({ index: first.index, ref })
+    const verified: SeenBlock[] = []
     let afterIndex = first.index - 1
     while (afterIndex < last.index) {
       const found = init.ends(partition, { afterIndex, throughIndex: last.index, limit: endsMax })
       for (const { number, firstIndex, lastIndex, hash, isArchived } of found) {
         const entry = entries[lastIndex - first.index]
-        // Nobody knows its hash any more: other nodes have removed more than this one. It stays here.
+        // The entry's hash is no longer known, because other nodes have removed more events than this one. The block
+        // stays local.
         if (entry !== undefined && isWithinRun(entry)) continue
         if (entry === undefined || Buffer.compare(entry.hash, hash) !== 0)
           throw new GlynError(
@@ -98,17 +103,17 @@ export async function* walkArchive(init: {
         noteTime(partition, entries.slice(0, lastIndex - first.index + 1))
         while ((starts[1]?.index ?? Number.POSITIVE_INFINITY) <= firstIndex) starts.shift()
         const start = starts[0]
-        // It began before this walk.
+        // The block started before the scanned range.
         if (start === undefined || start.index > firstIndex) continue
-        const { series, number: increment } = start.place
+        const { series, number: increment } = start.ref
         const timeMs = times.get(partition) ?? null
-        seen.push({ number, hash, partition, lastIndex, isArchived, series, increment, timeMs })
+        verified.push({ number, hash, partition, lastIndex, isArchived, series, increment, timeMs })
       }
       if (found.length < endsMax) break
       afterIndex = found.at(-1)?.lastIndex ?? last.index
     }
     noteTime(partition, entries)
-    return seen
+    return verified
   }
 
   function noteTime(partition: number, entries: readonly Entry[]): void {
@@ -117,9 +122,9 @@ export async function* walkArchive(init: {
   }
 }
 
-/** How far the history is with the increment before. Null: there is none. Throws FILE_DAMAGED. */
+/** Returns the partition ends of the preceding increment, or null if there is none. Throws FILE_DAMAGED. */
 async function endsBefore(archive: ArchiveReader, from: Place): Promise<Ends | null> {
-  for await (const { place, increment } of backwards(archive, from, { isStrict: true }))
-    if (place.series !== from.series || place.number !== from.number) return increment.ends
+  for await (const { ref, increment } of backwards(archive, from, { isStrict: true }))
+    if (ref.series !== from.series || ref.number !== from.number) return increment.ends
   return null
 }

@@ -30,7 +30,7 @@ export interface ArchiveWriter {
   /** Merges one group of objects, if one is due. */
   merge(): Promise<void>
   /** Starts a new series from this increment, unless `newest` is no longer the newest series. */
-  fork(place: Place | null, newest: number): void
+  fork(ref: Place | null, newest: number): void
   /** Makes the next round list the archive. */
   recheck(): void
 }
@@ -40,7 +40,7 @@ interface WriterState {
   tail: Tail | null
   /** `unverified`: the history may have changed, and is compared with the tail. `stale`: the archive has changed, and is listed again. */
   tailIs: 'current' | 'unverified' | 'stale'
-  fork: { readonly place: Place | null; readonly newest: number } | null
+  fork: { readonly ref: Place | null; readonly newest: number } | null
   newestSeries: number
   incrementsBefore: number
   restorePoint: string | null
@@ -52,7 +52,7 @@ interface WriterState {
   isMergeDue: boolean
 }
 
-export function createArchiveWriter(context: WriterContext, onDamage: (place: Place) => void): ArchiveWriter {
+export function createArchiveWriter(context: WriterContext, onDamage: (ref: Place) => void): ArchiveWriter {
   const { clock, log } = context
   const inventory = createInventory(context)
   const health = createArchiveHealth(context, inventory, onDamage)
@@ -72,7 +72,7 @@ export function createArchiveWriter(context: WriterContext, onDamage: (place: Pl
 
   function forkPoint(archive: ArchiveReader): Place | null | undefined {
     const series = archive.series().at(-1) ?? 0
-    if (state.fork?.newest === series) return state.fork.place
+    if (state.fork?.newest === series) return state.fork.ref
     state.fork = null
     // The numbers of lost increments are not used again, because an operator may put the objects back.
     const number = highestNumber(archive.objects(series))
@@ -199,8 +199,8 @@ export function createArchiveWriter(context: WriterContext, onDamage: (place: Pl
       }
     },
     merge,
-    fork(place, newest) {
-      state.fork = { place, newest }
+    fork(ref, newest) {
+      state.fork = { ref, newest }
     },
     recheck: health.expireListing,
   }

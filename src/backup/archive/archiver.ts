@@ -36,10 +36,13 @@ export interface Archiver {
   canSync(): boolean
   /** Reads where the partitions end at the newest restore point, on any member. Null if the newest object has no restore point. */
   readEnds(): Promise<Ends | null>
-  /** Starts a new series after series `newest`, because the increments after `place` cannot be repaired. Null starts from the first entry. */
-  goOnFrom(place: Place | null, newest: number): void
+  /**
+   * Starts a new series after series `newest`, because the increments after `ref` cannot be repaired. Null starts from
+   * the first entry.
+   */
+  goOnFrom(ref: Place | null, newest: number): void
   /** The listener is called with a missing or damaged increment, at each check until it is repaired. */
-  onDamage(listener: (place: Place) => void): void
+  onDamage(listener: (ref: Place) => void): void
   /** Makes the next round list the archive again, for example after a repair. */
   recheck(): void
 }
@@ -65,19 +68,20 @@ export function createArchiver(init: ArchiverInit): Archiver {
   const limits = { clock, msMax: init.limits?.callMsMax ?? callMsMax }
   const store = oneCallAtATime(init.store, limits)
   const context: WriterContext = { ...init, store }
-  // A stopping node reads where the archive ends while a round may still be waiting, so the follower has its own turn.
+  // A stopping node reads where the archive ends while a round may still be waiting, so the follower has its own call
+  // slot.
   const followerStore = oneCallAtATime(init.store, limits)
   const follower = createArchiveFollower({ ...init, store: followerStore })
-  const turns = createOneAtATime()
-  const damageListeners: ((place: Place) => void)[] = []
+  const queue = createOneAtATime()
+  const damageListeners: ((ref: Place) => void)[] = []
   const state: ArchiverState = { writer: null, problem: null, polled: null, round: null }
   const canSync = (): boolean =>
     !closed.aborted && (init.isLeader() || (isStopping() && state.writer !== null))
 
   function writer(): ArchiveWriter {
     state.polled = null
-    state.writer ??= createArchiveWriter(context, place => {
-      for (const listener of damageListeners) listener(place)
+    state.writer ??= createArchiveWriter(context, ref => {
+      for (const listener of damageListeners) listener(ref)
     })
     return state.writer
   }
@@ -114,7 +118,7 @@ export function createArchiver(init: ArchiverInit): Archiver {
 
   /** A round in progress may have fixed its positions before the call, so callers share the next one. */
   const forcedRound = sharingNext(() =>
-    turns.run(async (): Promise<string | null> => {
+    queue.run(async (): Promise<string | null> => {
       if (!canSync()) return 'this node is not the archive writer'
       await record(() => writer().append({ isForced: true }))
       return state.problem
@@ -148,7 +152,7 @@ export function createArchiver(init: ArchiverInit): Archiver {
       }
     },
     work() {
-      state.round ??= turns.run(periodicRound).finally(() => {
+      state.round ??= queue.run(periodicRound).finally(() => {
         state.round = null
       })
       return state.round
@@ -162,8 +166,8 @@ export function createArchiver(init: ArchiverInit): Archiver {
     flush,
     canSync,
     readEnds: follower.readEnds,
-    goOnFrom(place, newest) {
-      if (init.isLeader()) writer().fork(place, newest)
+    goOnFrom(ref, newest) {
+      if (init.isLeader()) writer().fork(ref, newest)
     },
     onDamage: listener => void damageListeners.push(listener),
     recheck: () => state.writer?.recheck(),

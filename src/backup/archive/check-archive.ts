@@ -39,28 +39,28 @@ const listingMsMax = 86_400_000
 /** How often a long step stores its progress. */
 const saveEveryMs = 10_000
 
-/** The other members, and the disk of this one. */
+/** Access to the progress that is stored on this member and on the others. */
 export interface VerificationMembers {
   /** The progress that this member and the reachable others have stored. */
   load(): Promise<readonly VerificationProgress[]>
   /** Stores the progress on this member, and sends it to the others. */
   save(progress: VerificationProgress): Promise<void>
-  /** Sends suspect places to the writer. Returns false if it did not take them. */
-  report(places: readonly Place[]): Promise<boolean>
+  /** Sends suspect increments to the writer. Returns false if the writer did not accept them. */
+  report(refs: readonly Place[]): Promise<boolean>
 }
 
 export interface ArchiveCheck {
-  /** The damage that is not repaired, in words. Null: this node knows of none. */
+  /** Describes the unrepaired damage, or returns null if this node knows of none. */
   damage(): string | null
   /** Undefined unless this node is the writer. */
   progress(): VerificationProgress | undefined
-  /** Has the writer examine a place, and repair it if it is damaged. */
-  suspect(place: Place): void
+  /** Asks the writer to examine an increment, and to repair it if it is damaged. */
+  suspect(ref: Place): void
   /** Verifies the whole archive without pauses, and repairs what it can. Rejects if this node is not the writer, or the archive cannot be read. */
   repair(options?: ArchiveRepairOptions): Promise<ArchiveRepairReport>
 }
 
-/** Works until `closed` is aborted. */
+/** Runs until `closed` is aborted. */
 export function startArchiveCheck(
   init: Pick<Examining, 'store' | 'copy' | 'partitions' | 'goOnFrom' | 'paceMs'> & {
     readonly reading: ReadOnlyStore
@@ -89,23 +89,26 @@ export function startArchiveCheck(
 
   async function save(change: Partial<VerificationProgress> = {}): Promise<void> {
     if (progress === undefined) return
-    progress = { ...progress, ...change, damaged: known.places() }
+    progress = { ...progress, ...change, damaged: known.refs() }
     await members.save(progress)
   }
 
   async function takeOver(): Promise<void> {
     const stored = (await members.load()).filter(one => one.location === location)
-    for (const place of stored.flatMap(({ damaged }) => damaged)) known.suspect(place)
+    for (const ref of stored.flatMap(({ damaged }) => damaged)) known.suspect(ref)
     progress = stored.toSorted(compareProgress).at(-1) ?? firstRound(location, clock.wallTime())
     listing = undefined
     isStepDue = true
     if (stored.length === 0) await save()
   }
 
-  /** Verifies the object at a place, and has it examined if that fails. Returns the last increment that is dealt with. */
+  /**
+   * Verifies the object that holds an increment, and examines it if that fails. Returns the last increment that was
+   * handled.
+   */
   async function visit(
     layout: ArchiveLayout,
-    at: { readonly place: Place; readonly previous: Verified | undefined },
+    at: { readonly ref: Place; readonly previous: Verified | undefined },
     options: Pick<Examining, 'signal' | 'isPaced'>,
   ): Promise<{ readonly last: number; readonly verified?: Verified; readonly examined?: Examined }> {
     try {
@@ -114,8 +117,8 @@ export function startArchiveCheck(
     } catch {
       // The examination reads the object again, and reports the error if it persists.
       options.signal.throwIfAborted()
-      const examined = await known.examine(at.place, options)
-      return { last: Math.max(examined.last, at.place.number), examined }
+      const examined = await known.examine(at.ref, options)
+      return { last: Math.max(examined.last, at.ref.number), examined }
     }
   }
 
@@ -133,20 +136,20 @@ export function startArchiveCheck(
     let { next } = from
     let savedAtMs = clock.now()
     let cold = 0
-    for (let done = 0, place = layout.seek(next); done < due && place !== null; place = layout.seek(next)) {
-      // A repair on command completes the round.
+    for (let done = 0, ref = layout.seek(next); done < due && ref !== null; ref = layout.seek(next)) {
+      // A manual repair completes the round.
       if (!init.isWriter() || progress?.rounds !== from.rounds) return retryMs
-      let last = known.at(place)?.last
-      if (last === undefined && layout.isCold(place)) {
-        last = layout.extentAt(place).last
+      let last = known.at(ref)?.last
+      if (last === undefined && layout.isCold(ref)) {
+        last = layout.extentAt(ref).last
         cold += 1
       } else if (last === undefined) {
-        const visited = await visit(layout, { place, previous }, { signal: closed, isPaced: true })
+        const visited = await visit(layout, { ref, previous }, { signal: closed, isPaced: true })
         last = visited.last
         previous = visited.verified
       }
       done += 1
-      next = { series: place.series, number: last + 1 }
+      next = { series: ref.series, number: last + 1 }
       if (progress?.rounds === from.rounds) progress = { ...progress, next }
       if (clock.now() - savedAtMs < saveEveryMs) continue
       await save()
@@ -194,11 +197,11 @@ export function startArchiveCheck(
   const handleDamage = inBackground('repaired', async () => {
     if (init.isWriter()) {
       await known.retryDue()
-      if (JSON.stringify(known.places()) !== JSON.stringify(progress?.damaged)) await save()
+      if (JSON.stringify(known.refs()) !== JSON.stringify(progress?.damaged)) await save()
       return
     }
-    const places = known.places()
-    if (places.length > 0 && (await members.report(places))) known.forget(places)
+    const refs = known.refs()
+    if (refs.length > 0 && (await members.report(refs))) known.forget(refs)
   })
 
   /** Wraps an action so that only one call runs at a time, and logs each new failure. */
@@ -244,14 +247,14 @@ export function startArchiveCheck(
     let cold = 0
     let verified: Verified | undefined
     const options = { signal, isPaced: false }
-    for (let place = layout.seek(firstPlace); place !== null; ) {
+    for (let ref = layout.seek(firstPlace); ref !== null; ) {
       checkWriter()
       let last: number
-      if (layout.isCold(place)) {
-        last = layout.extentAt(place).last
+      if (layout.isCold(ref)) {
+        last = layout.extentAt(ref).last
         cold += 1
       } else {
-        const visited = await visit(layout, { place, previous: verified }, options)
+        const visited = await visit(layout, { ref, previous: verified }, options)
         const { repaired: fixed = [], damaged: left = [] } = visited.examined ?? {}
         repaired.push(...fixed)
         damaged.push(...left)
@@ -259,17 +262,17 @@ export function startArchiveCheck(
         last = visited.last
         verified = visited.verified
         // An operator may have put the object back.
-        if (verified !== undefined) known.forget(placesWithin(place, last))
+        if (verified !== undefined) known.forget(refsWithin(ref, last))
       }
       onProgress?.({ done: checked + cold, total: Math.max(total, checked + cold) })
-      place = layout.seek({ series: place.series, number: last + 1 })
+      ref = layout.seek({ series: ref.series, number: last + 1 })
     }
     if (progress !== undefined) await save(nextRound(progress, clock.wallTime()))
     return { location, checked, repaired, damaged, cold }
   }
 
-  const placesWithin = ({ series, number }: Place, last: number): readonly Place[] =>
-    known.places().filter(place => place.series === series && number <= place.number && place.number <= last)
+  const refsWithin = ({ series, number }: Place, last: number): readonly Place[] =>
+    known.refs().filter(ref => ref.series === series && number <= ref.number && ref.number <= last)
 
   const poll = (): void => void Promise.all([verifyDue(), handleDamage()])
   const timers = [
@@ -282,8 +285,8 @@ export function startArchiveCheck(
   return {
     damage: () => (init.isWriter() ? known.describe() : null),
     progress: () => (init.isWriter() ? progress : undefined),
-    suspect(place) {
-      known.suspect(place)
+    suspect(ref) {
+      known.suspect(ref)
       void handleDamage()
     },
     repair({ signal, onProgress } = {}) {

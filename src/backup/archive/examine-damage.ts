@@ -1,4 +1,5 @@
-// Examines one suspect place of an archive: confirms the damage with further reads, finds its extent, and repairs it.
+// Examines one suspect increment of an archive: confirms the damage with further reads, finds its extent, and repairs
+// it.
 import type { DamagedArchiveObject, RepairedArchiveObject } from '../../api/archive-repair.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { messageOf } from '../../core/upcast.ts'
@@ -30,35 +31,35 @@ export interface Examining extends Verifying {
   readonly paceMs?: number | undefined
 }
 
-/** What became of adjacent increments of one series. Both lists are empty if nothing was wrong. */
+/** The result for adjacent increments of one series. Both lists are empty if nothing was wrong. */
 export interface Examined extends Span {
   readonly series: number
   readonly repaired: readonly RepairedArchiveObject[]
   readonly damaged: readonly DamagedArchiveObject[]
 }
 
-type Faulty = Extent & { readonly problem: string }
+type DamagedExtent = Extent & { readonly problem: string }
 
 /** Calls `onConfirmed` before a repair begins. Rejects if the archive as a whole cannot be read. */
 export async function examineDamage(
-  place: Place,
+  ref: Place,
   init: Examining,
   onConfirmed: (found: Examined) => void,
 ): Promise<Examined> {
   const { clock, signal } = init
-  const { series } = place
+  const { series } = ref
   const layout = await init.open(signal)
-  const extent = layout.extentAt(place)
+  const extent = layout.extentAt(ref)
   const intact: Examined = { series, first: extent.first, last: extent.last, repaired: [], damaged: [] }
-  if (layout.seek(place)?.series !== series || layout.isCold(place)) return intact
-  if ((await faultAt(layout, place, init)) === null) return intact
+  if (layout.seek(ref)?.series !== series || layout.isCold(ref)) return intact
+  if ((await faultAt(layout, ref, init)) === null) return intact
   await pause(clock, init.paceMs ?? confirmMs, signal)
-  const fault = await faultAt(layout, place, init)
+  const fault = await faultAt(layout, ref, init)
   if (fault === null) return intact
 
-  const isSuperseded = layout.isSuperseded(place)
-  const found: Faulty = { ...layout.extentAt(place), problem: messageOf(fault) }
-  const notRepaired = (faulty: readonly [Faulty, ...Faulty[]], reason: string): Examined => ({
+  const isSuperseded = layout.isSuperseded(ref)
+  const found: DamagedExtent = { ...layout.extentAt(ref), problem: messageOf(fault) }
+  const notRepaired = (faulty: readonly [DamagedExtent, ...DamagedExtent[]], reason: string): Examined => ({
     series,
     first: faulty[0].first,
     last: (faulty.at(-1) ?? faulty[0]).last,
@@ -70,8 +71,8 @@ export async function examineDamage(
       [{ ...found, problem: `${found.name} cannot be read: ${found.problem}` }],
       'a read error is no proof of damage; check the permissions and the storage, or move the object away to have it rebuilt',
     )
-  if ((await layout.archive.read(place).catch(ignoreDamage)) !== null)
-    return (await faultAt(layout, place, init)) === null
+  if ((await layout.archive.read(ref).catch(ignoreDamage)) !== null)
+    return (await faultAt(layout, ref, init)) === null
       ? intact
       : notRepaired([found], 'its checksums are correct, but it holds a different history')
 
@@ -97,10 +98,10 @@ export async function examineDamage(
   }
 }
 
-/** The error that verifying the object at a place ends with. Null: the object is intact. */
-async function faultAt(layout: ArchiveLayout, place: Place, init: Verifying): Promise<unknown> {
+/** Returns the error from verifying the object that holds an increment, or null if the object is intact. */
+async function faultAt(layout: ArchiveLayout, ref: Place, init: Verifying): Promise<unknown> {
   try {
-    await verifyObject(layout, { place }, init)
+    await verifyObject(layout, { ref }, init)
     return null
   } catch (error) {
     init.signal.throwIfAborted()
@@ -109,7 +110,10 @@ async function faultAt(layout: ArchiveLayout, place: Place, init: Verifying): Pr
 }
 
 /** Adjacent damaged objects are repaired together, because the boundary between them may be lost. A run ends where a series branches off. */
-async function withDamagedNeighbours(layout: ArchiveLayout, found: Faulty): Promise<[Faulty, ...Faulty[]]> {
+async function withDamagedNeighbours(
+  layout: ArchiveLayout,
+  found: DamagedExtent,
+): Promise<[DamagedExtent, ...DamagedExtent[]]> {
   const { series } = found
   const isInner = (number: number): boolean =>
     number > 0 &&
@@ -117,18 +121,18 @@ async function withDamagedNeighbours(layout: ArchiveLayout, found: Faulty): Prom
       .after({ series, number })
       .map(next => next.series)
       .join() === String(series)
-  async function faultyAt(number: number): Promise<Faulty | null> {
-    const place = { series, number }
-    if (layout.isCold(place)) return null
+  async function faultyAt(number: number): Promise<DamagedExtent | null> {
+    const ref = { series, number }
+    if (layout.isCold(ref)) return null
     try {
-      await layout.archive.read(place)
+      await layout.archive.read(ref)
       return null
     } catch (error) {
       if (!hasCode(error, 'FILE_DAMAGED')) throw error
-      return { ...layout.extentAt(place), problem: error.message }
+      return { ...layout.extentAt(ref), problem: error.message }
     }
   }
-  const run: [Faulty, ...Faulty[]] = [found]
+  const run: [DamagedExtent, ...DamagedExtent[]] = [found]
   for (let { first } = found; isInner(first - 1); first = run[0].first) {
     const before = await faultyAt(first - 1)
     if (before === null) break
@@ -143,12 +147,12 @@ async function withDamagedNeighbours(layout: ArchiveLayout, found: Faulty): Prom
   return run
 }
 
-/** Has the writer copy everything from `place` on into a new series. Returns the name of its first object. */
-async function startNewSeries(layout: ArchiveLayout, place: Place, init: Examining): Promise<string> {
+/** Makes the writer copy everything from `ref` onwards into a new series. Returns the name of its first object. */
+async function startNewSeries(layout: ArchiveLayout, ref: Place, init: Examining): Promise<string> {
   const { archive } = layout
   const { store, copy, clock, signal } = init
-  const earlier = archive.series().findLast(series => series < place.series)
-  const known = layout.before(place)
+  const earlier = archive.series().findLast(series => series < ref.series)
+  const known = layout.before(ref)
   const from = known === undefined && earlier !== undefined ? lastOf(archive, earlier) : (known ?? null)
   // A series that cannot be filled would stop all archiving. Events are offloaded in order, so a node that has the next ones has the rest.
   const ends = from === null || from.number === 0 ? undefined : (await readIncrement(archive, from)).ends

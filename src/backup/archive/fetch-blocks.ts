@@ -1,4 +1,4 @@
-// Brings blocks back whose events rest in the archive only. What comes is proven by the hashes that this node has kept.
+// Fetches offloaded blocks from the archive, and verifies them against the hashes that this node has kept.
 import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -17,23 +17,32 @@ import { framesOf, type Increment, type Place } from './increment.ts'
 import { salvageBlocks } from './salvage-blocks.ts'
 import { salvagingReader } from './salvaging-reader.ts'
 
-/** Whoever waits for old events is told after this long that they cannot be had now. What was begun goes on, for the next who asks. */
+/** A read of offloaded events fails after this time. The fetch continues in the background, for the next read. */
 const waitMsMax = 10_000
-/** An object of up to 32 MB, and the list of all: who reads old events wants more of them soon. */
-const rememberedMs = 60_000
-/** What has failed is tried again, also when nobody waits for it any more: else `status` would name a problem that is gone. */
-const againMs = 10_000
-/** Damage seldom ends by itself, and each attempt reads whole objects, which a bucket charges for: the pause doubles up to this. */
+/**
+ * How long the listing and the last object (up to 32 MB) stay cached, because a reader of old events usually needs more
+ * soon.
+ */
+const cacheMs = 60_000
+/**
+ * A failed fetch is retried even if no caller is waiting. Otherwise `status` would keep reporting a problem that is
+ * gone.
+ */
+const retryMsDefault = 10_000
+/**
+ * The maximum backoff for damaged blocks. Damage rarely resolves without a repair, and each attempt reads whole
+ * objects, which a bucket charges for.
+ */
 const damagedMsMax = 300_000
-/** Fetches under way and waiting. */
+/** The maximum number of running and queued fetches. */
 const fetchesMax = 100
-/** Written at once: others wait for the disk meanwhile. */
+/** Limits the size of a write, because it blocks other writes to the disk. */
 const blocksPerWrite = 16
 
 export interface BlockFetch {
-  /** Resolves when the blocks are here. Rejects with UNAVAILABLE, which names the archive and what is wrong with it. */
+  /** Resolves when the blocks are available locally. Rejects with UNAVAILABLE, naming the archive and the cause. */
   fetch(blocks: readonly ElsewhereBlock[]): Promise<void>
-  /** Why the last fetch failed, or that it is overdue. Null: it succeeded. */
+  /** Describes why the last fetch failed or is overdue. Returns null if it succeeded. */
   problem(): string | null
 }
 
@@ -44,36 +53,39 @@ export function createBlockFetch(init: {
   readonly cluster: () => string
   readonly blocks: Pick<ArchivableBlocks, 'keep' | 'entriesLeft' | 'hadCommand'>
   readonly closed: AbortSignal
-  /** Called with the place of a missing or damaged object. */
-  readonly onDamage?: (place: Place) => void
+  /** Called with an increment whose object is missing or damaged. */
+  readonly onDamage?: (ref: Place) => void
   /** The archive that the events were offloaded to, if that may be another one than `archive`. */
   readonly offloadedTo?: () => string
   readonly waitMsMax?: number
   readonly againMs?: number
 }): BlockFetch {
-  const { archive, clock, log, closed, againMs: firstPauseMs = againMs } = init
-  /** By number. */
-  const underWay = new Map<number, Promise<void>>()
-  /** By number: blocks that were not whole there, or met a damaged page here. Until then, whoever wants one is told so without another look. */
+  const { archive, clock, log, closed, againMs: firstPauseMs = retryMsDefault } = init
+  /** The running fetches, by block number. */
+  const inFlight = new Map<number, Promise<void>>()
+  /**
+   * Blocks that are damaged in the archive or hit a corrupt page in the local store, by block number. Until `untilMs`,
+   * a fetch fails without another attempt.
+   */
   const damaged = new Map<
     number,
     { readonly why: string; readonly pauseMs: number; readonly untilMs: number; readonly isLost: boolean }
   >()
-  const turns = createOneAtATime()
+  const queue = createOneAtATime()
   let waiting = 0
   let problem: string | null = null
-  /** It is of the whole archive, and not of some blocks. */
-  let isAway = false
+  /** True if the problem affects the whole archive rather than some blocks. */
+  let isArchiveDown = false
   let reader: ArchiveReader | undefined
-  let forget: () => void = () => {}
-  let cancelAgain: () => void = () => {}
-  closed.addEventListener('abort', () => forget(), { once: true })
-  closed.addEventListener('abort', () => cancelAgain(), { once: true })
+  let cancelExpiry: () => void = () => {}
+  let cancelRetry: () => void = () => {}
+  closed.addEventListener('abort', () => cancelExpiry(), { once: true })
+  closed.addEventListener('abort', () => cancelRetry(), { once: true })
 
   async function open(): Promise<ArchiveReader> {
-    reader ??= rememberingObject(await readArchive(archive, init.cluster(), closed))
-    forget()
-    forget = clock.after(rememberedMs, () => {
+    reader ??= cacheLastObject(await readArchive(archive, init.cluster(), closed))
+    cancelExpiry()
+    cancelExpiry = clock.after(cacheMs, () => {
       reader = undefined
     })
     return reader
@@ -82,17 +94,17 @@ export function createBlockFetch(init: {
   async function fetchAll(blocks: readonly ElsewhereBlock[]): Promise<void> {
     let opened = await open()
     let isListedAgain = false
-    const left = [...blocks].sort(byPlace)
-    const ready: ProvenBlock[] = []
+    const left = [...blocks].sort(byArchiveOrder)
+    const ready: VerifiedBlock[] = []
     const write = (): Promise<void> => keep(ready.splice(0))
     const take = async (found: ReturnType<typeof blocksFrom>): Promise<void> => {
       for await (const { block, entries } of found) {
-        const proven = chained(block, withEnd(block, entries, init.blocks), archive.location)
+        const verified = verifyChain(block, withEndHash(block, entries, init.blocks), archive.location)
         left.splice(
           left.findIndex(({ number }) => number === block.number),
           1,
         )
-        ready.push({ number: block.number, entries: proven })
+        ready.push({ number: block.number, entries: verified })
         if (ready.length >= blocksPerWrite) await write()
       }
     }
@@ -105,24 +117,25 @@ export function createBlockFetch(init: {
         } catch (error) {
           if (!hasCode(error, 'FILE_DAMAGED')) throw error
           fault = error
-          const place = damagedPlaceOf(error)
-          if (place !== undefined) init.onDamage?.(place)
+          const ref = damagedPlaceOf(error)
+          if (ref !== undefined) init.onDamage?.(ref)
         }
-        // Something was damaged or deleted there, and copied again since.
-        if (left.includes(first)) await takeAnywhere(first, fault ?? lacking(first, from))
+        // The block's object may have been damaged or deleted, and its entries copied again since then.
+        if (left.includes(first)) await takeAnywhere(first, fault ?? missingEntriesError(first, from))
       }
     } finally {
-      // Whoever asks again may need no more than these.
+      // Store the blocks fetched so far, since a retry may need no others.
       if (ready.length > 0) await write()
     }
 
     async function takeAnywhere(block: ElsewhereBlock, error: GlynError): Promise<void> {
-      // The list that is remembered may be older than the end of the block.
+      // The cached listing may be older than the end of the block.
       if (!isListedAgain) reader = undefined
       isListedAgain = true
       opened = await open()
-      for (const from of await placesFor(opened, block)) {
-        // A later series may turn off within the block, and lack its rest: then the way is the one before that series was begun.
+      for (const from of await candidateStartsFor(opened, block)) {
+        // A later series may branch off inside the block and lack the rest of it. In that case, follow the path from
+        // before that series started.
         for (const all = [...opened.series()]; all.includes(from.series); all.pop()) {
           const within = { ...opened, series: () => all }
           try {
@@ -134,7 +147,7 @@ export function createBlockFetch(init: {
           }
         }
       }
-      // Where nothing is mounted, it costs nothing to look again.
+      // An empty archive may be an unmounted folder. Retrying that is cheap, so it is not recorded as damage.
       if (opened.series().length === 0) throw error
       // A block is verified by its own hash, so the intact parts of a damaged object can serve it. The blocks that begin in the same increment are
       // settled with it, because each search above downloads the damaged object several times.
@@ -153,9 +166,9 @@ export function createBlockFetch(init: {
     damaged.set(number, { why, pauseMs, untilMs: clock.now() + pauseMs, isLost: code === 'FILE_DAMAGED' })
   }
 
-  async function keep(blocks: readonly ProvenBlock[]): Promise<void> {
+  async function keep(blocks: readonly VerifiedBlock[]): Promise<void> {
     try {
-      await keepLeft(blocks, init.blocks)
+      await cacheWithoutDeleted(blocks, init.blocks)
       for (const { number } of blocks) damaged.delete(number)
     } catch (error) {
       if (hasCode(error, 'STORE_CORRUPT')) for (const { number } of blocks) noteDamage(number, error)
@@ -173,19 +186,19 @@ export function createBlockFetch(init: {
       throw new GlynError('UNAVAILABLE', textOf(`${waiting} other reads are waiting for it`))
     waiting += 1
     try {
-      await turns.run(() => fetchAll(blocks))
+      await queue.run(() => fetchAll(blocks))
       problem = null
-      isAway = false
+      isArchiveDown = false
     } catch (error) {
       reader = undefined
       const why = error instanceof Error ? error.message : String(error)
       if (problem !== why && !closed.aborted)
         log.warn({ location: archive.location }, `archive: old events cannot be read there: ${why}`)
       problem = why
-      cancelAgain()
+      cancelRetry()
       const damage = damageAmong(blocks)
-      isAway = damage === undefined
-      if (!closed.aborted) cancelAgain = clock.after(damage?.pauseMs ?? firstPauseMs, () => begin(blocks))
+      isArchiveDown = damage === undefined
+      if (!closed.aborted) cancelRetry = clock.after(damage?.pauseMs ?? firstPauseMs, () => begin(blocks))
       throw unavailable(why, error)
     } finally {
       waiting -= 1
@@ -193,14 +206,14 @@ export function createBlockFetch(init: {
   }
 
   function begin(blocks: readonly ElsewhereBlock[]): void {
-    const fresh = blocks.filter(({ number }) => !underWay.has(number))
+    const fresh = blocks.filter(({ number }) => !inFlight.has(number))
     if (fresh.length === 0) return
     const fetching = run(fresh).finally(() => {
-      for (const { number } of fresh) underWay.delete(number)
+      for (const { number } of fresh) inFlight.delete(number)
     })
-    // Who waits for it is told; there may be nobody by then. Its failure is `problem`.
+    // Waiting callers receive the error, and `problem` records it. There may be no caller left by then.
     fetching.catch(() => {})
-    for (const { number } of fresh) underWay.set(number, fetching)
+    for (const { number } of fresh) inFlight.set(number, fetching)
   }
 
   function textOf(why: string): string {
@@ -208,14 +221,14 @@ export function createBlockFetch(init: {
     const where = holder === archive.location ? 'there' : `from ${archive.location}`
     return `old events rest in the archive ${holder} only, and cannot be read ${where} now: ${why}`
   }
-  /** One that `isArchiveFailure` knows. */
+  /** Creates an error that `isArchiveFailure` recognizes. */
   const unavailable = (why: string, cause?: unknown, details: object = {}): GlynError =>
     new GlynError('UNAVAILABLE', textOf(why), { cause, details: { archive: archive.location, ...details } })
 
   return {
     problem: () => problem,
     async fetch(blocks) {
-      // The first is the one that is read; the others may be wanted later.
+      // Only the first block is needed now. The others are read-ahead.
       const damage = damageAmong(blocks.slice(0, 1))
       if (damage !== undefined) {
         throw unavailable(
@@ -225,12 +238,12 @@ export function createBlockFetch(init: {
         )
       }
       begin(blocks)
-      const all = Promise.all(new Set(blocks.flatMap(({ number }) => underWay.get(number) ?? [])))
+      const all = Promise.all(new Set(blocks.flatMap(({ number }) => inFlight.get(number) ?? [])))
       const msMax = init.waitMsMax ?? waitMsMax
       await withHardDeadline(clock, msMax, () => all, {
-        // One that is only slow is worth waiting for.
+        // A slow archive is not reported as an archive failure, because waiting for it can still succeed.
         late() {
-          if (isAway && problem !== null) return unavailable(problem)
+          if (isArchiveDown && problem !== null) return unavailable(problem)
           const why = `it has not answered for ${msMax / 1000} s`
           problem ??= why
           return new GlynError('UNAVAILABLE', textOf(why))
@@ -241,10 +254,13 @@ export function createBlockFetch(init: {
   }
 }
 
-const byPlace = (a: ElsewhereBlock, b: ElsewhereBlock): number =>
+const byArchiveOrder = (a: ElsewhereBlock, b: ElsewhereBlock): number =>
   a.series - b.series || a.increment - b.increment || a.partition - b.partition || a.firstIndex - b.firstIndex
 
-/** Goes forwards from a place until it has the blocks that begin there, and others that lie on its way. */
+/**
+ * Reads forward from an increment until it has the blocks that start there, and any other requested blocks that it
+ * passes.
+ */
 async function* blocksFrom(
   archive: ArchiveReader,
   {
@@ -253,16 +269,16 @@ async function* blocksFrom(
     clock,
   }: { readonly from: Place; readonly blocks: readonly ElsewhereBlock[]; readonly clock: Clock },
 ): AsyncGenerator<{ readonly block: ElsewhereBlock; readonly entries: readonly Entry[] }, void, undefined> {
-  /** By partition, in order. The first of each is being gathered. */
+  /** The requested blocks of each partition, in order. The first one is being collected. */
   const wanted = new Map<number, ElsewhereBlock[]>()
   for (const block of [...blocks].sort((a, b) => a.firstIndex - b.firstIndex))
     wanted.set(block.partition, [...(wanted.get(block.partition) ?? []), block])
   const gathered = new Map<number, Entry[]>()
-  const isBegun = ({ series, increment }: ElsewhereBlock, place: Place): boolean =>
-    series < place.series || (series === place.series && increment <= place.number)
-  for await (const { place, increment } of forwards(archive, from)) {
-    // The rest is far away: it is looked for by itself.
-    const isNear = [...wanted.values()].some(([block]) => block !== undefined && isBegun(block, place))
+  const isBegun = ({ series, increment }: ElsewhereBlock, ref: Place): boolean =>
+    series < ref.series || (series === ref.series && increment <= ref.number)
+  for await (const { ref, increment } of forwards(archive, from)) {
+    // The remaining blocks are far ahead, and are fetched separately.
+    const isNear = [...wanted.values()].some(([block]) => block !== undefined && isBegun(block, ref))
     if (!isNear && gathered.size === 0) return
     for await (const { partition, entries } of framesOf(increment, archive.cluster)) {
       const queue = wanted.get(partition) ?? []
@@ -272,7 +288,7 @@ async function* blocksFrom(
         if (entry.index < block.firstIndex) continue
         const own = gathered.get(partition) ?? []
         gathered.set(partition, own)
-        if (entry.index !== block.firstIndex + own.length) throw lacking(block, place)
+        if (entry.index !== block.firstIndex + own.length) throw missingEntriesError(block, ref)
         own.push(entry)
         if (entry.index < block.lastIndex) continue
         queue.shift()
@@ -283,15 +299,15 @@ async function* blocksFrom(
     }
   }
   const [rest] = [...wanted.values()].flat()
-  if (rest !== undefined) throw lacking(rest, from)
+  if (rest !== undefined) throw missingEntriesError(rest, from)
 }
 
-/** In each series, the newest first: where the object begins that has the first entry of the block, if that series has it. */
-async function placesFor(
+/** For each series, newest first, returns the start of the object that would hold the block's first entry. */
+async function candidateStartsFor(
   archive: ArchiveReader,
   { partition, firstIndex }: ElsewhereBlock,
 ): Promise<readonly Place[]> {
-  const places: Place[] = []
+  const refs: Place[] = []
   for (const series of archive.series().toReversed()) {
     const objects = archive.objects(series)
     let low = 0
@@ -303,12 +319,12 @@ async function placesFor(
       else high = middle
     }
     const object = objects[Math.max(0, low - 1)]
-    if (object !== undefined) places.push({ series, number: object.first })
+    if (object !== undefined) refs.push({ series, number: object.first })
   }
-  return places
+  return refs
 }
 
-const lacking = (
+const missingEntriesError = (
   { partition, firstIndex, lastIndex }: ElsewhereBlock,
   { series, number }: Place,
 ): GlynError =>
@@ -318,10 +334,11 @@ const lacking = (
   )
 
 /**
- * What was copied again from a node with other blocks may have a run of removed entries across the end of this one, and no hash there. Then the
- * command that the entry remembers has to be one of this block, and it gets the hash that was kept.
+ * Restores the hash of a block's last entry. If a node with other block boundaries copied the entries again, a run of
+ * removed entries can span the end of this block and have no hash there. If the entry refers to a command of this
+ * block, it gets the hash that this node has kept.
  */
-function withEnd(
+function withEndHash(
   block: ElsewhereBlock,
   found: readonly Entry[],
   blocks: Pick<ArchivableBlocks, 'hadCommand'>,
@@ -331,8 +348,11 @@ function withEnd(
   return found.with(-1, { ...last, payload: Uint8Array.from([...last.payload, ...block.hash]) })
 }
 
-/** With their hashes. Throws FILE_DAMAGED for entries that do not lead to the hash that was kept. */
-function chained(block: ElsewhereBlock, found: readonly Entry[], location: string): readonly Entry[] {
+/**
+ * Returns the entries with their hashes. Throws FILE_DAMAGED if the chain does not end in the hash that this node has
+ * kept.
+ */
+function verifyChain(block: ElsewhereBlock, found: readonly Entry[], location: string): readonly Entry[] {
   const { partition, firstIndex, lastIndex } = block
   let hash = block.previousHash
   const entries = found.map(entry => {
@@ -346,20 +366,21 @@ function chained(block: ElsewhereBlock, found: readonly Entry[], location: strin
   )
 }
 
-interface ProvenBlock {
+interface VerifiedBlock {
   readonly number: number
   readonly entries: readonly Entry[]
 }
 
 /**
- * The archive keeps what was deleted since. It is not written here again, nor sent to other replicas. A deletion takes its blocks out of the cache;
- * one that was on its way to the disk before these has not found them there, so they are written once more.
+ * Caches the blocks without the events that were deleted after they were archived, so that those events are neither
+ * stored again nor sent to other replicas. A deletion evicts its blocks from the cache, but one that was queued before
+ * this write cannot find them there. Such blocks are written again.
  */
-async function keepLeft(
-  blocks: readonly ProvenBlock[],
+async function cacheWithoutDeleted(
+  blocks: readonly VerifiedBlock[],
   store: Pick<ArchivableBlocks, 'keep' | 'entriesLeft'>,
 ): Promise<void> {
-  const left = ({ number, entries }: ProvenBlock): ProvenBlock => ({
+  const left = ({ number, entries }: VerifiedBlock): VerifiedBlock => ({
     number,
     entries: store.entriesLeft(entries),
   })
@@ -372,24 +393,24 @@ async function keepLeft(
   }
 }
 
-function encode({ number, entries }: ProvenBlock): FetchedBlock {
+function encode({ number, entries }: VerifiedBlock): FetchedBlock {
   const encoded = encodeBlock(entries, Number.POSITIVE_INFINITY)
   invariant(encoded !== null, () => `block ${number} came back without entries`)
   return { number, ...encoded }
 }
 
-/** Who reads on wants the same object again. */
-function rememberingObject(archive: ArchiveReader): ArchiveReader {
+/** Caches the last object, because sequential reads request it repeatedly. */
+function cacheLastObject(archive: ArchiveReader): ArchiveReader {
   let last: { readonly series: number; readonly increments: readonly Increment[] } | undefined
   return {
     ...archive,
-    async read(place) {
+    async read(ref) {
       const isThere =
-        last?.series === place.series && last.increments.some(({ number }) => number === place.number)
+        last?.series === ref.series && last.increments.some(({ number }) => number === ref.number)
       if (last !== undefined && isThere) return last.increments
       last = undefined
-      const increments = await archive.read(place)
-      last = { series: place.series, increments }
+      const increments = await archive.read(ref)
+      last = { series: ref.series, increments }
       return increments
     },
   }

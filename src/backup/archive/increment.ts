@@ -1,8 +1,9 @@
-// What an object of an archive holds: increments of the history, one after the other, in the frames of a backup.
+// The content of an archive object: a sequence of increments of the history, in the frame format of backups.
 //
-// An increment is a header, which says how far each partition is with it, and a `packed` frame with the entries since the one before:
-// deflated frames of `entries`. The hash of each entry is left out there, because 32 random bytes are more than most events take. It is
-// computed again from the chain, and the last one of each partition has to be that of the header, so nothing can be changed or missing.
+// An increment consists of a header, which records where each partition ends, and a `packed` frame, which holds the
+// deflated `entries` frames since the previous increment. Entry hashes are omitted, because 32 random bytes are larger
+// than most events. A reader recomputes them from the chain and compares each partition's last hash with the header,
+// which detects changed or missing entries.
 import { promisify } from 'node:util'
 import { deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
@@ -29,19 +30,22 @@ async function inflate(bytes: Buffer, options: { readonly maxOutputLength: numbe
 }
 
 export const archiveMagic = Buffer.from('glyn-node archive 1\n')
-/** Of the entries of one increment, before they are deflated: so many are gathered, and the last frame may be as large as any. */
+/**
+ * An increment is closed once its entries reach this size before compression. The last frame may exceed it by up to a
+ * full frame.
+ */
 export const gatheredBytes = 8 * 1024 * 1024
 export const unpackedBytesMax = gatheredBytes + 2 * frameBytesMax
 
-/** The last entry of a partition that is in an archive. */
+/** The last archived entry of a partition. */
 export interface End {
   readonly index: number
   readonly hash: Uint8Array
 }
-/** By partition; one without entries is left out. */
+/** The last archived entry of each partition. Partitions without entries are omitted. */
 export type Ends = ReadonlyMap<number, End>
 
-/** An increment of another series of the same cluster. */
+/** Identifies an increment within a cluster's archive. */
 export interface Place {
   readonly series: number
   readonly number: number
@@ -49,30 +53,34 @@ export interface Place {
 
 export interface IncrementHeader {
   readonly number: number
-  /** ISO 8601. Later than that of each increment before. */
+  /** An ISO 8601 timestamp, later than that of every earlier increment. */
   readonly madeAt: string
   /**
-   * The partitions end at a restore point, for which they were closed so long. `lacks`: but for some that nobody led, in words. Null: what is
-   * left of it follows.
+   * Set if the increment ends at a restore point, and null if the rest follows in later increments. `closedMs` is how
+   * long the partitions were closed to make the point. `lacks` describes the partitions that were left out because they
+   * had no leader.
    */
   readonly point: { readonly closedMs: number; readonly lacks?: string } | null
   readonly cluster: ClusterSettings
   readonly nodeVersion: string
-  /** What the series goes on from. Null: it begins with the first entries. */
+  /** The increment that this series continues from. Null if it starts with the first entries. */
   readonly after: Place | null
 }
 
-/** Clocks of nodes may differ by less. */
-const clocksMsMax = 60_000
-export const isYetToCome = (madeAtMs: number, nowMs: number): boolean => madeAtMs - nowMs > clocksMsMax
+/** The tolerated clock skew between nodes. */
+const clockSkewMsMax = 60_000
+export const isYetToCome = (madeAtMs: number, nowMs: number): boolean => madeAtMs - nowMs > clockSkewMsMax
 
 export interface Increment extends IncrementHeader {
   readonly ends: Ends
-  /** Deflated frames; empty when nothing is new. */
+  /** The deflated frames. Empty if the increment has no new entries. */
   readonly packed: Buffer
 }
 
-/** Within an object, what is as in the increment before is left out: with a thousand partitions, most of them are. */
+/**
+ * A stored header. Within an object, values that are unchanged since the previous increment are omitted. With a
+ * thousand partitions, that covers most partition ends.
+ */
 export type HeaderText = Partial<IncrementHeader> &
   Pick<IncrementHeader, 'number' | 'madeAt' | 'point'> & {
     readonly ends: readonly (readonly [partition: number, index: number, hash: string])[]
@@ -103,7 +111,10 @@ export function encodeObject(increments: readonly Increment[]): Buffer {
   return Buffer.concat(parts)
 }
 
-/** Throws FILE_DAMAGED for what is not whole. `span`: of its name. `isBeginning`: the bytes may end anywhere after the first header. */
+/**
+ * Throws FILE_DAMAGED if the object is damaged or incomplete. `span` comes from the object's name. With `isBeginning`,
+ * the bytes may end anywhere after the first header.
+ */
 export async function decodeObject(
   bytes: Buffer,
   name: string,
@@ -146,18 +157,21 @@ export function headerOf({ ends, ...text }: HeaderText, before: Increment | unde
   return { ...text, cluster, nodeVersion, after, ends: all, packed: Buffer.alloc(0) }
 }
 
-/** A frame of an increment, before it is packed. */
+/** Encodes one frame of an increment, before compression. */
 export const frameOf = (partition: number, entries: readonly Entry[]): Buffer =>
   encodeFrame(
     'entries',
-    // As many zeros as a hash takes: they vanish when they are deflated.
+    // Each hash is replaced with zeros, which compress to almost nothing.
     encodeEntries({ partition, entries: entries.map(entry => ({ ...entry, hash: genesisHash })) }),
   )
 
 export const pack = async (frames: readonly Buffer[]): Promise<Buffer> =>
   frames.length === 0 ? Buffer.alloc(0) : await deflate(Buffer.concat(frames))
 
-/** The frames of an increment in the order in which they were packed. Throws FILE_DAMAGED for what cannot be unpacked; what the entries say is not proven. */
+/**
+ * Yields the frames of an increment in their original order, without verifying the hash chain. Throws FILE_DAMAGED if
+ * they cannot be unpacked.
+ */
 export async function* framesOf(
   increment: Increment,
   name: string,
@@ -178,14 +192,17 @@ export async function* framesOf(
 const damagedIn = ({ number }: Increment, name: string, why: string): GlynError =>
   new GlynError('FILE_DAMAGED', `${name}, increment ${number}: ${why}`, { details: { file: name } })
 
-/** The entries that follow `ends`, with their hashes, in the order in which they were packed. Throws FILE_DAMAGED unless they lead to those of the increment. */
+/**
+ * Yields the entries that follow `ends`, with their hashes, in their original order. Throws FILE_DAMAGED unless their
+ * chains end in the hashes in the increment's header.
+ */
 export async function* unpack(
   increment: Increment,
   { name, ends }: { readonly name: string; readonly ends: Ends },
 ): AsyncGenerator<{ readonly partition: number; readonly entries: readonly Entry[] }, void, undefined> {
   const found = new Map(ends)
   for await (const { partition, entries } of framesOf(increment, name)) {
-    // Only the hash in the header proves these entries.
+    // Only the hash in the header can verify these entries.
     if (entries.length > 0 && !increment.ends.has(partition))
       throw damagedIn(
         increment,
@@ -193,7 +210,7 @@ export async function* unpack(
         `it has entries of partition ${partition}, which its header does not list`,
       )
     let { index, hash } = found.get(partition) ?? { index: 0, hash: genesisHash }
-    const whole = entries.map(entry => {
+    const hashed = entries.map(entry => {
       if (entry.index !== index + 1)
         throw damagedIn(
           increment,
@@ -205,7 +222,7 @@ export async function* unpack(
       return { ...entry, hash }
     })
     found.set(partition, { index, hash })
-    yield { partition, entries: whole }
+    yield { partition, entries: hashed }
   }
   for (const [partition, { index, hash }] of increment.ends) {
     const end = found.get(partition)

@@ -1,31 +1,32 @@
-// The places of an archive that are suspected or known to be damaged. A new suspect is examined at once, and a failed repair is retried with
-// exponential backoff, because each attempt lists the archive and reads several objects.
+// Tracks the increments of an archive that are suspected or known to be damaged. A new suspect is examined at once, and
+// a failed repair is retried with exponential backoff, because each attempt lists the archive and reads several
+// objects.
 import type { Log } from '../../core/log.ts'
 import { backoffMs, createOneAtATime } from '../../time/waiting.ts'
 import { type Examined, type Examining, examineDamage } from './examine-damage.ts'
 import type { Place } from './increment.ts'
 
 const backoff = { backoffMsMin: 60_000, backoffMsMax: 6 * 3_600_000 }
-/** Further places are found again by the verification, once some of these are repaired. */
+/** The verification finds further damage again, once some of the tracked damage is repaired. */
 export const knownPlacesMax = 100
 
 export interface KnownDamage {
-  /** Notes a place for `retryDue`. Reporting a known place again changes nothing. */
-  suspect(place: Place): void
-  /** Examines a place now, whatever its backoff. Rejects if the archive as a whole cannot be read. */
-  examine(place: Place, options: Pick<Examining, 'signal' | 'isPaced'>): Promise<Examined>
+  /** Records an increment for `retryDue`. Reporting a known one again has no effect. */
+  suspect(ref: Place): void
+  /** Examines an increment now, regardless of its backoff. Rejects if the archive as a whole cannot be read. */
+  examine(ref: Place, options: Pick<Examining, 'signal' | 'isPaced'>): Promise<Examined>
   /** Examines the new suspects, and the known damage whose backoff has passed. */
   retryDue(): Promise<void>
-  /** The confirmed damage that covers a place. */
-  at(place: Place): Examined | undefined
-  places(): readonly Place[]
-  forget(places: readonly Place[]): void
-  /** The damage that affects the newest restore point, in words. Null: there is none. */
+  /** Returns the confirmed damage that covers an increment. */
+  at(ref: Place): Examined | undefined
+  refs(): readonly Place[]
+  forget(refs: readonly Place[]): void
+  /** Describes the damage that affects the newest restore point, or returns null if there is none. */
   describe(): string | null
 }
 
-interface Known {
-  readonly place: Place
+interface DamageRecord {
+  readonly ref: Place
   /** Undefined until the damage is confirmed. */
   found?: Examined
   attempts: number
@@ -40,26 +41,29 @@ export function createKnownDamage(
   },
 ): KnownDamage {
   const { clock, log } = init
-  const known = new Set<Known>()
-  const turns = createOneAtATime()
-  const covers = ({ series, first, last }: Examined, place: Place): boolean =>
-    series === place.series && first <= place.number && place.number <= last
-  const find = (place: Place): Known | undefined =>
-    [...known].find(({ place: own, found }) =>
-      found === undefined ? own.series === place.series && own.number === place.number : covers(found, place),
+  const known = new Set<DamageRecord>()
+  const queue = createOneAtATime()
+  const covers = ({ series, first, last }: Examined, ref: Place): boolean =>
+    series === ref.series && first <= ref.number && ref.number <= last
+  const find = (ref: Place): DamageRecord | undefined =>
+    [...known].find(({ ref: own, found }) =>
+      found === undefined ? own.series === ref.series && own.number === ref.number : covers(found, ref),
     )
 
-  function note(place: Place): Known {
-    const entry = find(place) ?? { place, attempts: 0, dueMs: clock.now() }
+  function note(ref: Place): DamageRecord {
+    const entry = find(ref) ?? { ref, attempts: 0, dueMs: clock.now() }
     if (known.size < knownPlacesMax) known.add(entry)
     return entry
   }
 
-  async function examine(entry: Known, options: Pick<Examining, 'signal' | 'isPaced'>): Promise<Examined> {
+  async function examine(
+    entry: DamageRecord,
+    options: Pick<Examining, 'signal' | 'isPaced'>,
+  ): Promise<Examined> {
     const before = entry.found?.damaged[0]?.problem
     entry.attempts += 1
     try {
-      const result = await examineDamage(entry.place, { ...init, ...options }, found => {
+      const result = await examineDamage(entry.ref, { ...init, ...options }, found => {
         entry.found ??= found
       })
       entry.found = result
@@ -67,7 +71,7 @@ export function createKnownDamage(
       // One entry stands for all reports about the same damaged objects.
       const isSettled = isDamaged || result.repaired.length > 0
       if (isSettled)
-        for (const other of known) if (other !== entry && covers(result, other.place)) known.delete(other)
+        for (const other of known) if (other !== entry && covers(result, other.ref)) known.delete(other)
       if (!isDamaged) known.delete(entry)
       if (result.repaired.length > 0) init.onRepaired?.()
       for (const { name, problem, newName } of result.repaired)
@@ -82,20 +86,20 @@ export function createKnownDamage(
   }
 
   return {
-    suspect: place => void note(place),
-    examine: (place, options) => turns.run(() => examine(note(place), options)),
+    suspect: ref => void note(ref),
+    examine: (ref, options) => queue.run(() => examine(note(ref), options)),
     async retryDue() {
       // The loop also visits entries that are added while it runs.
       for (const entry of known)
-        await turns.run(async () => {
+        await queue.run(async () => {
           if (init.isWriter() && known.has(entry) && entry.dueMs <= clock.now())
             await examine(entry, { signal: init.signal, isPaced: false })
         })
     },
-    at: place => find(place)?.found,
-    places: () => [...known].map(({ place }) => place),
-    forget(places) {
-      for (const entry of known) if (places.includes(entry.place)) known.delete(entry)
+    at: ref => find(ref)?.found,
+    refs: () => [...known].map(({ ref }) => ref),
+    forget(refs) {
+      for (const entry of known) if (refs.includes(entry.ref)) known.delete(entry)
     },
     describe() {
       const [first, ...others] = [...known]

@@ -1,5 +1,5 @@
-// Leaves old blocks to the archive, so that an endless history fits on a small disk. A block goes only when this node has just read the archive's
-// copy of it, and its hash chain ends in that of this node; whoever else has a say is asked before.
+// Offloads old blocks to the archive, so that an unbounded history fits on a small disk. A block is offloaded only if
+// this node has just read the archived copy, that copy's hash chain matches the local one, and `boundOf` allows it.
 import type { Clock } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
@@ -12,28 +12,30 @@ import type { ReadOnlyStore } from './archive-turns.ts'
 import { type SeenBlock, walkArchive } from './archive-walk.ts'
 import type { Place } from './increment.ts'
 
-/** Others wait for the disk while so many go. */
-const blocksAtOnce = 8
-const betweenMs = 20
+/** Limits the size of a write, because it blocks other writes to the disk. */
+const blocksPerWrite = 8
+const writePauseMs = 20
 const anyBlock = { afterIndex: 0, throughIndex: Number.MAX_SAFE_INTEGER, limit: 1 }
 
-/** How far a partition may go, because everybody has read that, and why not further. */
+/**
+ * The index up to which a partition may be offloaded because all readers have processed it, and what blocks the rest.
+ */
 export interface LeavingBound {
   readonly throughIndex: number
-  /** Null: nobody holds it up. */
+  /** Null if nothing blocks offloading. */
   readonly heldUpBy: string | null
 }
 
 export interface LeavingState {
-  /** Why events stay that are old enough, in words; null when none do. */
+  /** Describes why events that are old enough are still local. Null if there are none. */
   readonly heldUpBy: string | null
-  /** What was found damaged, or is missing, in the archive; null when all that was read is whole. */
+  /** Describes damaged or missing objects in the archive. Null if everything that was read is intact. */
   readonly damage: string | null
 }
 
 export interface Leaving {
   state(): LeavingState
-  /** One round. Never rejects: `state` says what kept it. One at a time. */
+  /** Runs one round, or joins the one in progress. Never rejects: `state` reports failures. */
   work(): Promise<void>
 }
 
@@ -47,8 +49,8 @@ export function createLeaving(init: {
   readonly partitions: () => readonly number[]
   readonly keepMs: number
   readonly boundOf: (partition: number) => Promise<LeavingBound>
-  /** Called with the place of a missing or damaged object. */
-  readonly onDamage?: (place: Place) => void
+  /** Called with an increment whose object is missing or damaged. */
+  readonly onDamage?: (start: Place) => void
   readonly closed: AbortSignal
 }): Leaving {
   const { archive, clock, log, blocks, keepMs, closed } = init
@@ -56,16 +58,16 @@ export function createLeaving(init: {
   let working: Promise<void> | undefined
 
   /**
-   * Partitions of which something can go, with the last index that may, and where the archive has to be read from. What is held up costs no
-   * reading.
+   * Finds the partitions with blocks to offload, the last allowed index of each, and the increment from which to read
+   * the archive. Blocked partitions cause no reads.
    */
-  async function findOld(olderMs: number): Promise<{
+  async function findOld(cutoffMs: number): Promise<{
     readonly bounds: ReadonlyMap<number, number>
     readonly from: Place | null
     readonly heldUpBy: string | null
   }> {
     const bounds = new Map<number, number>()
-    const froms: (Place | null)[] = []
+    const starts: (Place | null)[] = []
     let heldUpBy: string | null = null
     for (const partition of init.partitions()) {
       const last = blocks.lastArchived(partition)
@@ -73,29 +75,29 @@ export function createLeaving(init: {
       const [first] = blocks.ends(partition, { ...range, limit: 1 })
       if (first === undefined) continue
       const [event] = init.readPartition(partition, { ...range, limit: 1 }).events
-      // Where all of a page was removed, the archive says how old it is.
-      if (event !== undefined && event.timeMs >= olderMs) continue
+      // If all of these events were removed, the archive provides their age.
+      if (event !== undefined && event.timeMs >= cutoffMs) continue
       const bound = await init.boundOf(partition)
       if (first.lastIndex > bound.throughIndex) {
         heldUpBy ??= bound.heldUpBy
         continue
       }
       bounds.set(partition, bound.throughIndex)
-      froms.push(last === undefined ? null : { series: last.series, number: last.increment })
+      starts.push(last === undefined ? null : { series: last.series, number: last.increment })
     }
     const isBefore = (a: Place, b: Place): boolean =>
       a.series < b.series || (a.series === b.series && a.number < b.number)
-    const from = froms.reduce(
+    const from = starts.reduce(
       (a, b) => (a === null || b === null ? null : isBefore(a, b) ? a : b),
-      froms[0] ?? null,
+      starts[0] ?? null,
     )
     return { bounds, from, heldUpBy }
   }
 
-  async function leave(leaving: readonly SeenBlock[]): Promise<void> {
-    for (let place = 0; place < leaving.length; place += blocksAtOnce) {
-      await blocks.leave(leaving.slice(place, place + blocksAtOnce))
-      await pause(clock, betweenMs, closed)
+  async function offload(batch: readonly SeenBlock[]): Promise<void> {
+    for (let start = 0; start < batch.length; start += blocksPerWrite) {
+      await blocks.leave(batch.slice(start, start + blocksPerWrite))
+      await pause(clock, writePauseMs, closed)
       closed.throwIfAborted()
     }
   }
@@ -103,45 +105,47 @@ export function createLeaving(init: {
   async function round(): Promise<void> {
     if (init.partitions().every(partition => blocks.ends(partition, anyBlock).length === 0)) return
     const opened = await readArchive(archive, init.cluster(), closed)
-    // A clock that is ahead of that of the node that writes there makes nothing old.
-    const olderMs = Math.min(clock.wallTime(), (await newestTime(opened)) ?? 0) - keepMs
-    const { bounds, from, heldUpBy } = await findOld(olderMs)
-    // Nothing would show that it is whole again. Whoever copies reads all of it, and tells.
+    // The archive's newest time limits the cutoff, so that a clock that is ahead of the writer's cannot make events
+    // look old.
+    const cutoffMs = Math.min(clock.wallTime(), (await newestTime(opened)) ?? 0) - keepMs
+    const { bounds, from, heldUpBy } = await findOld(cutoffMs)
+    // Without a scan, this node would never notice a repair, so it clears the damage. The writer verifies the whole
+    // archive and reports damage itself.
     state = { heldUpBy, damage: bounds.size === 0 ? null : state.damage }
     if (bounds.size === 0) return
-    /** Partitions of which nothing more can go in this round. */
+    /** The partitions that have no more blocks to offload in this round. */
     const ended = new Set<number>()
-    let left = 0
+    let offloadedCount = 0
     const steps = walkArchive({
       ...{ archive, clock, cluster: init.cluster(), ends: blocks.ends, from, signal: closed },
     })
     for await (const { blocks: seen, madeAt } of steps) {
-      const leaving: SeenBlock[] = []
+      const batch: SeenBlock[] = []
       for (const block of seen) {
         const { partition, lastIndex, timeMs, isArchived } = block
         if (isArchived || !bounds.has(partition) || ended.has(partition)) continue
-        // One without any command before it is as old as its copy at least.
-        const isOld = (timeMs ?? Date.parse(madeAt)) < olderMs
-        if (isOld && lastIndex <= (bounds.get(partition) ?? 0)) leaving.push(block)
+        // A block that no command precedes is at least as old as its archived copy.
+        const isOld = (timeMs ?? Date.parse(madeAt)) < cutoffMs
+        if (isOld && lastIndex <= (bounds.get(partition) ?? 0)) batch.push(block)
         else ended.add(partition)
       }
-      await leave(leaving)
-      left += leaving.length
+      await offload(batch)
+      offloadedCount += batch.length
       if (ended.size === bounds.size) break
     }
     state = { ...state, damage: null }
-    if (left > 0)
-      log.info({ blocks: left }, `archive: old events rest in ${archive.location} only from now on`)
+    if (offloadedCount > 0)
+      log.info({ blocks: offloadedCount }, `archive: old events rest in ${archive.location} only from now on`)
   }
 
-  function tell(error: unknown): void {
+  function reportFailure(error: unknown): void {
     if (closed.aborted) return
     const { location } = archive
     if (hasCode(error, 'FILE_DAMAGED')) {
       if (state.damage !== error.message) log.error({ location }, `archive: ${error.message}`)
       state = { ...state, damage: error.message }
-      const place = damagedPlaceOf(error)
-      if (place !== undefined) init.onDamage?.(place)
+      const start = damagedPlaceOf(error)
+      if (start !== undefined) init.onDamage?.(start)
       return
     }
     const why = messageOf(error)
@@ -156,7 +160,7 @@ export function createLeaving(init: {
     state: () => state,
     work() {
       working ??= round()
-        .catch(tell)
+        .catch(reportFailure)
         .finally(() => {
           working = undefined
         })

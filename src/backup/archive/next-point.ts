@@ -22,8 +22,8 @@ export async function nextPoint(
     closed,
   }: { readonly copy: LogCopy; readonly restorePoints: RestorePoints; readonly closed: AbortSignal },
 ): Promise<NextPoint> {
-  const whole = await restorePoints.make(partitions, closed)
-  if (whole.type === 'made') return { ...whole, lacks: null }
+  const fullPoint = await restorePoints.make(partitions, closed)
+  if (fullPoint.type === 'made') return { ...fullPoint, lacks: null }
   const isLed = await Promise.all(
     partitions.map(async partition => {
       try {
@@ -36,9 +36,10 @@ export async function nextPoint(
       }
     }),
   )
-  const led = partitions.filter((_, place) => isLed[place])
-  const others = partitions.filter((_, place) => !isLed[place])
-  const rest = led.length === 0 || others.length === 0 ? whole : await restorePoints.make(led, closed)
-  if (rest.type === 'none') throw new GlynError('UNAVAILABLE', `no restore point could be made: ${whole.why}`)
+  const led = partitions.filter((_, index) => isLed[index])
+  const others = partitions.filter((_, index) => !isLed[index])
+  const rest = led.length === 0 || others.length === 0 ? fullPoint : await restorePoints.make(led, closed)
+  if (rest.type === 'none')
+    throw new GlynError('UNAVAILABLE', `no restore point could be made: ${fullPoint.why}`)
   return { ...rest, lacks: `nobody led partition ${formatIds(others)}, which is as it was before` }
 }

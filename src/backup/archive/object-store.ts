@@ -9,7 +9,7 @@ export interface ListedObject {
 }
 
 export interface ProgressOptions {
-  /** Called whenever a part of the response arrives, so that a slow call can be told from a silent one. */
+  /** Called whenever a part of the response arrives, which distinguishes a slow call from a stalled one. */
   readonly onProgress?: () => void
 }
 

@@ -17,7 +17,7 @@ export function oneCallAtATime(
 ): ObjectStore & { readonly waitsFor: () => string | null } {
   /** When the call in progress started, or last made progress. */
   let since: number | null = null
-  const late = (): GlynError =>
+  const timeoutError = (): GlynError =>
     new GlynError(
       'TIMEOUT',
       `it has not answered a call for ${formatDuration(Math.max(1000, clock.now() - (since ?? clock.now())))}`,
@@ -27,25 +27,25 @@ export function oneCallAtATime(
     action: (signal: AbortSignal, onProgress: () => void) => Promise<Result>,
     outer: AbortSignal,
   ): Promise<Result> {
-    if (since !== null) throw late()
+    if (since !== null) throw timeoutError()
     outer.throwIfAborted()
-    const ending = new AbortController()
+    const controller = new AbortController()
     const failure = Promise.withResolvers<never>()
     const giveUp = (reason: unknown): void => {
       failure.reject(reason)
-      ending.abort(reason)
+      controller.abort(reason)
     }
     const onAbort = (): void => giveUp(outer.reason)
     let cancel: Cancel = () => {}
     const restartDeadline = (): void => {
-      if (ending.signal.aborted) return
+      if (controller.signal.aborted) return
       since = clock.now()
       cancel()
-      cancel = clock.after(msMax, () => giveUp(late()))
+      cancel = clock.after(msMax, () => giveUp(timeoutError()))
     }
     const run = async (): Promise<Result> => {
       try {
-        return await action(ending.signal, restartDeadline)
+        return await action(controller.signal, restartDeadline)
       } finally {
         since = null
       }
@@ -73,6 +73,6 @@ export function oneCallAtATime(
     create: (name, bytes, outer) => call(signal => store.create(name, bytes, signal), outer),
     read: (name, outer, options) => call(signal => store.read(name, signal, options), outer),
     remove: (name, outer) => call(signal => store.remove(name, signal), outer),
-    waitsFor: () => (since !== null && clock.now() - since > slowCallMs ? late().message : null),
+    waitsFor: () => (since !== null && clock.now() - since > slowCallMs ? timeoutError().message : null),
   }
 }

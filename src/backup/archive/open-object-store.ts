@@ -17,7 +17,7 @@ function isFolder(url: URL): boolean {
     fileURLToPath(url)
     return true
   } catch {
-    // A lone `%`, or no drive on Windows.
+    // The path has a lone `%`, or lacks a drive letter on Windows.
     return false
   }
 }

@@ -1,5 +1,5 @@
-// Reads an archive as a backup of a moment: the bytes of one, up to the last restore point before it. So all that is true of backups is
-// true of archives, and `restore` and `verify` know nothing of them.
+// Presents an archive as the byte stream of a backup, up to the last restore point before a given time. `restore` and
+// `verify` therefore treat archives exactly like backups.
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { formatToken } from '../../core/token.ts'
@@ -15,12 +15,15 @@ import { endsOf, salvageHistory } from './salvage-history.ts'
 import { salvagingReader } from './salvaging-reader.ts'
 
 export interface ArchiveMoment {
-  /** Null: the newest restore point. */
+  /** Null selects the newest restore point. */
   readonly atMs: number | null
-  /** Needed where the archive holds several. With `/2` after it: the second series only, where two copies of a cluster have written. */
+  /**
+   * The cluster id, required if the location holds several clusters. A suffix such as `/2` selects one series, for when
+   * two copies of a cluster have written there.
+   */
   readonly cluster?: string | undefined
   readonly signal: AbortSignal
-  /** Aggregates that were deleted after the restore point, and are to be restored nevertheless. */
+  /** Aggregates to restore although they were deleted after the restore point. */
   readonly undelete?: readonly AggregateKey[]
   /** Yields a gap for the entries that are damaged or missing, instead of throwing. */
   readonly skipsDamage?: boolean
@@ -34,7 +37,10 @@ export type ArchivedPoint = () => AsyncGenerator<Uint8Array, void, undefined>
 
 const iso = (timeMs: number): string => new Date(timeMs).toISOString()
 
-/** Throws ENTITY_NOT_FOUND when there is no restore point before that moment, INVALID_ARGUMENT when it is not clear which cluster is meant, FILE_DAMAGED. */
+/**
+ * Throws ENTITY_NOT_FOUND if no restore point precedes the requested time, INVALID_ARGUMENT if the cluster is
+ * ambiguous, and FILE_DAMAGED.
+ */
 export async function* archiveAsBackup(
   store: ObjectStore,
   moment: ArchiveMoment,
@@ -75,11 +81,11 @@ export async function openArchivedPoint(store: ObjectStore, moment: ArchiveMomen
   return () =>
     encodeBackup(
       header,
-      skipsDamage ? salvageHistory(archive, found, location) : entriesThrough(archive, found.place, location),
+      skipsDamage ? salvageHistory(archive, found, location) : entriesThrough(archive, found.ref, location),
     )
 }
 
-/** The newest series that had begun by then, and in it the last restore point that was made by then. */
+/** Finds the newest series that had started by `atMs`, and its last restore point at or before that time. */
 async function findPoint(
   archive: ArchiveReader,
   atMs: number | null,
@@ -88,20 +94,20 @@ async function findPoint(
     only,
     skipsDamage,
   }: { readonly location: string; readonly only: number | null; readonly skipsDamage: boolean },
-): Promise<{ readonly place: Place; readonly increment: Increment }> {
+): Promise<{ readonly ref: Place; readonly increment: Increment }> {
   const isBefore = ({ madeAt }: Increment): boolean => atMs === null || Date.parse(madeAt) <= atMs
   let earliest: string | null = null
   for (const series of archive.series().toReversed()) {
     if (only !== null && series !== only) continue
     const objects = archive.objects(series)
-    const last = await lastBegun(archive, series, atMs, skipsDamage)
-    // An older restore point in place of one that is damaged would be a loss that nobody hears of.
+    const last = await lastIncrementStartedBy(archive, series, atMs, skipsDamage)
+    // Falling back from a damaged restore point to an older one would lose data silently.
     for await (const found of backwards(archive, { series, number: last }, { isStrict: !skipsDamage })) {
       if (found.increment.point === null) continue
       if (isBefore(found.increment)) {
         if (atMs !== null) await checkTimes(archive, found, { atMs, location })
         if (only !== null) return found
-        const alone = checkAlone(archive, series, { atMs, location })
+        const alone = checkSingleHistory(archive, series, { atMs, location })
         await (skipsDamage ? alone.catch(ignoreDamage) : alone)
         return found
       }
@@ -117,10 +123,10 @@ async function findPoint(
 }
 
 /**
- * The last increment of the objects of a series that begin by then; 0 for none. Throws FILE_DAMAGED only where it depends on one that is
- * damaged.
+ * Returns the last increment in the objects of a series that start at or before `atMs`, or 0 if there are none. Throws
+ * FILE_DAMAGED only if the result depends on a damaged object.
  */
-async function lastBegun(
+async function lastIncrementStartedBy(
   archive: ArchiveReader,
   series: number,
   atMs: number | null,
@@ -128,40 +134,43 @@ async function lastBegun(
 ): Promise<number> {
   const objects = archive.objects(series)
   const faults = new Map<number, unknown>()
-  const timeOf = async (place: number): Promise<number | null> => {
-    const object = objects[place]
+  const timeOf = async (index: number): Promise<number | null> => {
+    const object = objects[index]
     if (object === undefined) return null
     try {
       return Date.parse((await archive.first(series, object)).madeAt)
     } catch (error) {
       if (!hasCode(error, 'FILE_DAMAGED')) throw error
-      faults.set(place, error)
+      faults.set(index, error)
       return null
     }
   }
-  // By halves: the objects before `low` begin early enough.
+  // Binary search: the objects before `low` start early enough.
   let low = atMs === null ? objects.length : 0
   for (let high = objects.length; atMs !== null && low < high; ) {
     const middle = Math.floor((low + high) / 2)
-    let place = middle
-    let timeMs = await timeOf(place)
-    while (timeMs === null && place + 1 < high) timeMs = await timeOf(++place)
-    if (timeMs !== null && timeMs <= atMs) low = place + 1
+    let index = middle
+    let timeMs = await timeOf(index)
+    while (timeMs === null && index + 1 < high) timeMs = await timeOf(++index)
+    if (timeMs !== null && timeMs <= atMs) low = index + 1
     else high = middle
   }
-  // A part that lies beside what it was joined into comes after that.
+  // A leftover part sorts after its merged object, so the last object need not have the highest increment.
   const last = objects.slice(0, low).reduce((most, object) => Math.max(most, object.last), 0)
   const fault = faults.get(low)
   if (fault === undefined || atMs === null || skipsDamage) return last
-  // Times only rise: what is damaged is later than the one before it.
+  // Times only increase, so a damaged object is later than the increment before it.
   const before = last === 0 ? undefined : (await archive.read({ series, number: last })).at(-1)
   if (before !== undefined && Date.parse(before.madeAt) >= atMs) return last
   const hint = before === undefined ? '' : `. What is before it is whole: --at ${before.madeAt}`
   throw new GlynError('FILE_DAMAGED', `${(fault as Error).message}${hint}`, { cause: fault })
 }
 
-/** An older series ends before the next one begins, unless a copy of the cluster runs beside it: then only people know which one they want. */
-async function checkAlone(
+/**
+ * Throws if an older series continued after this one started. Two copies of the cluster were running then, and an
+ * operator must choose between their histories.
+ */
+async function checkSingleHistory(
   archive: ArchiveReader,
   series: number,
   { atMs, location }: { readonly atMs: number | null; readonly location: string },
@@ -171,12 +180,12 @@ async function checkAlone(
   if (object === undefined || older.length === 0) return
   const { madeAt } = await archive.first(series, object)
   for (const other of older) {
-    // What is damaged there is why the next one was begun.
-    const number = await lastBegun(archive, other, atMs).catch(ignoreDamage)
+    // Damage in the older series is the reason why the next one was started.
+    const number = await lastIncrementStartedBy(archive, other, atMs).catch(ignoreDamage)
     if (number === null) continue
     const from = { series: other, number }
-    for await (const { place, increment } of backwards(archive, from)) {
-      if (place.series !== other) break
+    for await (const { ref, increment } of backwards(archive, from)) {
+      if (ref.series !== other) break
       if (atMs !== null && Date.parse(increment.madeAt) > atMs) continue
       if (!isYetToCome(Date.parse(increment.madeAt), Date.parse(madeAt))) break
       throw new GlynError(
@@ -187,13 +196,16 @@ async function checkAlone(
   }
 }
 
-/** A clock that was ahead once has given its time to what came later, also to what was made before that moment. */
+/**
+ * Throws if the next increment has a future time. Later increments inherit the time of a clock that was ahead, even if
+ * they were made before the requested time.
+ */
 async function checkTimes(
   archive: ArchiveReader,
-  { place, increment }: { readonly place: Place; readonly increment: Increment },
+  { ref, increment }: { readonly ref: Place; readonly increment: Increment },
   { atMs, location }: { readonly atMs: number; readonly location: string },
 ): Promise<void> {
-  const next = { series: place.series, number: place.number + 1 }
+  const next = { series: ref.series, number: ref.number + 1 }
   if (
     atMs === Date.parse(increment.madeAt) ||
     objectsWith(archive.objects(next.series), next.number).length === 0
@@ -207,16 +219,19 @@ async function checkTimes(
   )
 }
 
-/** From the first entry of the history, through all series that lead there. Where something is damaged, it says what can be restored. */
+/**
+ * Yields the history from its first entry up to `ref`, across all series on that path. If something is damaged, the
+ * error names the last intact restore point.
+ */
 async function* entriesThrough(
   archive: ArchiveReader,
-  place: Place,
+  ref: Place,
   location: string,
 ): ReturnType<typeof unpack> {
-  let whole: string | null = null
+  let lastIntactTime: string | null = null
   try {
     const path: Place[] = []
-    for (let next: Place | null = place; next !== null; ) {
+    for (let next: Place | null = ref; next !== null; ) {
       path.unshift(next)
       const [first]: readonly Increment[] = await archive.read({ series: next.series, number: 1 })
       next = first?.after ?? null
@@ -229,13 +244,13 @@ async function* entriesThrough(
           if (increment.number < number || increment.number > through) continue
           yield* unpack(increment, { name: `${location}, series ${series}`, ends })
           ends = increment.ends
-          if (increment.point !== null) whole = increment.madeAt
+          if (increment.point !== null) lastIntactTime = increment.madeAt
         }
         number = (increments.at(-1)?.number ?? through) + 1
       }
   } catch (error) {
-    if (!hasCode(error, 'FILE_DAMAGED') || whole === null) throw error
-    const text = `${error.message}. What is before it is whole: --at ${whole}`
+    if (!hasCode(error, 'FILE_DAMAGED') || lastIntactTime === null) throw error
+    const text = `${error.message}. What is before it is whole: --at ${lastIntactTime}`
     throw new GlynError('FILE_DAMAGED', text, { cause: error, details: error.details })
   }
 }

@@ -14,7 +14,7 @@ import type { ObjectStore } from './object-store.ts'
 import { highestNumber, originOf, readableIncrements, salvagingReader } from './salvaging-reader.ts'
 
 interface Point {
-  readonly place: Place
+  readonly ref: Place
   readonly increment: Increment
 }
 
@@ -68,7 +68,7 @@ export async function readAfterPoint(
     deleted.delete(name)
     return { aggregate, nextSequence }
   })
-  const rewrittenMs = rewrittenMsThrough(archive, point.place)
+  const rewrittenMs = rewrittenMsThrough(archive, point.ref)
   const mayLack = hasEnded && rewrittenMs > Date.parse(point.increment.madeAt)
   const removedLater = {
     aggregates: [...deleted.values()],
@@ -89,10 +89,10 @@ const notDeleted = (name: string, { increment }: Point, unreadable: string | nul
       (unreadable === null ? '' : `. A part of the archive could not be read: ${unreadable}`),
   )
 
-/** Reads every series from that of the restore point on, and continues behind damaged and missing objects. */
+/** Reads every series from that of the restore point onwards, and continues past damaged and missing objects. */
 async function* entriesAfter(
   intact: ArchiveReader,
-  { place }: Point,
+  { ref }: Point,
   { store, signal, onDamage }: LaterOptions,
 ): AsyncGenerator<{
   readonly increment: Increment
@@ -100,20 +100,20 @@ async function* entriesAfter(
   readonly entries: readonly Entry[]
 }> {
   const archive = salvagingReader(intact, { store, signal, onDamage })
-  for (let series = place.series; series <= (archive.series().at(-1) ?? 0); series += 1) {
+  for (let series = ref.series; series <= (archive.series().at(-1) ?? 0); series += 1) {
     const name = `${store.location}, series ${series}`
     const through = highestNumber(archive, series)
     if (through === 0) onDamage(`${name}: all of its objects are missing`)
-    const origin = series === place.series ? null : await originOf(archive, series)
+    const origin = series === ref.series ? null : await originOf(archive, series)
     if (
       origin != null &&
-      origin.series >= place.series &&
+      origin.series >= ref.series &&
       origin.number > highestNumber(archive, origin.series)
     )
       onDamage(
         `${name}: it continues from increment ${origin.number} of series ${origin.series}, which is missing`,
       )
-    const from = series === place.series ? place.number + 1 : 1
+    const from = series === ref.series ? ref.number + 1 : 1
     for await (const increment of readableIncrements(archive, { series, from, through })) {
       try {
         for await (const frame of framesOf(increment, name)) yield { increment, ...frame }
@@ -158,15 +158,15 @@ function createMissingEvents(point: Increment, atMs: number | null) {
   }
 }
 
-/** When an object up to this place was last rewritten by a repair, or 0. */
-const rewrittenMsThrough = (archive: ArchiveReader, place: Place): number =>
+/** Returns the time of the latest repair of an object up to this increment, or 0. */
+const rewrittenMsThrough = (archive: ArchiveReader, ref: Place): number =>
   writtenAgainMs(
     archive
       .series()
       .flatMap(series =>
         archive
           .objects(series)
-          .filter(({ first }) => series < place.series || (series === place.series && first <= place.number)),
+          .filter(({ first }) => series < ref.series || (series === ref.series && first <= ref.number)),
       ),
   )
 

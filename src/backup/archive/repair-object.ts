@@ -1,5 +1,5 @@
-// Writes a new object in place of damaged or missing ones, from the history that the nodes have. Nothing is deleted: readers that fail at the
-// damaged object try the new one.
+// Writes a replacement for damaged or missing objects from the history on the nodes. Nothing is deleted: readers that
+// fail at the damaged object try the new one.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Entry } from '../../raft/entry.ts'
@@ -124,10 +124,9 @@ export async function repairObject(init: Repairing): Promise<string> {
     })
     if (!(await follows(next.increment))) {
       // The boundary may lie within a run of removed entries, whose hashes the nodes no longer have. Then the next object is rewritten, too.
-      if (next.place.series !== series)
+      if (next.ref.series !== series)
         throw cannotRepair('the events on the nodes do not match the next series')
-      for (const increment of await archive.read(next.place))
-        if (increment.number > last) await keep(increment)
+      for (const increment of await archive.read(next.ref)) if (increment.number > last) await keep(increment)
     }
   }
   await flush()
@@ -136,11 +135,11 @@ export async function repairObject(init: Repairing): Promise<string> {
 
 async function firstIntact(
   { archive }: ArchiveLayout,
-  places: readonly Place[],
-): Promise<{ readonly place: Place; readonly increment: Increment } | null> {
-  for (const place of places) {
-    const increment = await readIncrement(archive, place).catch(ignoreDamage)
-    if (increment !== null) return { place, increment }
+  refs: readonly Place[],
+): Promise<{ readonly ref: Place; readonly increment: Increment } | null> {
+  for (const ref of refs) {
+    const increment = await readIncrement(archive, ref).catch(ignoreDamage)
+    if (increment !== null) return { ref, increment }
   }
   return null
 }

@@ -22,7 +22,7 @@ export function endsOf({ ends, uncertain }: SalvagedIncrement): Ends {
  */
 export async function* salvageHistory(
   archive: ArchiveReader,
-  point: { readonly place: Place; readonly increment: SalvagedIncrement },
+  point: { readonly ref: Place; readonly increment: SalvagedIncrement },
   location: string,
 ): AsyncGenerator<HistoryPart, void, undefined> {
   /** `hash` is that of the yielded chain, and `original` that of the archive's chain. */
@@ -61,11 +61,7 @@ export async function* salvageHistory(
   }
 
   const path: Place[] = []
-  for (
-    let end: Place | null | undefined = point.place;
-    end != null;
-    end = await originOf(archive, end.series)
-  )
+  for (let end: Place | null | undefined = point.ref; end != null; end = await originOf(archive, end.series))
     path.unshift(end)
   for (const { series, number: through } of path)
     for await (const increment of readableIncrements(archive, { series, from: 1, through })) {

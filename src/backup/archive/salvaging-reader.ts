@@ -15,7 +15,7 @@ export function salvagingReader(
     readonly onDamage?: (message: string) => void
   },
 ): ArchiveReader {
-  /** Any intact header of the series has the cluster's settings, but not the positions at this place. */
+  /** Any intact header of the series has the cluster's settings, but not the positions at this increment. */
   async function preceding({ series, number }: Place): Promise<SalvagedIncrement | null> {
     const earlier = number === 1 ? null : await read({ series, number: number - 1 }).catch(ignoreDamage)
     const found = earlier?.find(increment => increment.number === number - 1)
@@ -29,21 +29,21 @@ export function salvagingReader(
     return null
   }
 
-  async function read(place: Place): Promise<readonly Increment[]> {
+  async function read(ref: Place): Promise<readonly Increment[]> {
     try {
-      return await archive.read(place)
+      return await archive.read(ref)
     } catch (error) {
       if (!hasCode(error, 'FILE_DAMAGED')) throw error
       init.onDamage?.(error.message)
-      const objects = archive.objects(place.series)
-      for (const object of objectsWith(objects, place.number)) {
+      const objects = archive.objects(ref.series)
+      for (const object of objectsWith(objects, ref.number)) {
         const bytes = await init.store.read(object.name, init.signal)
         if (bytes === null) continue
         const increments = await intactIncrements(bytes, object, () =>
-          preceding({ ...place, number: object.first }),
+          preceding({ ...ref, number: object.first }),
         )
         // Another object may have an intact copy of the later increments.
-        const next = objects.find(({ first }) => first > place.number)?.first ?? Number.POSITIVE_INFINITY
+        const next = objects.find(({ first }) => first > ref.number)?.first ?? Number.POSITIVE_INFINITY
         if (increments.length > 0) return increments.filter(({ number }) => number < next)
       }
       throw error

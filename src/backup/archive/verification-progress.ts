@@ -1,5 +1,5 @@
-// How far the monthly verification of an archive is, and how much of it is due. The schedule follows the calendar and not the uptime of a
-// node, so restarts and a change of the writer do not delay it. Pure.
+// Pure functions for the progress and the schedule of an archive's monthly verification. The schedule follows the
+// calendar rather than a node's uptime, so restarts and a change of the writer do not delay it.
 import { comparePlaces, firstPlace } from './archive-layout.ts'
 import type { Place } from './increment.ts'
 
@@ -7,19 +7,19 @@ const dayMs = 86_400_000
 const roundMs = 28 * dayMs
 const stepMs = { min: 60_000, max: dayMs }
 
-/** Every member stores this. Times are wall times. */
+/** Every member stores this record. Its times are wall-clock times. */
 export interface VerificationProgress {
   readonly location: string
   /** The number of complete rounds. */
   readonly rounds: number
-  /** When the last round was completed. Null: none was. */
+  /** When the last round was completed, or null before the first one. */
   readonly completedMs: number | null
   readonly startedMs: number
   /** When the verification was last on schedule. */
   readonly steppedMs: number
   /** The first increment that this round has not verified. */
   readonly next: Place
-  /** Places that are not repaired. A new writer examines them again. */
+  /** The increments with unrepaired damage. A new writer examines them again. */
   readonly damaged: readonly Place[]
 }
 

@@ -24,20 +24,20 @@ export interface Verified extends Place {
 }
 
 /**
- * Verifies the object that holds `place`, from that increment to the end of the object. Passing the previous result saves reading the previous
- * object again. Throws FILE_DAMAGED.
+ * Verifies the object that holds `ref`, from that increment to the end of the object. Passing the previous result saves
+ * reading the previous object again. Throws FILE_DAMAGED.
  */
 export async function verifyObject(
   layout: ArchiveLayout,
-  { place, previous }: { readonly place: Place; readonly previous?: Verified | undefined },
+  { ref, previous }: { readonly ref: Place; readonly previous?: Verified | undefined },
   { location, clock, blockEnds, signal, isPaced }: Verifying,
 ): Promise<Verified> {
-  const { series } = place
-  const increments = await layout.archive.read(place)
-  const name = `${location}: ${layout.extentAt(place).name}`
+  const { series } = ref
+  const increments = await layout.archive.read(ref)
+  const name = `${location}: ${layout.extentAt(ref).name}`
   let ends = await endsBefore()
-  let { number } = place
-  for (const increment of increments.filter(one => one.number >= place.number)) {
+  let { number } = ref
+  for (const increment of increments.filter(one => one.number >= ref.number)) {
     number = increment.number
     const isOwnHistory = !layout.isSuperseded({ series, number })
     let startedAt = clock.now()
@@ -54,11 +54,11 @@ export async function verifyObject(
   return { series, number, ends: ends ?? new Map() }
 
   async function endsBefore(): Promise<Ends | null> {
-    const before = layout.before(place)
+    const before = layout.before(ref)
     if (before === null) return new Map()
     if (before === undefined) return null
     if (previous?.series === before.series && previous.number === before.number) return previous.ends
-    const inObject = increments.find(one => one.number === place.number - 1)
+    const inObject = increments.find(one => one.number === ref.number - 1)
     if (inObject !== undefined) return inObject.ends
     if (layout.isCold(before)) return null
     try {

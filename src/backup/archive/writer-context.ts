@@ -1,4 +1,4 @@
-// What the parts of the archive writer share.
+// The dependencies that the parts of the archive writer share.
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'

@@ -49,7 +49,7 @@ interface Term {
 export function startKeyCopier(init: KeyCopierInit): KeyCopier {
   const { clock, log, signal, keys } = init
   const store = oneCallAtATime(init.store, { clock, msMax: callMsMax })
-  const turns = createOneAtATime()
+  const queue = createOneAtATime()
   let term: Term | undefined
   let mustList = false
   init.onNewKeys(fresh => term?.writer.noteNewKeys(fresh))
@@ -85,7 +85,7 @@ export function startKeyCopier(init: KeyCopierInit): KeyCopier {
     const options = { mustList }
     mustList = false
     try {
-      report(own, 'cleanupProblem', await turns.run(() => own.writer.update(options)))
+      report(own, 'cleanupProblem', await queue.run(() => own.writer.update(options)))
       report(own, 'writeProblem', null)
       return own.cleanupProblem
     } catch (error) {
@@ -142,7 +142,7 @@ export function startKeyCopier(init: KeyCopierInit): KeyCopier {
       return await update()
     },
     async otherClusters() {
-      const copies = await turns
+      const copies = await queue
         .run(() => listKeyCopies(store, signal))
         .catch((error: unknown) => {
           throw new GlynError('UNAVAILABLE', `${store.location} cannot be listed: ${messageOf(error)}`, {
@@ -154,7 +154,9 @@ export function startKeyCopier(init: KeyCopierInit): KeyCopier {
   }
 }
 
-/** Starts a round whenever the archive has advanced, and at least once per interval. Returns how to stop. */
+/**
+ * Starts a round whenever the archive has advanced, and at least once per interval. Returns a function that stops it.
+ */
 function followArchive(
   init: Pick<KeyCopierInit, 'intervalMs' | 'isWriter' | 'archive'> & { readonly clock: Clock },
   { round, resign }: { readonly round: () => Promise<void>; readonly resign: () => void },
