@@ -113,10 +113,10 @@ export async function callNode(
   throw new GlynError('ENTITY_NOT_FOUND', `${type} ${JSON.stringify(id)} ${then}`)
 }
 
-type AsyncMethod = (...given: readonly unknown[]) => Promise<unknown>
+type AsyncMethod = (...args: readonly unknown[]) => Promise<unknown>
 
 type MethodsOf<Api> = {
-  [Name in keyof Api & string]: Api[Name] extends (...given: never) => unknown ? Name : never
+  [Name in keyof Api & string]: Api[Name] extends (...args: never) => unknown ? Name : never
 }[keyof Api & string]
 
 /** A method name of {@link MemberApi}, such as `status` or `consumers.pull`. */

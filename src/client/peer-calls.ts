@@ -96,12 +96,12 @@ export function createPeerCalls(init: {
 
     function* read(page: EventsPage): Generator<StreamMessage> {
       // Track delivered events, so that the cursor is correct in the middle of a page.
-      const cursor = createEventCursor(page.from, { isPast: true })
+      const tracker = createEventCursor(page.from, { isPast: true })
       for (const event of page.events) {
-        const place = cursor.advance(event)
-        yield { event, ...(place !== null && { place }) }
+        const cursor = tracker.advance(event)
+        yield { event, ...(cursor !== null && { cursor }) }
       }
-      yield { place: page.next }
+      yield { cursor: page.next }
       if (page.isEnd) yield { isEnd: true }
     }
 

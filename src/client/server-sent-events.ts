@@ -19,7 +19,7 @@ export function createHttpSource(calls: HttpCalls, options: SubscribeOptions): S
         if (event === 'error') throw fromErrorBody((JSON.parse(data) as { error: ErrorBody }).error)
         yield {
           // Until there is a cursor, a reconnect starts from the original position.
-          ...(id !== '' && { place: id }),
+          ...(id !== '' && { cursor: id }),
           ...(event === 'message' && { event: parseEnvelope(data) }),
           ...(event === 'end' && { isEnd: true }),
         }

@@ -18,7 +18,7 @@ const gapMs = 100
 export interface StreamMessage {
   readonly event?: EventEnvelope
   /** The cursor to resume from after this message. Absent if it is unchanged. */
-  readonly place?: string
+  readonly cursor?: string
   /** `until` is reached. */
   readonly isEnd?: true
 }
@@ -56,7 +56,7 @@ export function subscribeResuming(
       try {
         for await (const message of messages) {
           if (message.isEnd === true || signal.aborted) return
-          cursor = message.place ?? cursor
+          cursor = message.cursor ?? cursor
           const { event } = message
           // Filter again, because nodes of 0.1.0 filter only by type.
           if (event !== undefined && isOfAggregate(filter, toSequence(event))) yield event

@@ -80,13 +80,13 @@ export function traceparentOf({ headers: { traceparent } }: FastifyRequest): str
 
 /** Executes a single or batched command, and counts its result in the metrics. */
 export async function executeCommand(
-  { standstill, node, metrics }: Pick<ServerContext, 'standstill' | 'node' | 'metrics'>,
+  { stallWatch, node, metrics }: Pick<ServerContext, 'stallWatch' | 'node' | 'metrics'>,
   { type, id, command, data, metadata, ...options }: ReturnType<typeof parseBatchRequest>,
   { caller, traceparent, signal, before }: CommandOrigin,
 ): Promise<Outcome> {
   let asked: NodeApi | undefined
   try {
-    standstill.refuseLate(options.timeoutMs ?? callTimeoutMs)
+    stallWatch.refuseLate(options.timeoutMs ?? callTimeoutMs)
     asked = node()
     if (command === acceptLossCommand) caller.check('operate', { about: {} })
     const all = traceparent === undefined ? metadata : { traceparent, ...metadata }

@@ -130,7 +130,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     attached: () => node,
     closing: stop.signal,
     metrics,
-    standstill: stallWatch,
+    stallWatch,
     tickets,
     audit,
     log,

@@ -16,7 +16,7 @@ export interface ServerContext {
   readonly closing: AbortSignal
   readonly metrics: Metrics
   /** Refuses commands that waited too long because this process was stalled. */
-  readonly standstill: Pick<Standstill, 'refuseLate'>
+  readonly stallWatch: Pick<Standstill, 'refuseLate'>
   readonly callers: Pick<Callers, 'learn'>
   readonly tickets: Pick<Tickets, 'create'>
   readonly audit: Audit
