@@ -1,4 +1,4 @@
-// What a process does about what it was told: commands at once, commands later, and the end.
+// The actions that a process manager can take in response to an input: send commands, set or cancel timers, and end.
 
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { CommandOf } from '../core/aggregate-types.ts'
@@ -19,49 +19,50 @@ export interface Send {
   readonly command: Command
 }
 
-/** Commands that are sent when the delay is over, or at a date, unless the timer was cancelled. */
+/** A timer. It sends commands after a delay or at a date, unless it is cancelled first. */
 export interface After {
   readonly type: 'after'
-  /** From when the process hears of the event; 0 with a moment. */
+  /** The delay from when the process receives the event. It is 0 if `moment` is set. */
   readonly delayMs: number
-  /** It is due at this date. `lateMs`: it may be over for so long when the timer is set, and else nothing is sent. */
+  /** The due date. If it is more than `lateMs` in the past when the timer is set, nothing is sent. */
   readonly moment?: { readonly atMs: number; readonly lateMs: number }
-  /** It is set again each time, for its next turn. */
+  /** The schedule of a recurring timer. */
   readonly every?: Schedule
-  /** Null: it cannot be cancelled by itself. */
+  /** The timer's name, or null if it cannot be cancelled individually. */
   readonly name: string | null
   readonly sends: readonly Send[]
-  /** Instead of these, `react` is asked again. */
+  /** If set, the timer calls `react` again instead of sending commands. */
   readonly again?: true
 }
 
-/** `react` is asked again when a timer is due; made with `again`. */
+/** Makes a timer call `react` again when it is due. Create it with `again`. */
 export interface Again {
   readonly type: 'again'
 }
 
-/** Forgets a timer; made with `cancel`. */
+/** Cancels a timer. Create it with `cancel`. */
 export interface CancelTimer {
   readonly type: 'cancel'
   readonly name: string
 }
 
-/** The end of an instance of a process; made with `end`. */
+/** Ends a process instance. Create it with `end`. */
 export interface End {
   readonly type: 'end'
 }
 
-/** What a process may do, made with `send`, `after`, `at`, `every`, `cancel`, `end`. */
+/** An action of a process manager. Create it with `send`, `after`, `at`, `every`, `cancel` or `end`. */
 export type ProcessAction = Send | After | CancelTimer | End
 
-/** Of one reaction: an entry holds them all. */
+/** The limit per reaction, because one log entry holds all of its actions. */
 const actionsMax = 100
-/** `__proto__` is none: names are keys of the state of an instance. */
+/** The pattern excludes `__proto__`, because timer names are keys in an instance's state. */
 const timerNamePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/
 
 /**
- * Sends a command once, whatever restarts and changes of leadership come: `send(member, 'ann', { type: 'Remind', data: { … } })`. The
- * definition tells the compiler which commands there are. By the name of the aggregate type any command goes; `data` is `{}` when left out.
+ * Sends a command exactly once, despite restarts and leader changes: `send(member, 'ann', { type: 'Remind', data: { … }
+ * })`. With an aggregate definition, the compiler checks the command. With a type name, any command is allowed and
+ * `data` defaults to `{}`.
  */
 export function send<Target extends AnyAggregate | string>(
   aggregate: Target,
@@ -89,29 +90,29 @@ export function send(
 }
 
 /**
- * Instead of a command of a timer: `at(visit.remindAt, again(), { name: 'reminder' })`. When it is due, `react` is called with the state of then and
- * the same event, and its third argument is the name of the timer. So the code of then decides.
+ * Replaces a timer's commands: `at(visit.remindAt, again(), { name: 'reminder' })`. When the timer is due, `react` is
+ * called with the current state, the same event and the timer's name. The code deployed at that time decides.
  */
 export const again = (): Again => ({ type: 'again' })
 
-/** Of a timer. */
+/** The options of a timer. */
 export interface TimerOptions {
-  /** A timer that is set again under the same name takes the place of the earlier one. */
+  /** Setting a timer with the same name replaces the earlier one. */
   readonly name?: string
 }
 
-/** Of a timer for a date. */
+/** The options of a timer that is due at a date. */
 export interface DatedTimerOptions extends TimerOptions {
   /**
-   * The date may be over for so long, such as `1h`, when the process hears of the event, and the commands are sent all the same. When left
-   * out, nothing is sent for a date that is over.
+   * How far the date may be in the past, such as `1h`, when the process receives the event. If omitted, nothing is sent
+   * for a past date.
    */
   readonly late?: string
 }
 
 /**
- * Sends commands when the delay is over: `after('15m', send(…), { name: 'payment' })`. The timer is kept with the state of the process. The
- * delay begins when the process hears of the event; with `since: event`, when that happened.
+ * Sends commands after a delay: `after('15m', send(…), { name: 'payment' })`. The timer is stored with the process
+ * state. The delay starts when the process receives the event or, with `since: event`, when the event happened.
  */
 export function after(
   delay: string,
@@ -125,8 +126,8 @@ export function after(
 }
 
 /**
- * Sends commands at a date: `at(visit.remindAt, send(…), { name: 'reminder' })`. A `Date`, or a text such as `2026-12-24T18:00:00Z`; one
- * without an offset is UTC.
+ * Sends commands at a date: `at(visit.remindAt, send(…), { name: 'reminder' })`. The date is a `Date` or a string such
+ * as `2026-12-24T18:00:00Z`. A string without an offset is UTC.
  */
 export function at(
   moment: string | Date,
@@ -139,9 +140,10 @@ export function at(
 }
 
 /**
- * Sends commands again and again, until `cancel(name)` or `end()`: `every('08:00', send(…), { name: 'report', timeZone: 'Europe/Berlin' })` each
- * day, with `on: ['monday']` or `on: [1, 15]` on those days of the week or of the month; `every('15m', …)` at intervals. Without a time zone it
- * is UTC. Turns that were missed are made up for once.
+ * Sends commands on a recurring schedule, until `cancel(name)` or `end()`. `every('08:00', send(…), { name: 'report',
+ * timeZone: 'Europe/Berlin' })` fires daily, and `on: ['monday']` or `on: [1, 15]` limits it to days of the week or
+ * month. `every('15m', …)` fires at intervals. The time zone defaults to UTC. After missed occurrences, the timer fires
+ * once.
  */
 export function every(
   when: string,
@@ -177,16 +179,16 @@ function timer(
   return { type: 'after', ...due, name: name ?? null, sends: list }
 }
 
-/** Forgets the timer of this name, if there is one that is not due yet. */
+/** Cancels the timer with this name, if it is still pending. */
 export function cancel(name: string): CancelTimer {
   checkTimerName(name)
   return { type: 'cancel', name }
 }
 
-/** This instance of the process is over: its timers are forgotten, and whatever else comes for it is passed over. */
+/** Ends this process instance. Its timers are cancelled, and later inputs are ignored. */
 export const end = (): End => ({ type: 'end' })
 
-/** What one reaction came to, in order of kinds. */
+/** The actions of one reaction, grouped by kind. */
 export interface Actions {
   readonly sends: readonly Send[]
   readonly timers: readonly After[]
@@ -196,7 +198,7 @@ export interface Actions {
 
 export const noActions: Actions = { sends: [], timers: [], cancelled: [], ends: false }
 
-/** Throws INVALID_ARGUMENT for what are no actions. */
+/** Groups actions by kind. Throws INVALID_ARGUMENT if they are invalid. */
 export function sortActions(actions: unknown): Actions {
   if (!Array.isArray(actions) || actions.length > actionsMax)
     throw invalid('the actions', actions, `a list of at most ${actionsMax}`)

@@ -1,4 +1,4 @@
-// The events of all partitions, wherever they rest, for who takes them in their one order: see `core/event-order.ts`.
+// Access to the events of all partitions, for readers that use the global order. See `event-order.ts`.
 import type { AggregateKey } from '../core/command.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import type { Positions } from '../core/position.ts'
@@ -9,27 +9,27 @@ interface Options {
   readonly signal: AbortSignal
 }
 
-/** Events come in the version of now. */
+/** Events are upcast to their current version. */
 export interface AllEvents {
-  /** How far the partitions are, as far as this node knows. */
+  /** Returns the last index of each partition known to this node. */
   heads(): Positions
   partitionOf(aggregate: AggregateKey): number
-  /** As `EventTurns` wants them. */
+  /** Reads the ordering barriers (cuts) that `EventTurns` needs. */
   readCuts(afterIndex: number, options: Options): Promise<EventPage>
-  /** See `findPassed` of `store/event-turns.ts`. */
-  findPassed(places: Positions, options: Options): Promise<number>
-  /** `filter`: others may be left out, and may come all the same. */
+  /** See `findPassed` in `event-turns.ts`. */
+  findPassed(positions: Positions, options: Options): Promise<number>
+  /** `filter` is a hint, so the result may include other events. */
   read(
     partition: number,
     range: { readonly afterIndex: number; readonly limit: number; readonly filter?: EventFilter },
     options: Options,
   ): Promise<EventPage>
-  /** Also those of glyn-node's own. */
+  /** Also reads system aggregates. */
   readAggregate(
     aggregate: AggregateKey,
     range: { readonly partition: number; readonly fromSequence: number; readonly limit: number },
     options: Options,
   ): Promise<readonly StoredEvent[]>
-  /** Another number after each time that data were forgotten: what was read before is not shown any more. */
+  /** Returns a number that changes after each erasure. Events read earlier must then be discarded. */
   forgotten(): number
 }

@@ -1,5 +1,6 @@
-// What an event led to says so in its metadata: `glyn.causationId` is the id of that event, and `correlationId` is the same in all that
-// one command has set off. A process hands them on with its commands; for a handler, whatever its code sends meanwhile has them.
+// Propagates causation through metadata. `glyn.causationId` is the id of the causing event, and `correlationId` is
+// shared by everything that one command set off. A process manager adds both to its commands. Commands that a running
+// handler sends get them automatically.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Metadata } from '../core/command.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -8,10 +9,10 @@ import { causationName } from '../core/system-types.ts'
 type Cause = Pick<EventEnvelope, 'id' | 'commandId' | 'metadata'>
 type Caused = Metadata & { readonly [causationName]: string }
 
-/** Timers that a handler starts see this for as long as they run: it is empty once the handler has settled. */
+/** Timers that a handler starts keep this context, so it is cleared once the handler has settled. */
 const causes = new AsyncLocalStorage<Context>()
 
-/** Is told of each command that is sent because of an event: the type of the aggregate that it goes to. */
+/** Called with the target's aggregate type for each command sent because of an event. */
 type OnSent = ((aggregateType: string) => void) | undefined
 
 interface Context {
@@ -19,14 +20,14 @@ interface Context {
   readonly onSent: OnSent
 }
 
-/** The command that began it all has no `correlationId`: that is its own id. */
+/** The first command of a chain has no `correlationId`, so its own id is used. */
 export const causedBy = ({ id, commandId, metadata }: Cause): Caused => ({
   [causationName]: id,
   correlationId: metadata['correlationId'] ?? commandId,
   ...(metadata['traceparent'] === undefined ? {} : { traceparent: metadata['traceparent'] }),
 })
 
-/** Runs code that handles this event. `traceparent`: of the span that it runs in; that of the event when undefined. */
+/** Runs code that handles this event. `traceparent` names the current span and defaults to the event's. */
 export async function becauseOf<Result>(
   {
     event,
@@ -47,13 +48,13 @@ export async function becauseOf<Result>(
 }
 
 /**
- * The metadata of a command that is sent now to an aggregate of this type. What the caller says himself counts, but for a cause that he has
- * copied from the event.
+ * Returns the metadata for a command sent now. The caller's values take precedence, except for the causation id, which
+ * the caller may have copied from the event.
  */
-export function withCause<Given extends Metadata | undefined>(
-  metadata: Given,
+export function withCause<Input extends Metadata | undefined>(
+  metadata: Input,
   aggregateType: string,
-): Given | Metadata {
+): Input | Metadata {
   const { metadata: cause, onSent } = causes.getStore() ?? {}
   if (cause === undefined) return metadata
   onSent?.(aggregateType)

@@ -1,6 +1,6 @@
-// How far handlers and processes are in one partition, and which timers wait there: an aggregate in that very partition, so
-// that whoever leads next goes on from it. It is kept in parts, each of which begins with all that is known: the next
-// leader reads the last part, however long all of this has been going on.
+// The checkpoint of a partition: the positions of its handlers and process managers, and its pending timers. It is an
+// aggregate in that partition, so the next leader can resume from it. It is split into parts that each begin with the
+// complete state, so a new leader reads only the last part.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey, Command } from '../core/command.ts'
 import type { DomainEvent } from '../core/event.ts'
@@ -9,63 +9,66 @@ import type { ReactionLog } from './reaction.ts'
 
 export const checkpointType = `${systemPrefix}reactions`
 
-/** Outside of the hash: it lives in the partition that it is about. Parts are counted from 1. */
+/** The aggregate lives in the partition that it describes, not where its key hashes. Parts are numbered from 1. */
 export const checkpointKey = (partition: number, part: number): AggregateKey => ({
   type: checkpointType,
   id: `${partition}.${part}`,
 })
 
-/** A timer that is not due yet. Its commands rest with its instance. */
+/** A timer that has not fired yet. Its commands are stored with its instance. */
 export interface PendingTimer {
   readonly process: string
   readonly instance: string
   readonly name: string
-  /** Sequence of the step that set it. */
+  /** The sequence of the step that set the timer. */
   readonly setBy: number
-  /** Wall time of the leader that recorded the step, and the delay. */
+  /** The wall-clock time of the leader that recorded the step, plus the delay. */
   readonly dueMs: number
   readonly delayMs: number
-  /** For a date, not a delay: it fires when the process has read all that was stored by then, which may cancel it. */
+  /** Set for a date. The timer fires only after the process has read everything stored by then, which may cancel it. */
   readonly dated?: true
 }
 
 /** Events of this partition that the shared store has lost, and that reactions may have acted on. */
 export interface Loss {
-  /** The last entry that is still there. */
+  /** The last entry that survived. */
   readonly keptIndex: number
   readonly lostIndex: number
-  /** Wall time at which it was noticed. */
+  /** The wall-clock time at which the loss was detected. */
   readonly timeMs: number
-  /** Events of {@link resumedAggregate} until then: the next one lets the reactions go on. */
+  /** The number of {@link resumedAggregate} events at that time. The next one resumes the reactions. */
   readonly resumed: number
 }
 
-/** What the changes of a part come to. There may be a million timers: it is changed in place. */
+/** The state that a part's changes produce. It is mutated in place, because there may be a million timers. */
 export interface Checkpoint {
-  /** Index by reaction: everything through it is done. */
+  /** The index up to which each reaction is done. */
   positions: Readonly<Record<string, number>>
-  /** By {@link timerKey}. */
+  /** Keyed by {@link timerKey}. */
   readonly timers: Map<string, PendingTimer>
-  /** A part takes several entries to begin; before it has, the one before it counts. The first part needs no beginning. */
+  /**
+   * Whether the part's initial entries are all written. Until then, the previous part is authoritative. The first part
+   * has no initial entries.
+   */
   isWhole: boolean
-  /** The last one: nothing runs until somebody has resumed it. */
+  /** The last loss. Nothing runs until an operator resumes the reactions. */
   lost?: Loss
-  /** Of the last leader that wrote, where the store is shared: see {@link CheckpointChange}. */
+  /** The epoch of the last leader that wrote to a shared store. See {@link CheckpointChange}. */
   epoch?: number
 }
 
-/** What changed since the last one. Timers are those of the positions: both move together. */
+/** The changes since the last checkpoint. Timers and positions advance together. */
 export interface CheckpointChange {
   readonly positions?: Readonly<Record<string, number>>
   readonly set?: readonly PendingTimer[]
-  /** Keys. */
+  /** The keys of removed timers. */
   readonly gone?: readonly string[]
   readonly lost?: Loss
-  /** Now the part holds all that is known. */
+  /** Marks the entry that completes the part's initial state. */
   readonly whole?: true
   /**
-   * Where the store is shared, Raft keeps no late entry of a deposed leader out: what has an earlier epoch than the last
-   * entry of its part is passed over.
+   * A fencing token for shared stores, where Raft cannot block a deposed leader's late write. A change with an earlier
+   * epoch than the part's last entry is ignored.
    */
   readonly epoch?: number
 }
@@ -87,7 +90,7 @@ export function applyChange(checkpoint: Checkpoint, change: CheckpointChange): v
   for (const timer of change.set ?? []) checkpoint.timers.set(timerKey(timer), timer)
 }
 
-/** To decide about a change only the epoch is needed. Who leads next reads the changes themselves: see {@link readPart}. */
+/** Deciding a change needs only the epoch. A new leader reads the changes themselves; see {@link readPart}. */
 export const checkpointAggregate: AnyAggregate = {
   type: checkpointType,
   emptyState: {},
@@ -98,7 +101,7 @@ export const checkpointAggregate: AnyAggregate = {
     data.epoch === undefined ? state : { epoch: data.epoch },
 }
 
-/** One for the whole cluster. Each of its events says that reactions go on in spite of all losses of events until then. */
+/** A cluster-wide aggregate. Each event resumes the reactions despite all earlier losses of events. */
 export const resumedAggregate: AnyAggregate = {
   type: `${systemPrefix}resumed`,
   emptyState: {},
@@ -109,23 +112,21 @@ export const resumedAggregate: AnyAggregate = {
 export const resumedKey: AggregateKey = { type: resumedAggregate.type, id: 'reactions' }
 
 /**
- * A change in pieces, with `timersMax` changes of timers in each at most; the positions come last. Where only the first of
- * them are committed, the next leader does the same steps again, which come to the same timers.
+ * Splits a change into pieces of at most `timersMax` timer changes, with the positions last. If only some pieces
+ * commit, the next leader repeats the same steps and gets the same timers.
  */
 export function changesOf(change: CheckpointChange, timersMax: number): readonly CheckpointChange[] {
   const { set = [], gone = [], ...rest } = change
   if (set.length + gone.length <= timersMax) return [change]
   const changes: CheckpointChange[] = []
-  for (let place = 0; place < gone.length; place += timersMax)
-    changes.push({ gone: gone.slice(place, place + timersMax) })
-  for (let place = 0; place < set.length; place += timersMax)
-    changes.push({ set: set.slice(place, place + timersMax) })
+  for (let at = 0; at < gone.length; at += timersMax) changes.push({ gone: gone.slice(at, at + timersMax) })
+  for (let at = 0; at < set.length; at += timersMax) changes.push({ set: set.slice(at, at + timersMax) })
   return [...changes, rest]
 }
 
 /**
- * The changes that begin a part with this state, `timersMax` timers in each at most. Until the last of them is committed
- * the part does not count. The state must not change meanwhile.
+ * Yields the changes that begin a part with this state, at most `timersMax` timers each. The part is ignored until the
+ * last one commits. The state must not change meanwhile.
  */
 export function* beginningOf(
   { positions, timers, lost }: Checkpoint,
@@ -142,10 +143,10 @@ export function* beginningOf(
   yield { positions, ...(lost === undefined ? {} : { lost }), whole: true }
 }
 
-/** Entries that are read at a time: each may have hundreds of timers. */
+/** The number of entries read at a time. Each may hold hundreds of timers. */
 const pageEntries = 20
 
-/** What the changes of a part come to, and how many there are. `pause` lets others go on between pages. */
+/** Returns a part's state and its number of changes. `pause` yields to other work between pages. */
 export async function readPart(
   store: Pick<ReactionLog, 'readAggregate'>,
   { partition, part, throughIndex }: Readonly<Record<'partition' | 'part' | 'throughIndex', number>>,
@@ -164,7 +165,7 @@ export async function readPart(
   }
 }
 
-/** The number of the last part that has begun, 1 when none has. There are no gaps. */
+/** Returns the number of the last part that has begun, or 1 if none has. Part numbers have no gaps. */
 export async function lastPart(
   store: Pick<ReactionLog, 'readAggregate'>,
   partition: number,
@@ -185,15 +186,15 @@ export async function lastPart(
   return low
 }
 
-/** The first place of a reaction that was written down; 0 when none is found. `pause` lets others go on between pages. */
+/** Returns a reaction's first recorded position, or 0 if there is none. `pause` yields to other work between pages. */
 export async function firstPlace(
   store: Pick<ReactionLog, 'readAggregate'>,
   reaction: string,
   { partition, throughIndex }: Readonly<Record<'partition' | 'throughIndex', number>>,
   pause: () => Promise<void>,
 ): Promise<number> {
-  /** In its first entries, or in any of them. */
-  async function placeIn(
+  /** Searches the part's initial entries or, with `isWhole`, all of its entries. */
+  async function positionIn(
     part: number,
     { isWhole }: { readonly isWhole: boolean },
   ): Promise<number | undefined> {
@@ -201,7 +202,7 @@ export async function firstPlace(
       const range = { partition, fromSequence, throughIndex, limit: pageEntries }
       const rows = await store.readAggregate(checkpointKey(partition, part), range)
       for (const row of rows) {
-        // Most have hundreds of timers, and nothing else. The one that makes a part whole has places, too.
+        // Most entries hold only timers. The entry that completes the initial state also has positions.
         if (!row.data.includes('"positions":')) continue
         const { positions = {}, whole } = JSON.parse(row.data) as CheckpointChange
         if (positions[reaction] !== undefined) return positions[reaction]
@@ -211,13 +212,13 @@ export async function firstPlace(
       await pause()
     }
   }
-  // A part begins with all places: the last that begins without this one has its first entry.
+  // A part begins with all positions, so the first record is in the last part that begins without this reaction.
   let low = 1
   let high = (await lastPart(store, partition, throughIndex)) + 1
   while (high - low > 1) {
     const middle = (low + high) >> 1
-    if ((await placeIn(middle, { isWhole: false })) === undefined) low = middle
+    if ((await positionIn(middle, { isWhole: false })) === undefined) low = middle
     else high = middle
   }
-  return (await placeIn(low, { isWhole: true })) ?? 0
+  return (await positionIn(low, { isWhole: true })) ?? 0
 }

@@ -1,6 +1,6 @@
-// Writes down how far the reactions of one partition are: one entry for all of them, once in a while, and none when nothing has
-// happened but checkpoints. Handlers must not do much again after a crash: their places are kept beside the log in between, where
-// each replaces the last one.
+// Records the progress of a partition's reactions. It occasionally writes one log entry for all of them, and none if
+// only checkpoints were written since. Handlers must repeat little after a crash, so in between their positions are
+// stored outside the log, where each write replaces the last.
 import type { Cancel } from '../core/clock.ts'
 import { ownIdPrefix } from '../core/system-types.ts'
 import { seldom } from '../time/seldom.ts'
@@ -17,64 +17,73 @@ import {
 } from './checkpoint-aggregate.ts'
 import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 
-/** After a crash a handler does so much again at most: what it did within this time … All partitions are due at the same moment, and share a write. */
+/**
+ * After a crash, a handler repeats at most the work of this interval. All partitions are due at the same moment and
+ * share a write.
+ */
 const checkpointMs = 1000
-/** … or so many events, whichever comes first. */
+/** Positions are also stored after this many events, if that comes first. */
 const performedMax = 200
-/** What a process does again comes to the same, and only takes time. The log keeps every checkpoint: these are rare. */
+/**
+ * A process manager's work is idempotent, so repeating it only costs time. The log keeps every checkpoint, so these are
+ * rare.
+ */
 const loggedMs = 60_000
 const loggedMax = 1000
-/** So many events that no reaction wanted are read again at most. */
+/** At most this many unwanted events are read again. */
 const passedMax = 5000
-/** Changes of timers in one entry: they fit an event. One step of an instance may forget more than that. */
+/** The number of timer changes that fit into one event. A single step may cancel more timers than that. */
 const timerChangesMax = 400
 /**
- * Entries of a part, before the next one begins: a new leader reads no more. A part begins with all timers. Where those are many
- * it gets more entries, so that they are not written again more often than others are set.
+ * The number of entries in a part, which bounds what a new leader reads. A part begins with all timers, so with many
+ * timers it gets more entries. Timers are then rewritten no more often than new ones are set.
  */
 const checkpointsPerPartMax = 500
 const timersPerCheckpoint = 100
 
-/** Events that a reaction is done with. */
+/** Counts of the events that a reaction has finished. */
 export interface DoneCounts {
-  /** That must not be done again without need. */
+  /** Events whose handling should not be repeated needlessly. */
   readonly performed?: number
-  /** See `isRepeatable` of a reaction. */
+  /** Events whose handling is idempotent. See `isRepeatable` of a reaction. */
   readonly repeatable?: number
-  /** That it did not want. */
+  /** Events that the reaction did not want. */
   readonly passed: number
 }
 
 export interface Checkpointer {
-  /** Everything through `position` is done. */
+  /** Records that everything up to `position` is done. */
   note(reaction: string, position: number, counts: DoneCounts): void
-  /** A timer was set by a row that the next position of its reaction includes. */
+  /** Records a timer, set by a row that the reaction's next position includes. */
   set(timer: PendingTimer): void
   gone(key: string): void
-  /** A wait when too many changes of timers are not written yet. */
+  /** Applies backpressure while too many timer changes are unwritten. */
   whenRoom(): Promise<void> | undefined
-  /** Resolves when everything noted before is durable, or the leadership is over. */
+  /** Resolves when everything recorded so far is durable, or the leadership has ended. */
   flush(): Promise<void>
-  /** Resolves when all that was performed before is in the log, and not only beside it, or the leadership is over. */
+  /** Resolves when all progress so far is in the log itself, or the leadership has ended. */
   log(): Promise<void>
-  /** Resolves when all that was performed before is durable, beside the log if that is possible. False: the leadership is over. */
+  /**
+   * Resolves when all progress so far is durable, outside the log if possible. Returns false if the leadership has
+   * ended.
+   */
   persist(): Promise<boolean>
-  /** Places that nobody needs any more: they are not written again. */
+  /** Stops writing positions that are no longer needed. */
   forget(isOutdated: (reaction: string) => boolean): void
-  /** The same for certain: when this resolves, the next leader does not find them either. */
+  /** Like `forget`, but durable: once it resolves, the next leader does not find the positions either. */
   drop(isOutdated: (reaction: string) => boolean): Promise<void>
-  /** Those that are written down, or are to be. */
+  /** Returns the positions, whether written or pending. */
   places(): Readonly<Record<string, number>>
 }
 
 export interface CheckpointerInit {
   readonly environment: ReactionEnvironment
   readonly partition: number
-  /** Makes the ids of the checkpoints of this leadership its own. */
+  /** Makes this leadership's checkpoint ids unique. */
   readonly term: number
   /**
-   * What the last leader wrote down, in this part, where it has so many entries; parts up to `lastPart` have begun. The state is
-   * the checkpointer's from now on.
+   * The previous leader's state, its part and that part's number of entries. Parts up to `lastPart` have begun. The
+   * checkpointer takes ownership of the state.
    */
   readonly known: {
     readonly state: Checkpoint
@@ -82,9 +91,12 @@ export interface CheckpointerInit {
     readonly sequence: number
     readonly lastPart: number
   }
-  /** What was kept beside the log when this leadership began. A new note replaces the last one, and has all that was in it. */
+  /**
+   * The positions stored outside the log when this leadership began. Each write replaces the last, so it must include
+   * them.
+   */
   readonly kept?: Readonly<Record<string, number>>
-  /** Of those: what the log does not know. */
+  /** The subset of `kept` that is ahead of the log. */
   readonly unlogged?: Readonly<Record<string, number>>
   readonly signal: AbortSignal
 }
@@ -93,18 +105,21 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
   const { environment, partition, signal } = init
   const { clock, log } = environment
   let positions: Record<string, number> = { ...init.unlogged }
-  /** Events were performed of which the log does not know. What was only passed over costs nothing to read again. */
+  /**
+   * True if the log lacks progress on performed events. Skipped events do not count, because rereading them is
+   * harmless.
+   */
   let isLogBehind = Object.keys(positions).length > 0
   let set = new Map<string, PendingTimer>()
   let gone = new Set<string>()
-  /** Counted from the beginning: so many events were performed, and so many of them are kept. */
+  /** The running totals of performed events, and of those whose position is stored. */
   let performed = 0
   let kept = 0
-  /** Of them: so many are durable. */
+  /** The number of performed events whose position is durable. */
   let durable = 0
   let repeatable = 0
   let passed = 0
-  /** The last place of each reaction that is not repeatable. */
+  /** The last position of each reaction that is not repeatable. */
   const handled: Record<string, number> = { ...init.kept }
   let cancelKeep: Cancel | undefined
   let keeping: Promise<void> | undefined
@@ -112,12 +127,12 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
   let writesAtMs = Number.POSITIVE_INFINITY
   let writing: Promise<void> | undefined
   let written = 0
-  /** The part still has places that were dropped: another one begins. */
+  /** True if the part still holds dropped positions, so a new part must begin. */
   let hasDropped = false
   const { state } = init.known
   let { part, sequence, lastPart } = init.known
   const scope = environment.checkpointScope?.() ?? ''
-  /** After the term, and after whoever wrote before: terms of a recovered cluster, or of the next one, may begin anew. */
+  /** The epoch exceeds the previous writer's too, because terms may restart in a recovered or new cluster. */
   const epoch =
     environment.checkpointScope === undefined ? undefined : Math.max(init.term, (state.epoch ?? 0) + 1)
   const leadership = epoch === undefined ? `${init.term}` : `${init.term}.${epoch}`
@@ -146,7 +161,7 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
     return change
   }
 
-  /** All of it is in the log then, or the leadership is over. */
+  /** Resolves when the whole change is in the log, or the leadership has ended. */
   async function write(change: CheckpointChange): Promise<void> {
     applyChange(state, change)
     const isLast = hasDropped || sequence >= perPartMax + state.timers.size / timersPerCheckpoint
@@ -203,7 +218,7 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
     cancel = clock.after(ms, () => void flush())
   }
 
-  /** What handlers did, beside the log; in it where that is not possible. */
+  /** Stores the handlers' positions outside the log, or in the log if that fails. */
   async function keep(): Promise<void> {
     cancelKeep?.()
     cancelKeep = undefined
@@ -211,21 +226,21 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
     const through = performed
     const { promise, resolve } = Promise.withResolvers<void>()
     keeping = promise
-    const isKept = await keepBeside()
+    const isKept = await storeOutsideLog()
     keeping = undefined
     resolve()
     if (!isKept) {
       await flush()
       return
     }
-    // The log may have more of it meanwhile.
+    // The log may have advanced further meanwhile.
     repeatable += Math.max(0, through - kept)
     kept = Math.max(kept, through)
     durable = Math.max(durable, through)
     schedule()
   }
 
-  async function keepBeside(): Promise<boolean> {
+  async function storeOutsideLog(): Promise<boolean> {
     try {
       return (await environment.places?.keep(partition, { ...handled })) ?? false
     } catch (error) {
@@ -251,8 +266,8 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
   const changes = (): number => set.size + gone.size
 
   function forget(isOutdated: (reaction: string) => boolean): void {
-    for (const places of [handled, positions])
-      for (const reaction of Object.keys(places)) if (isOutdated(reaction)) delete places[reaction]
+    for (const stored of [handled, positions])
+      for (const reaction of Object.keys(stored)) if (isOutdated(reaction)) delete stored[reaction]
     const left = Object.entries(state.positions).filter(([reaction]) => !isOutdated(reaction))
     state.positions = Object.fromEntries(left)
   }
@@ -274,7 +289,7 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
     },
     gone(key) {
       set.delete(key)
-      // One that came and went since the last checkpoint leaves nothing behind.
+      // A timer that was set and removed since the last checkpoint needs no record.
       if (state.timers.has(key)) gone.add(key)
     },
     whenRoom: () => (changes() >= timerChangesMax ? flush() : undefined),
@@ -293,8 +308,8 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
       while (writing !== undefined) await writing
       forget(isOutdated)
       hasDropped = true
-      // Beside the log, too: what is kept there counts as a later place.
-      await keepBeside()
+      // The positions outside the log must go too, because they would count as newer.
+      await storeOutsideLog()
       await flush()
     },
     places: () => ({ ...state.positions, ...positions }),

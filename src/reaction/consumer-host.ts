@@ -1,5 +1,5 @@
-// Named consumers on one node, over all partitions that it leads: somebody who asks gets events of the next partition that has any
-// and that nobody else is at work on, or waits until there is one.
+// Serves named consumers across all partitions that this node leads. A client gets events from the next partition that
+// has some and is not leased, or waits until there is one.
 import type { Clock } from '../core/clock.ts'
 import { newestError } from '../plugin/error-text.ts'
 import type { Consumers, StoredConsumer } from './consumer.ts'
@@ -14,38 +14,41 @@ import {
 import type { ParkedOwner } from './parked-events.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
-/** Who waits is told of new entries no more often than this: each looks at them again. */
-const newsMs = 10
-/** A partition whose last leader is still asked for its places. */
+/** The minimum interval between notifications to waiting clients, because each one triggers a read. */
+const notifyIntervalMs = 10
+/** The polling interval while a partition's checkpoint is still being read. */
 const openingMs = 20
-/** Who asks how far a consumer is waits so long for one. */
+/** How long a status request waits for such a partition. */
 const openingMsMax = 500
 
-/** Of the partitions that this node leads; of all, from the leader of partition 1, where they have one order. */
+/**
+ * Covers the partitions that this node leads. For a globally ordered consumer, the leader of partition 1 reports on all
+ * of them.
+ */
 export interface ConsumerReport extends Omit<ConsumerPartitionStatus, 'isLeased' | 'lagMs' | 'places'> {
-  /** Of the partition that is furthest behind. An earlier release does not say it. */
+  /** The largest lag of any partition. Earlier releases omit it. */
   readonly lagMs?: number
   readonly partitions: readonly number[]
-  /** In each of them, in their order; null where it is not known yet. An earlier release does not say it. */
+  /** The position in each of `partitions`, or null if it is unknown. Earlier releases omit it. */
   readonly places?: readonly (number | null)[]
-  /** Partitions that somebody is at work on. */
+  /** The number of leased partitions. */
   readonly leased: number
 }
 
 export interface ConsumerHost {
-  /** Undefined when there is nothing now. */
+  /** Returns undefined if no events are available. */
   pull(consumer: StoredConsumer, options: PullOptions): Promise<Pulled | undefined>
-  /** Resolves when `pull` may have something, or after so long. */
+  /** Resolves when `pull` may return events, or after the timeout. */
   wait(consumer: StoredConsumer, timeoutMs: number): Promise<void>
-  /** Throws LEASE_ENDED where this node does not lead the partition, or no more, and what `ConsumerPartition.settle` throws. */
+  /** Throws LEASE_ENDED if this node does not lead the partition, and any error of `ConsumerPartition.settle`. */
   settle(
     partition: number,
     settled: { readonly name: string; readonly lease: string; readonly settlement: Settlement },
   ): Promise<void>
   report(consumer: StoredConsumer): Promise<ConsumerReport>
-  /** What is kept of others than these. */
+  /** Drops the state of consumers that are not in the list. */
   forgetOthers(list: Consumers): void
-  /** By partition. One that takes too long to begin is left out. */
+  /** Returns the owners by partition, omitting partitions that take too long to start. */
   owners(consumer: StoredConsumer): Promise<ReadonlyMap<number, ParkedOwner>>
 }
 
@@ -56,24 +59,24 @@ export function createConsumerHost(init: {
 }): { readonly host: ConsumerHost; readonly news: () => void } {
   const { clock } = init
   const waiting = new Set<() => void>()
-  let newsCount = 0
-  let toldMs = 0
-  let isTelling = false
-  /** Where the last events came from: the others come first next time. */
+  let notifications = 0
+  let notifiedAtMs = 0
+  let isNotifyScheduled = false
+  /** The partition served last. The next pull starts after it, for fairness. */
   let lastPartition = 0
 
-  function news(): void {
-    newsCount += 1
-    if (isTelling || waiting.size === 0) return
-    isTelling = true
-    clock.after(Math.max(0, toldMs + newsMs - clock.now()), () => {
-      isTelling = false
-      toldMs = clock.now()
-      for (const tell of [...waiting]) tell()
+  function notify(): void {
+    notifications += 1
+    if (isNotifyScheduled || waiting.size === 0) return
+    isNotifyScheduled = true
+    clock.after(Math.max(0, notifiedAtMs + notifyIntervalMs - clock.now()), () => {
+      isNotifyScheduled = false
+      notifiedAtMs = clock.now()
+      for (const wake of [...waiting]) wake()
     })
   }
 
-  function nextNews(timeoutMs: number): Promise<void> {
+  function nextNotification(timeoutMs: number): Promise<void> {
     return new Promise(resolve => {
       const end = (): void => {
         cancel()
@@ -85,7 +88,7 @@ export function createConsumerHost(init: {
     })
   }
 
-  /** Those that can say how far the consumer is; `isWhole`: all of them. */
+  /** Returns the partitions that know the consumer's position. `isWhole` means that all do. */
   function open(consumer: StoredConsumer): {
     readonly partitions: ReadonlyMap<number, ConsumerPartition>
     readonly isWhole: boolean
@@ -98,13 +101,13 @@ export function createConsumerHost(init: {
     return { partitions: new Map(found), isWhole: found.length === led.size }
   }
 
-  /** All of them, unless one takes too long to begin. */
+  /** Opens all partitions, except those that take too long to start. */
   async function openAll(consumer: StoredConsumer): Promise<ReadonlyMap<number, ConsumerPartition>> {
     const untilMs = clock.now() + openingMsMax
     for (;;) {
       const { partitions, isWhole } = open(consumer)
       if (isWhole || clock.now() >= untilMs) return partitions
-      await nextNews(openingMs)
+      await nextNotification(openingMs)
     }
   }
 
@@ -116,8 +119,8 @@ export function createConsumerHost(init: {
         const pulled = await partition.pull(options)
         if (pulled === undefined) continue
         lastPartition = id
-        // When this lease ends, somebody else may have it.
-        news()
+        // Waiting clients must learn when this lease expires.
+        notify()
         return pulled
       }
       return undefined
@@ -126,13 +129,13 @@ export function createConsumerHost(init: {
     async wait(consumer, timeoutMs) {
       const untilMs = clock.now() + timeoutMs
       for (;;) {
-        const seen = newsCount
+        const seen = notifications
         const { partitions, isWhole } = open(consumer)
         let nextMs = isWhole ? untilMs : Math.min(untilMs, clock.now() + openingMs)
         for (const partition of partitions.values()) nextMs = Math.min(nextMs, await partition.look())
         if (nextMs <= clock.now()) return
-        // There may have been news while it was looked.
-        await nextNews(seen === newsCount ? nextMs - clock.now() : newsMs)
+        // A notification may have arrived during the poll.
+        await nextNotification(seen === notifications ? nextMs - clock.now() : notifyIntervalMs)
       }
     },
 
@@ -145,12 +148,12 @@ export function createConsumerHost(init: {
     async report(consumer) {
       const partitions = await openAll(consumer)
       const found = await Promise.all([...partitions.values()].map(partition => partition.status()))
-      const places = [...partitions.keys()].flatMap((id, at): (readonly [number, number | null])[] => [
+      const positions = [...partitions.keys()].flatMap((id, at): (readonly [number, number | null])[] => [
         ...(found[at]?.places ?? [[id, null] as const]),
       ])
       return {
-        partitions: places.map(([id]) => id),
-        places: places.map(([, place]) => place),
+        partitions: positions.map(([id]) => id),
+        places: positions.map(([, position]) => position),
         lag: found.reduce((sum, { lag }) => sum + lag, 0),
         lagMs: Math.max(0, ...found.map(({ lagMs }) => lagMs)),
         leased: found.filter(({ isLeased }) => isLeased).length,
@@ -167,5 +170,5 @@ export function createConsumerHost(init: {
 
     owners: openAll,
   }
-  return { host, news }
+  return { host, news: notify }
 }

@@ -1,10 +1,11 @@
-// One named consumer in one partition, on the node that leads it. It hands out the next events with a lease, and nothing more before
-// they are done, have failed, or the lease has ended: so whoever asks, events are handled in order. What is handled moves the place
-// of the consumer, which is that of a handler. An event that fails too often is parked, with all that comes after it in its
-// aggregate; the others go on.
+// One named consumer in one partition, on its leader. It hands out events under a lease, and no more until they are
+// done, have failed or the lease has expired. Events are therefore handled in order, however many clients pull. Handled
+// events advance the consumer's checkpoint, as for a handler. An event that fails too often is parked along with the
+// later events of its aggregate, while other aggregates continue.
 //
-// Which events come next is the business of `consumer-reader.ts`, and those that are parked of `parked-events.ts`. Here is who has a lease,
-// and what failed last. Leases are in memory. When another node leads, they have ended, and what was not acknowledged is handed out again.
+// `consumer-reader.ts` selects the next events, and `parked-events.ts` keeps the parked ones. This file tracks the
+// lease and the last failure. Leases live in memory, so after a leader change all unacknowledged events are
+// redelivered.
 
 import { blame } from '../core/blame.ts'
 import { runningTime } from '../core/clock.ts'
@@ -32,69 +33,78 @@ import {
 import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 import { type Restores, withRestore } from './restores.ts'
 
-/** A store that cannot be read is tried again after this long. */
-const readAgainMs = 1000
+/** The delay before a failed read is retried. */
+const readRetryMs = 1000
 
 export interface PullOptions {
-  /** Events at most; those of one command come together, though they are more. */
+  /** The maximum number of events. The events of one command are never split, even if they exceed it. */
   readonly max: number
   readonly leaseMs: number
 }
 
-/** Events that somebody handles now. All of one partition. */
+/** Leased events, all from one partition. */
 export interface Pulled {
-  /** Names the lease: `<partition>.<term>.<generation>.<number>`. */
+  /** The lease id: `<partition>.<term>.<generation>.<number>`. */
   readonly lease: string
   readonly leaseMs: number
-  /** Of the first event: 1, 2, 3 …, as far as this leader knows. */
+  /** The attempt number of the first event, counted from 1 by this leader. */
   readonly attempt: number
   readonly rows: readonly StoredEvent[]
 }
 
-/** What became of events of a lease. Events are named by id. */
+/** The result that a client reports for a lease. Events are named by id. */
 export type Settlement =
-  /** All are done; or those up to this one, and the lease begins anew for the others. */
+  /** All events are done, or those up to `through`, in which case the lease is renewed for the rest. */
   | { readonly type: 'ack'; readonly through?: string | undefined }
-  /** Those before this one are done, the first one when left out; it failed with this error, or was not begun without one. */
+  /**
+   * The events before `event` are done; it defaults to the first. It failed with `error`, or was not started if there
+   * is none.
+   */
   | { readonly type: 'nack'; readonly event?: string | undefined; readonly error?: string | undefined }
   | { readonly type: 'extend'; readonly leaseMs: number }
 
 export interface ConsumerPartitionStatus {
-  /** Entries after the last that is done, from the first on that the consumer wants. */
+  /** The number of unhandled entries, counted from the first that the consumer wants. */
   readonly lag: number
   /**
-   * By partition: everything through these indexes is done, or was not wanted. Null until it is known where the consumer is, and what is
-   * parked. Of all partitions where they have one order, and none in the partitions that this is not read from.
+   * The index up to which each partition is handled or skipped. It is null until the checkpoint and the parked events
+   * are loaded. For a globally ordered consumer, the reading partition reports all positions and the others report
+   * none.
    */
   readonly places: Positions | null
-  /** Since the oldest event was made that is not done; 0 when there is none. */
+  /** The age of the oldest unhandled event, or 0 if there is none. */
   readonly lagMs: number
   readonly isLeased: boolean
-  /** An event failed, and is tried again. */
+  /** True while a failed event is being retried. */
   readonly isRetrying: boolean
   readonly parked: number
-  /** Since somebody asked for events here, or since this node leads. */
+  /** The time since a client last pulled here, or since this node became leader. */
   readonly silentMs: number
   readonly lastError: LastError | null
 }
 
 export interface ConsumerPartition extends ParkedOwner {
   readonly consumer: StoredConsumer
-  /** By the clock's `now`, when it is worth to pull: 0 for now, infinity when nothing is known to come. */
+  /**
+   * Returns when a pull is next worthwhile, by the clock's `now`: 0 for at once, or infinity if nothing is expected.
+   */
   look(): Promise<number>
-  /** Undefined when there is nothing, or somebody has it. Never rejects. */
+  /** Returns undefined if there are no events or the partition is leased. Never rejects. */
   pull(options: PullOptions): Promise<Pulled | undefined>
-  /** Resolves when it is durable. Throws LEASE_ENDED, INVALID_ARGUMENT for an event of another lease, OUTCOME_UNKNOWN. */
+  /**
+   * Resolves when the result is durable. Throws LEASE_ENDED, OUTCOME_UNKNOWN, or INVALID_ARGUMENT for an event outside
+   * the lease.
+   */
   settle(lease: string, settlement: Settlement): Promise<void>
   status(): Promise<ConsumerPartitionStatus>
 }
 
-/** Events that somebody handles now; those that are done leave it. */
+/** The leased events. Finished events are removed from it. */
 interface Lease extends Found {
   readonly name: string
   readonly leaseMs: number
   readonly untilMs: number
-  /** The last event that is done: its acknowledgement may come again. */
+  /** The last finished event, whose acknowledgement may be repeated. */
   readonly through?: string
 }
 
@@ -105,15 +115,15 @@ export function createConsumerPartition(init: {
   readonly environment: ReactionEnvironment
   readonly checkpointer: Checkpointer
   readonly restores: Restores
-  /** How far everybody is, as the last leader knew. */
+  /** All positions in the previous leader's checkpoint. */
   readonly positions: Readonly<Record<string, number>>
   readonly commitIndex: () => number
-  /** This node leads the partition no more. */
+  /** Aborted when this node stops leading the partition. */
   readonly signal: AbortSignal
-  /** What `look` said may be otherwise now. */
+  /** Called when the result of `poll` may have changed. */
   readonly onNews: () => void
 }): ConsumerPartition {
-  const { consumer, partition, term, environment, signal, onNews } = init
+  const { consumer, partition, term, environment, signal, onNews: onChange } = init
   const { clock, log } = environment
   // Leases and backoffs also run out during time that a test cluster skips.
   const now = (): number => runningTime(clock)
@@ -132,14 +142,14 @@ export function createConsumerPartition(init: {
   const reader = ordered ?? createConsumerReader({ ...init, position: init.positions[key], parked })
   const turns = createOneAtATime()
   const lastError = createErrorMemory(clock)
-  /** After a recovery of the cluster, terms and generations may come again; times do not. */
+  /** Lease numbers start from the time, because terms and generations may repeat after a cluster recovery. */
   let lastLease = Math.floor(clock.wallTime())
   let lease: Lease | undefined
-  /** The answer to its last acknowledgement may be lost: it is asked for again. */
+  /** The last finished lease. Its client retries the acknowledgement if the response was lost. */
   let lastDone: string | undefined
-  /** The event that failed last, and how often. */
+  /** The event that failed last, and its number of attempts. */
   let failing: { readonly event: string; readonly row: StoredEvent; readonly attempts: number } | undefined
-  /** Nothing is handed out before, by `runningTime`. */
+  /** No events are handed out before this `runningTime`. */
   let notBeforeMs = 0
   let lastPullMs = now()
   let isOpen = false
@@ -151,7 +161,7 @@ export function createConsumerPartition(init: {
     isOpen = true
   }
 
-  /** Before this attempt. */
+  /** Returns the number of earlier attempts. */
   const attemptsAt = (row: StoredEvent, { released }: Pick<Found, 'released'>): number => {
     const known = released ?? failing
     return known?.event === eventIdOf(row) ? known.attempts : 0
@@ -171,7 +181,7 @@ export function createConsumerPartition(init: {
     return { lease: name, leaseMs, attempt: attemptsAt(first, found) + 1, rows: found.rows.map(toHandOut) }
   }
 
-  /** The program makes its idempotency key with it. */
+  /** Adds the restore number, which the client needs for its idempotency key. */
   function toHandOut(row: StoredEvent): StoredEvent {
     const restore = reader.restoreBefore(row)
     if (restore === undefined) return row
@@ -179,7 +189,7 @@ export function createConsumerPartition(init: {
     return { ...row, metadata: JSON.stringify(metadata) }
   }
 
-  /** Whoever had the lease did not answer. */
+  /** Ends the lease if it has expired. */
   async function endLease(): Promise<void> {
     if (lease === undefined || now() < lease.untilMs) return
     const ended = lease
@@ -190,7 +200,10 @@ export function createConsumerPartition(init: {
     else await fail(first, ended, `nobody said within the lease of ${ended.leaseMs} ms what became of it`)
   }
 
-  /** It is tried again after a while, or parked. What was parked before is parked again at once: somebody looks after it. */
+  /**
+   * Retries the event after a backoff, or parks it. A previously parked event is parked again at once, because an
+   * operator is already dealing with it.
+   */
   async function fail(
     row: StoredEvent,
     { released }: Pick<Found, 'released'>,
@@ -219,18 +232,18 @@ export function createConsumerPartition(init: {
     }
   }
 
-  /** Everything through the last of these events is done, and durable when this resolves. */
+  /** Marks everything up to the last of these events as done, and resolves when that is durable. */
   async function finish(rows: readonly StoredEvent[], next: StoredEvent | undefined): Promise<void> {
     reader.done(rows, next)
     if (rows.some(row => eventIdOf(row) === failing?.event)) failing = undefined
-    await keepPlace(rows.length)
+    await persistPosition(rows.length)
   }
 
-  async function keepPlace(performed: number): Promise<void> {
+  async function persistPosition(performed: number): Promise<void> {
     if (!(await reader.keep(performed))) throw leadershipLost(partition)
   }
 
-  /** The first so many events of the lease are done. Returns what is left of it. */
+  /** Finishes the first `count` events of the lease and returns the remainder. */
   async function finishHeld(held: Lease, count: number): Promise<Lease> {
     const done = held.rows.slice(0, count)
     const last = done.at(-1)
@@ -238,8 +251,8 @@ export function createConsumerPartition(init: {
     const rows = held.rows.slice(count)
     if (held.released === undefined) await finish(done, rows[0] ?? held.next)
     else {
-      // What was held back lies before the place, which the next leader has to know: it would hand it out again.
-      await keepPlace(done.length)
+      // Held-back events lie before the position. It must be durable first, or the next leader would redeliver them.
+      await persistPosition(done.length)
       await parked.done(held.released, last)
     }
     lease = { ...held, rows, through: eventIdOf(last) }
@@ -254,7 +267,11 @@ export function createConsumerPartition(init: {
       case 'ack': {
         const { through } = settlement
         const isRepeated = through !== undefined && through === held.through
-        const count = isRepeated ? 0 : through === undefined ? held.rows.length : placeOf(through, held) + 1
+        const count = isRepeated
+          ? 0
+          : through === undefined
+            ? held.rows.length
+            : indexInLease(through, held) + 1
         const left = await finishHeld(held, count)
         lease = left.rows.length > 0 ? { ...left, untilMs: now() + held.leaseMs } : undefined
         if (lease === undefined) lastDone = held.name
@@ -262,7 +279,7 @@ export function createConsumerPartition(init: {
       }
       case 'nack': {
         const { event, error } = settlement
-        const left = await finishHeld(held, event === undefined ? 0 : placeOf(event, held))
+        const left = await finishHeld(held, event === undefined ? 0 : indexInLease(event, held))
         const [row] = left.rows
         lease = undefined
         if (error !== undefined && row !== undefined) await fail(row, left, error)
@@ -275,22 +292,22 @@ export function createConsumerPartition(init: {
     return lease === undefined && (parked.hasReleased || (await reader.find(1)) !== undefined)
   }
 
-  /** What fails here is tried again a moment later, and shows in the status until then. */
-  async function tryAlone<Result>(action: () => Promise<Result>): Promise<Result | undefined> {
+  /** Runs the action exclusively. A failure is retried shortly and shows in the status until then. */
+  async function tryExclusively<Result>(action: () => Promise<Result>): Promise<Result | undefined> {
     try {
       return await turns.run(action)
     } catch (error) {
       if (signal.aborted) return undefined
       const message = error instanceof Error ? error.message : String(error)
       lastError.remember({ message, stack: null })
-      notBeforeMs = now() + readAgainMs
+      notBeforeMs = now() + readRetryMs
       const fields = { consumer: consumer.name, partition }
       seldom(log, clock, `${key}: ${message}`).warn(fields, `${key}: partition ${partition}: ${message}`)
       return undefined
     }
   }
 
-  /** Of a lease some may be done. Events that were parked wait for somebody else. */
+  /** Part of a lease may already be done. Formerly parked events do not count, because they waited for an operator. */
   const waitingSinceMs = (): number | null =>
     (lease?.released === undefined ? lease?.rows[0]?.timeMs : undefined) ?? reader.foundMs
 
@@ -301,16 +318,16 @@ export function createConsumerPartition(init: {
       if (lease !== undefined) return toClockTime(lease.untilMs)
       if (notBeforeMs > now()) return toClockTime(notBeforeMs)
       if (isOpen && !parked.hasReleased && reader.lag() === 0) return Number.POSITIVE_INFINITY
-      const found = await tryAlone(hasNext)
+      const found = await tryExclusively(hasNext)
       if (signal.aborted) return Number.POSITIVE_INFINITY
-      // Less than everything may have been looked at.
+      // The read may have stopped before the end of the log.
       if (found !== true && notBeforeMs <= now() && reader.lag() === 0) return Number.POSITIVE_INFINITY
       return found === true ? 0 : Math.max(toClockTime(notBeforeMs), reader.againMs)
     },
     async pull(options) {
       lastPullMs = now()
       if (turns.isBusy) return undefined
-      return await tryAlone(() => take(options))
+      return await tryExclusively(() => take(options))
     },
     async settle(name, settlement) {
       try {
@@ -320,11 +337,11 @@ export function createConsumerPartition(init: {
           await settleHeld(lease, settlement)
         })
       } finally {
-        onNews()
+        onChange()
       }
     },
     async status() {
-      if (!turns.isBusy && notBeforeMs <= now()) await tryAlone(hasNext)
+      if (!turns.isBusy && notBeforeMs <= now()) await tryExclusively(hasNext)
       const lag = reader.lag()
       return {
         lag,
@@ -346,20 +363,20 @@ export function createConsumerPartition(init: {
       const count = await turns.run(async () => {
         await open()
         await endLease()
-        // What somebody handles now is not taken from them.
+        // Events that a client is handling are not taken away from it.
         const handled = lease?.released?.aggregate
         const isFree = ({ aggregate }: ParkedEvent): boolean =>
           handled === undefined || !isSame(aggregate, handled)
         return await parked.handle(action, one => isChosen(one) && isFree(one))
       })
-      onNews()
+      onChange()
       return count
     },
     failing: failingNow,
     async urge(action, isChosen) {
       const count = await turns.run(async () => {
         const [event] = failingNow()
-        // A program that is at work on it is not disturbed.
+        // A client that is handling the event is not disturbed.
         if (event === undefined || failing === undefined || lease !== undefined || !isChosen(event)) return 0
         notBeforeMs = 0
         if (action === 'retry') return 1
@@ -368,7 +385,7 @@ export function createConsumerPartition(init: {
         await finish([row], undefined)
         return 1
       })
-      onNews()
+      onChange()
       return count
     },
   }
@@ -382,7 +399,7 @@ export function createConsumerPartition(init: {
   }
 }
 
-/** Of a consumer that gets all partitions in one order: it is read from partition 1, and in others there is nothing for it. */
+/** The stand-in for a globally ordered consumer in partitions other than 1, where it has nothing to read. */
 export const nothingHere = (consumer: StoredConsumer): ConsumerPartition => ({
   consumer,
   look: async () => Number.POSITIVE_INFINITY,
@@ -400,7 +417,7 @@ export const nothingHere = (consumer: StoredConsumer): ConsumerPartition => ({
   urge: async () => 0,
 })
 
-function placeOf(event: string, { rows }: Lease): number {
+function indexInLease(event: string, { rows }: Lease): number {
   const found = rows.findIndex(row => eventIdOf(row) === event)
   if (found !== -1) return found
   const allowed = rows.map(eventIdOf)

@@ -1,5 +1,5 @@
-// What a consumer gets next in one partition, and how far it is there: events after its place, or, before those, events that were parked and
-// that somebody has released. `ordered-consumer.ts` is the same for those that get all partitions in one order.
+// Selects a consumer's next events in one partition and tracks its position. Parked events that an operator has
+// released come first, then the events after the position. `ordered-consumer.ts` does the same for the global order.
 import type { Clock } from '../core/clock.ts'
 import { type EventFilter, passesSinceRenamed } from '../core/event-filter.ts'
 import type { Positions } from '../core/position.ts'
@@ -15,43 +15,49 @@ import { placeAtTime } from './place-at-time.ts'
 import { type ReactionEnvironment, whyUnclear } from './reaction.ts'
 import type { Restores } from './restores.ts'
 
-/** Rows read at a time, and characters of their data, unless the first entry alone has more. */
+/** The page limits in rows and in characters of data. The first entry is always included. */
 export const pageRowsMin = 50
 export const pageCharactersMax = 1024 * 1024
-/** Entries that one read looks at where few of them are wanted: it stops the node for some milliseconds. */
+/** The number of entries that one read scans, which blocks the node for a few milliseconds. */
 const entriesPerRead = 10_000
-/** Reads of one call. It comes back for the rest. */
+/** The number of reads per call. A later call continues from there. */
 export const readsMax = 50
 
 /** Events to hand out, in order. */
 export interface Found {
   readonly rows: readonly StoredEvent[]
-  /** What comes after them in the same command, where that is handed out one by one. */
+  /** The next event of the same command, if its events are handed out one by one. */
   readonly next: StoredEvent | undefined
-  /** They are of an aggregate that was parked. */
+  /** Set if the events belong to a parked aggregate that was released. */
   readonly released: StoredParkedEvent | undefined
 }
 
 export interface ConsumerReader {
-  /** Finds out where the consumer begins. Everything else comes after it. */
+  /** Determines the starting position. It must be called first. */
   open(): Promise<void>
-  /** Entries that it has not done or passed over. */
+  /** Returns the number of entries not yet handled or skipped. */
   lag(): number
-  /** Everything through these indexes is done or passed over, by partition. */
+  /** Returns the index up to which each partition is handled or skipped. */
   places(): Positions
-  /** The number of the last restore before this event. Undefined without one. */
+  /** Returns the number of the last restore before this event, if any. */
   restoreBefore(row: StoredEvent): number | undefined
-  /** By the clock's `now`: while there is nothing to hand out, though there are later events, it is worth to look again then. */
+  /** When to poll again, by the clock's `now`, if later events exist but none can be handed out yet. */
   readonly againMs: number
-  /** When the first event was made that it found last, in wall time. */
+  /** The wall-clock time of the first event that the last search found. */
   readonly foundMs: number | null
-  /** What nobody wants is passed over. Undefined when there is nothing, or too little was looked at. */
+  /**
+   * Finds the next wanted events, skipping others. Returns undefined if there are none, or if the read limit was
+   * reached.
+   */
   find(max: number): Promise<Found | undefined>
-  /** One of them is to blame for something, and nobody knows which: up to the last one they come one by one. */
+  /** Reports that an unknown one of these events caused a failure. They are then delivered one by one. */
   suspect(found: Pick<Found, 'rows' | 'released'>): void
-  /** These are done, and `next` is not. */
+  /** Marks these events as done, but not `next`. */
   done(rows: readonly StoredEvent[], next: StoredEvent | undefined): void
-  /** Resolves when the place is durable; false when the leadership was lost before. `performed`: events that are done since. */
+  /**
+   * Resolves when the position is durable, or to false if the leadership was lost. `performed` counts the events done
+   * since the last call.
+   */
   keep(performed: number): Promise<boolean>
 }
 
@@ -64,7 +70,7 @@ export function createConsumerReader(init: {
   readonly checkpointer: Checkpointer
   readonly parked: ParkedEvents
   readonly restores: Restores
-  /** Everything through it is done, as the last leader knew. Undefined where it has no place yet. */
+  /** The position in the previous leader's checkpoint, if there is one. */
   readonly position: number | undefined
   readonly commitIndex: () => number
   readonly signal: AbortSignal
@@ -73,22 +79,22 @@ export function createConsumerReader(init: {
   const { store, clock } = environment
   const { filter } = consumer
   const key = consumerKey(consumer)
-  let place = init.position
-  /** Events of the entry after the place that are done. */
+  let position = init.position
+  /** The progress within the entry that follows the position. */
   let doneInEntry: PartPlace & { readonly index: number } = { index: 0, sequence: 0 }
   let suspects: Suspects | undefined
   let foundMs: number | null = null
 
   const { backfill, readings = [] } = consumer
-  const placeIn = (token: string): number => parseToken(token).get(partition) ?? 0
+  const indexIn = (token: string): number => parseToken(token).get(partition) ?? 0
   const read = readings.map(reading => {
     const sinceMs = isTime(reading.after) ? timeOf(reading.after) : null
-    const after = sinceMs === null ? placeIn(reading.after) : 0
-    return { filter: reading.filter, sinceMs: sinceMs ?? 0, after, through: placeIn(reading.through) }
+    const after = sinceMs === null ? indexIn(reading.after) : 0
+    return { filter: reading.filter, sinceMs: sinceMs ?? 0, after, through: indexIn(reading.through) }
   })
 
-  /** Before its last change it had it, or it does not want such early ones. */
-  function isPassedOver(row: StoredEvent): boolean {
+  /** Whether the consumer already received the event under an earlier filter, or its backfill excludes it. */
+  function isSkipped(row: StoredEvent): boolean {
     if (backfill === undefined || row.index > (read.at(-1)?.through ?? 0)) return false
     const isOf = (wanted: EventFilter): boolean => passesSinceRenamed(wanted, row, environment.renamed)
     if (backfill !== true && !isOf({ eventTypes: backfill })) return true
@@ -98,14 +104,14 @@ export function createConsumerReader(init: {
     )
   }
 
-  /** The filter was fixed when the consumer was created: event types may have been renamed since. */
+  /** The filter was fixed when the consumer was created, and event types may have been renamed since. */
   const passes = (row: StoredEvent): boolean => {
-    if (passesSinceRenamed(filter, row, environment.renamed)) return !isPassedOver(row)
+    if (passesSinceRenamed(filter, row, environment.renamed)) return !isSkipped(row)
     const why = whyUnclear(filter, row, environment)
     if (why !== undefined) throw new Error(why)
     return false
   }
-  /** All types of events where nobody knows what those were called before. */
+  /** Reads all event types if an aggregate's code is not loaded, because their former names are then unknown. */
   const storedFilter = (): EventFilter => {
     const { aggregateTypes } = filter
     const isUnread = aggregateTypes?.some(type => environment.whyUnread?.(type) !== undefined) === true
@@ -133,7 +139,7 @@ export function createConsumerReader(init: {
       if (unclear !== undefined) passes(unclear)
       checkpointer.note(key, page.throughIndex, { passed: page.throughIndex - afterIndex })
       afterIndex = page.throughIndex
-      place = afterIndex
+      position = afterIndex
       await nextTurn(clock)
     }
     return []
@@ -141,17 +147,17 @@ export function createConsumerReader(init: {
 
   return {
     async open() {
-      place ??= await findStart(consumer, environment, { partition, commitIndex: commitIndex() })
+      position ??= await findStart(consumer, environment, { partition, commitIndex: commitIndex() })
     },
-    lag: () => Math.max(0, commitIndex() - (place ?? 0)),
-    places: () => new Map([[partition, place ?? 0]]),
+    lag: () => Math.max(0, commitIndex() - (position ?? 0)),
+    places: () => new Map([[partition, position ?? 0]]),
     restoreBefore: ({ index }) => init.restores.before(index),
     againMs: 0,
     get foundMs() {
       return foundMs
     },
     async find(max) {
-      const from = place ?? 0
+      const from = position ?? 0
       const released = await findReleased(parked, { max, suspects, passes, throughIndex: from })
       if (released !== undefined) return released
       const { released: suspected, last } = suspects ?? {}
@@ -171,23 +177,23 @@ export function createConsumerReader(init: {
       if (last === undefined) return
       if (next?.index === last.index) {
         doneInEntry = last
-        place = Math.max(place ?? 0, last.index - 1)
-      } else place = last.index
+        position = Math.max(position ?? 0, last.index - 1)
+      } else position = last.index
     },
     async keep(performed) {
-      checkpointer.note(key, place ?? 0, { performed, passed: 0 })
+      checkpointer.note(key, position ?? 0, { performed, passed: 0 })
       return await checkpointer.persist()
     },
   }
 }
 
-/** Events of one lease that nobody said what became of: up to the last one they come one by one. */
+/** The events of an expired lease. They are delivered one by one, up to `last`. */
 export interface Suspects {
   readonly released: StoredParkedEvent | undefined
   readonly last: StoredEvent
 }
 
-/** Events that were parked, and that somebody has released. */
+/** Returns parked events that an operator has released. */
 export async function findReleased(
   parked: ParkedEvents,
   wanted: {
@@ -211,7 +217,7 @@ export async function findReleased(
   return { rows, next: undefined, released: released.from }
 }
 
-/** The place before the first event: of a token, or by the time that leaders wrote down. */
+/** Returns the position before the consumer's first event, from a position token or from event times. */
 export async function findStart(
   { from, start }: Pick<StoredConsumer, 'from' | 'start'>,
   environment: Parameters<typeof placeAtTime>[0],

@@ -1,6 +1,6 @@
-// A named consumer: a handler whose code is a program outside of the cluster. The cluster knows what it wants and how far it is;
-// the program, or several at once, ask for events. Here is the list of all consumers, in an aggregate of glyn-node's own. Their places are
-// those of handlers, see `checkpoint-aggregate.ts`, and what they have parked is in `parked-events.ts`.
+// A named consumer is a handler whose code runs in a client outside the cluster. The cluster stores its filter and
+// position, and one or more clients pull its events. This file defines the system aggregate that lists all consumers.
+// See `checkpoint-aggregate.ts` for their positions and `parked-events.ts` for their parked events.
 import { type AnyAggregate, reject } from '../core/aggregate.ts'
 import type { AggregateKey, Command } from '../core/command.ts'
 import type { DomainEvent } from '../core/event.ts'
@@ -9,21 +9,26 @@ import { systemPrefix } from '../core/system-types.ts'
 import { parseMoment } from '../time/moment.ts'
 import type { Backfill } from './missed.ts'
 
-/** What a consumer is, fixed when it is created. */
+/** The settings of a consumer, fixed when it is created. */
 export interface ConsumerDefinition {
   readonly name: string
-  /** Where it began, as somebody said it: `start`, `now`, a token, or a time. */
+  /** The starting point as requested: `start`, `now`, a position token or a time. */
   readonly from: string
   readonly filter: EventFilter
-  /** `cluster`: one program at a time gets the events of all partitions, in one order. Left out: those of each partition are in order. */
+  /**
+   * With `cluster`, one client at a time gets the events of all partitions in global order. If omitted, events are
+   * ordered per partition.
+   */
   readonly order?: 'cluster'
-  /** An event that fails so often is parked. */
+  /** An event is parked after this many failures. */
   readonly maxAttempts: number
-  /** ISO 8601. */
+  /** When the consumer was created, in ISO 8601. */
   readonly created: string
 }
 
-/** Events that came under this filter, from `after` on, a token or a time, through the other token. */
+/**
+ * A range that was delivered under this filter: from `after`, a position token or a time, up to the token `through`.
+ */
 export interface ConsumerReading {
   readonly filter: EventFilter
   readonly after: string
@@ -31,23 +36,26 @@ export interface ConsumerReading {
 }
 
 export interface StoredConsumer extends ConsumerDefinition {
-  /** What it was given before it got other filters, oldest first. */
+  /** The ranges delivered under earlier filters, oldest first. */
   readonly readings?: readonly ConsumerReading[]
-  /** It begins at the start, and up to the end of the last reading it gets only these, as far as it has not had them. */
+  /**
+   * If set, the consumer starts at the beginning. Up to the end of the last reading, it gets only these events, unless
+   * it already had them.
+   */
   readonly backfill?: Backfill
-  /** With the name it names its places: a consumer that is reset, or made anew, has none. */
+  /** Identifies the consumer's positions together with its name, so a reset or recreated consumer has none. */
   readonly generation: number
-  /** The token of `from`; empty for the start of the history, and where `from` is a time. */
+  /** The position token of `from`. It is empty for the start of the history and for a time. */
   readonly start: string
 }
 
-/** Its filter changes seldom. What came under the oldest ones may come again. */
+/** Filters rarely change. Events of readings beyond this limit may be redelivered. */
 const readingsMax = 20
 
-/** What this one was given, when it is at `place` and is to go on from there under another filter. */
+/** Returns the delivered ranges of a consumer that continues from `position` under another filter. */
 export function readingsThrough(
   { filter, from, start, readings = [], backfill }: Omit<StoredConsumer, 'name' | 'created' | 'maxAttempts'>,
-  place: string,
+  position: string,
 ): readonly ConsumerReading[] {
   const last = readings.at(-1)
   const begin = isTime(from) ? from : start
@@ -60,28 +68,30 @@ export function readingsThrough(
             ...{ after: '', through: last.through },
           },
         ]
-  const own = { filter, after: last?.through ?? begin, through: place }
+  const own = { filter, after: last?.through ?? begin, through: position }
   return [...readings, ...filled, own].slice(-readingsMax)
 }
 
-/** Names the places of a consumer in checkpoints. Those in other partitions than the checkpoint's have their number behind it. */
+/**
+ * Returns the key of a consumer's position in checkpoints. Positions in other partitions append the partition number.
+ */
 export const consumerKey = ({ name, generation }: StoredConsumer): string => `consumer/${name}/${generation}`
 
-/** More are refused: each has a place in each partition. */
+/** The limit exists because each consumer has a position in each partition. */
 export const consumersMax = 1000
 
-/** One list for the whole cluster. */
+/** The key of the single, cluster-wide list. */
 export const consumersKey: AggregateKey = { type: `${systemPrefix}consumers`, id: 'all' }
 
 export interface Consumers {
-  /** Generations that were given out. */
+  /** The last generation assigned. */
   readonly generation: number
   readonly byName: Readonly<Record<string, StoredConsumer>>
 }
 
 export const noConsumers: Consumers = { generation: 0, byName: {} }
 
-/** Whether this names a place of a consumer that was removed or reset. The list may lack the newest ones: they are not meant. */
+/** Whether the key belongs to a removed or reset consumer. Generations newer than the list never count as outdated. */
 export function isOutdatedKey(key: string, { generation, byName }: Consumers): boolean {
   const [kind, name = '', number] = key.split('/')
   const own = Number(number)
@@ -89,7 +99,7 @@ export function isOutdatedKey(key: string, { generation, byName }: Consumers): b
 }
 
 type ListCommand =
-  /** `replaces`: the consumer with this name, if there is one, which is left as it is otherwise. */
+  /** An existing consumer with this name is replaced only if `replaces` is set. */
   | Command<'Create', { readonly consumer: Omit<StoredConsumer, 'generation'>; readonly replaces: boolean }>
   | Command<'Remove', { readonly name: string }>
 type ListEvent =
@@ -121,13 +131,13 @@ export function applyToConsumers({ generation, byName }: Consumers, { type, data
   return { generation, byName: rest }
 }
 
-/** A place that is a time, and neither `start`, `now` nor a token. */
+/** Whether a starting point is a time, rather than `start`, `now` or a position token. */
 export const isTime = (from: string): boolean => /^\d{4}-\d\d-\d\d/.test(from)
 
-/** In milliseconds since 1970; null for a place that is no time. */
+/** Returns the starting point in milliseconds since 1970, or null if it is not a time. */
 export const timeOf = (from: string): number | null => {
   if (!isTime(from)) return null
-  // Earlier releases stored days that do not exist: their consumers stay where they began.
+  // Earlier releases stored nonexistent dates, and those consumers must keep their starting point.
   const timeMs = [parseMoment(from), Date.parse(from)].find(found => !Number.isNaN(found))
   return timeMs ?? null
 }

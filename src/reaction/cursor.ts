@@ -1,5 +1,6 @@
-// One reaction in one partition: reads on from its place, performs what is wanted, lane by lane, and knows how far everything is done. A lane
-// whose event failed waits alone: the others go on, and what follows is read, within bounds.
+// Runs one reaction in one partition. It reads from the reaction's position, performs the wanted events in lanes and
+// tracks how far everything is done. A failed event blocks only its own lane. Other lanes and reading continue, within
+// limits.
 import { fullMessage } from '../core/errors.ts'
 import { eventIdOf, type StoredEvent } from '../core/record.ts'
 import { createErrorMemory, type LastError, toErrorText } from '../plugin/error-text.ts'
@@ -21,101 +22,103 @@ import {
 import { canPark, mayReactTo, type Reaction, type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 import type { Restores } from './restores.ts'
 
-/** Rows read at a time … */
+/** The number of rows read at a time. */
 const pageRows = 200
-/** … while fewer than this are read and not done, and not much more than so many characters: one entry is, where the first alone is larger. */
+/** Reading pauses at this many unfinished rows or characters. A single larger entry is still read. */
 const openRowsMax = 1000
 const openCharactersMax = 2 * 1024 * 1024
-/** Events that are done before an earlier one is. After a crash they come again, which matters to handlers. */
+/**
+ * The limit on events finished ahead of an earlier one. They are redelivered after a crash, which matters for handlers.
+ */
 const aheadMax = { handled: 200, repeatable: 5000 } as const
-/** A store that cannot be read is tried again after this long. */
-const readAgainMs = 1000
+/** The delay before a failed read is retried. */
+const readRetryMs = 1000
 
 export interface CursorInit {
   readonly reaction: Reaction
   readonly partition: number
   readonly restores: Restores
   readonly environment: ReactionEnvironment
-  /** Left out where no event is ever put aside. Then a lane is an aggregate, or a part of one. */
+  /** Omitted if events are never parked. If set, a lane holds the events of at most one aggregate. */
   readonly parked?: ParkedEvents
-  /** The reaction has no place here yet. What an earlier version of it has put aside is handled again. */
+  /** True if the reaction has no position here yet. Events that an earlier version parked are then retried. */
   readonly isNew?: boolean
-  /** Index that is done already. */
+  /** The index up to which everything is done. */
   readonly position: number
-  /** Events up to this one that the reaction has missed: others are passed over there. */
+  /** The backfill range. Within it, only missed events are performed. */
   readonly fill?: Pick<Fill, 'through' | 'isMissed'> | undefined
-  /** Of the partition: committed and durable here. */
+  /** Returns the partition's locally durable commit index. */
   readonly commitIndex: () => number
   readonly signal: AbortSignal
-  /** Everything through the position is done. `performed`: rows that the reaction had to do with since the last call. */
+  /** Reports that everything up to the position is done. `performed` counts the rows performed since the last call. */
   readonly onProgress: (
     position: number,
     counts: { readonly performed: number; readonly passed: number },
   ) => void
-  /** Waited for before the next row: the checkpoint has to keep up. */
+  /** Awaited before the next row, so that the checkpoint keeps up. */
   readonly whenRoom?: () => Promise<void> | undefined
 }
 
 export interface CursorStatus {
   readonly position: number
   readonly state: 'running' | 'retrying' | 'stopped'
-  /** When the oldest event was made that is not done, in wall time; null when there is none, or it was not read yet. */
+  /** The wall-clock time of the oldest unfinished event, or null if there is none or it is unread. */
   readonly waitingSinceMs: number | null
-  /** Events that were put aside. */
+  /** The number of parked events. */
   readonly parked: number
   readonly lastError: LastError | null
 }
 
 export interface Cursor extends ParkedOwner {
-  /** More may be committed. */
+  /** Called when more entries may be committed. */
   advance(): void
   status(): CursorStatus
-  /** Finishes what is under way and begins nothing more. Resolves when nothing is under way. */
+  /** Starts no new work, and resolves when the current work has finished. */
   drain(): Promise<void>
 }
 
-/** Rows that are performed in order, one after the other. It is gone when it has none. */
+/** Rows that are performed sequentially. An empty lane is removed. */
 interface Lane {
   readonly name: string
   readonly rows: StoredEvent[]
-  /** Failures of the first row. */
+  /** The number of failed attempts at the first row. */
   attempts: number
-  /** The last of them. */
+  /** The last failure. */
   failure?: LastError
-  /** Ends the pause before the next attempt. */
+  /** Ends the backoff before the next attempt. */
   wake?: () => void
-  /** Somebody wants its first row put aside. */
+  /** Set if an operator wants the first row parked. */
   isUrged?: true
-  /** The rows are of an aggregate that was put aside, and somebody has them handled again. */
+  /** Set if the rows belong to a parked aggregate that an operator has released. */
   readonly released?: StoredParkedEvent
 }
 
 export function createCursor(init: CursorInit): Cursor {
   const { reaction, partition, restores, environment, signal, parked } = init
   const { clock, store, log } = environment
-  /** Everything through it is done … */
+  /** Everything up to this index is done. */
   let position = init.position
-  /** … and through this one read. */
+  /** Everything up to this index is read. */
   let readIndex = init.position
-  /** Read and not done, in the order of the log. */
+  /** The rows that are read but unfinished, in log order. */
   const open = new Set<StoredEvent>()
   let openCharacters = 0
   const lanes = new Map<string, Lane>()
-  /** Lanes that can go on as soon as fewer are at work. */
+  /** The lanes that wait for a free slot. */
   const ready: Lane[] = []
   let running = 0
-  /** Since the position moved. */
+  /** The counts since the position last advanced. */
   let counts = { performed: 0, passed: 0 }
   let isPumping = false
   let isParkedOpen = parked === undefined
   let released: StoredParkedEvent | undefined
-  /** Of events that are being put aside: a process lists them for people first. */
+  /** The parking operations in progress. A process manager first lists the event for operators. */
   const parking = new Set<Promise<void>>()
   let isDraining = false
   let isStopped = false
   const lastError = createErrorMemory(clock)
-  let underWay = 0
-  /** Fewer where events are large: what does not fit a page is read in vain. */
+  let inFlight = 0
+  /** The page shrinks for large events, because rows beyond the size limit are read in vain. */
   let limit = pageRows
   const drained: (() => void)[] = []
 
@@ -133,18 +136,18 @@ export function createCursor(init: CursorInit): Cursor {
     pump().then(
       () => {
         isPumping = false
-        // What was committed, or done, while the last page was ending.
+        // Entries may have been committed or finished while the last page ended.
         if (canRead() || canRelease()) clock.soon(advance)
       },
       (error: unknown) => {
         isPumping = false
-        tellTrouble(error)
-        clock.after(readAgainMs, advance)
+        reportError(error)
+        clock.after(readRetryMs, advance)
       },
     )
   }
 
-  function tellTrouble(error: unknown): void {
+  function reportError(error: unknown): void {
     lastError.remember(toErrorText(error))
     const text = `${reaction.key}: ${String(error)}; tried again`
     seldom(log, clock, text).error({ reaction: reaction.key, partition }, text)
@@ -153,12 +156,12 @@ export function createCursor(init: CursorInit): Cursor {
   async function pump(): Promise<void> {
     if (!isParkedOpen) {
       await parked?.open()
-      // Before anything is read: who begins with the whole history finds it there.
+      // This precedes any read, because a reaction that starts from the beginning finds those events in the log.
       if (init.isNew === true) await parked?.handle('retry', () => true)
       isParkedOpen = true
     }
     while (!isOver()) {
-      // Nothing is read meanwhile: what leaves the list there would be missed here.
+      // Nothing is read meanwhile, or events of an aggregate that leaves the parked list would be missed.
       if (canRelease()) await release()
       if (isOver() || !canRead()) return
       const throughIndex = init.commitIndex()
@@ -192,7 +195,7 @@ export function createCursor(init: CursorInit): Cursor {
 
   const isLate = ({ index }: StoredEvent): boolean => init.fill !== undefined && index <= init.fill.through
 
-  /** What is unclear, and what comes after it in its aggregate, has a lane of its own. */
+  /** An event whose lane is unknown gets a separate lane, together with the later events of its aggregate. */
   function laneOf(row: StoredEvent): string | null {
     const lane = reaction.laneOf(row)
     if (lane === null || (lane !== undefined && lanes.size === 0)) return lane
@@ -214,10 +217,10 @@ export function createCursor(init: CursorInit): Cursor {
     }
   }
 
-  /** One at a time, they come in the order of the log. */
+  /** With only one lane at a time, rows run in log order. */
   function nextLane(): Lane | undefined {
     if (reaction.lanesMax > 1 || ready.length < 2) return ready.shift()
-    const first = ready.reduce((best, lane) => (placeOf(lane) < placeOf(best) ? lane : best))
+    const first = ready.reduce((best, lane) => (firstIndexOf(lane) < firstIndexOf(best) ? lane : best))
     ready.splice(ready.indexOf(first), 1)
     return first
   }
@@ -237,10 +240,10 @@ export function createCursor(init: CursorInit): Cursor {
       delete lane.isUrged
       counts.performed += 1
       close(row)
-      // What was held back lies before the position. It comes again, unless that is stored.
+      // Held-back events lie before the position, and are redelivered unless the position is stored.
       settle(lane.released !== undefined)
-      const room = init.whenRoom?.()
-      if (room !== undefined) await room
+      const backpressure = init.whenRoom?.()
+      if (backpressure !== undefined) await backpressure
       if (reaction.lanesMax === 1 && ready.length > 0) break
     }
     running -= 1
@@ -256,20 +259,23 @@ export function createCursor(init: CursorInit): Cursor {
     if (open.delete(row)) openCharacters -= charactersOf(row)
   }
 
-  /** Entries whole: a position never lies within one. */
-  function settle(isNews = false): void {
+  /** Advances the position by whole entries, never into the middle of one. */
+  function settle(forceReport = false): void {
     const [first] = open
     const through = first === undefined ? readIndex : first.index - 1
-    if (signal.aborted || (through <= position && !isNews)) return
+    if (signal.aborted || (through <= position && !forceReport)) return
     position = Math.max(position, through)
     const counted = counts
     counts = { performed: 0, passed: 0 }
     init.onProgress(position, counted)
   }
 
-  /** True when it is done, or is left undone for good. Otherwise its lane goes on after a while, unless everything is over. */
+  /**
+   * Returns true if the row is done, skipped or parked. Otherwise its lane retries after a backoff, unless the cursor
+   * has stopped.
+   */
   async function perform(lane: Lane, row: StoredEvent): Promise<boolean> {
-    underWay += 1
+    inFlight += 1
     const context = {
       partition,
       signal,
@@ -290,8 +296,8 @@ export function createCursor(init: CursorInit): Cursor {
     } catch (error) {
       return !signal.aborted && (await fail(lane, row, error))
     } finally {
-      underWay -= 1
-      if (underWay === 0) for (const tell of drained.splice(0)) tell()
+      inFlight -= 1
+      if (inFlight === 0) for (const notifyDrained of drained.splice(0)) notifyDrained()
     }
   }
 
@@ -299,10 +305,12 @@ export function createCursor(init: CursorInit): Cursor {
     lane.failure = lastError.remember(toErrorText(error))
     lane.attempts += 1
     const { attempts } = lane
-    // Somebody looks after what is handled again: it is put aside at once.
-    const isUrged = lane.isUrged === true
+    // A released event that fails again is parked at once, because an operator is already dealing with it.
+    const isParkRequested = lane.isUrged === true
     const next =
-      lane.released === undefined ? (reaction.afterFailure?.(attempts, row, isUrged) ?? 'again') : 'park'
+      lane.released === undefined
+        ? (reaction.afterFailure?.(attempts, row, isParkRequested) ?? 'again')
+        : 'park'
     const what = `${reaction.key}: event ${eventIdOf(row)}: ${fullMessage(error)}`
     const fields = { reaction: reaction.key, partition, index: row.index, attempt: attempts }
     if (next === 'skip') {
@@ -322,24 +330,24 @@ export function createCursor(init: CursorInit): Cursor {
     const delayMs = retryDelayMs(attempts)
     const key = `${reaction.key}: ${fullMessage(error)}`
     seldom(log, clock, key).warn(fields, `${what}; tried again in ${delayMs} ms`)
-    const goOn = (): void => {
-      if (lane.wake !== goOn) return
+    const resume = (): void => {
+      if (lane.wake !== resume) return
       delete lane.wake
       ready.push(lane)
       startLanes()
     }
-    lane.wake = goOn
-    void pause(clock, delayMs, signal).then(goOn)
+    lane.wake = resume
+    void pause(clock, delayMs, signal).then(resume)
     return false
   }
 
-  /** What comes later in its aggregate is held back with it. False where that is not possible now. */
+  /** Parks the row and holds back the later events of its aggregate. Returns false if parking is not possible now. */
   async function park(lane: Lane, row: StoredEvent, message: string): Promise<boolean> {
     if (parked === undefined || !canPark(environment)) return false
     const isAgain = lane.released?.event === eventIdOf(row)
     const attempts = isAgain ? lane.released.attempts + 1 : lane.attempts
     if (lane.released === undefined && parked.count >= parkedMax) {
-      tellTrouble(new Error(`${parkedMax} events of partition ${partition} are parked, and no more can be`))
+      reportError(new Error(`${parkedMax} events of partition ${partition} are parked, and no more can be`))
       return false
     }
     const { promise: over, resolve: end } = Promise.withResolvers<void>()
@@ -348,7 +356,7 @@ export function createCursor(init: CursorInit): Cursor {
       await reaction.onPark?.(row, { message, attempts }, { signal, restore: restores.before(row.index) })
       await parked.park(row, { message, attempts })
     } catch (error) {
-      if (!signal.aborted) tellTrouble(error)
+      if (!signal.aborted) reportError(error)
       return false
     } finally {
       parking.delete(over)
@@ -362,7 +370,7 @@ export function createCursor(init: CursorInit): Cursor {
     return true
   }
 
-  /** Events of one aggregate that was put aside, a page at a time. */
+  /** Queues the next page of a released aggregate's events. */
   async function release(): Promise<void> {
     const found = await parked?.released(readIndex, {
       limitOf: () => pageRows,
@@ -407,20 +415,20 @@ export function createCursor(init: CursorInit): Cursor {
     },
     drain() {
       isDraining = true
-      if (underWay === 0) return Promise.resolve()
+      if (inFlight === 0) return Promise.resolve()
       return new Promise(resolve => drained.push(resolve))
     },
   }
 }
 
-const placeOf = ({ rows }: Lane): number => rows[0]?.index ?? 0
+const firstIndexOf = ({ rows }: Lane): number => rows[0]?.index ?? 0
 
 const isFailing = ({ attempts }: Lane): boolean => attempts > 0
 
 function failingOf({ name, rows: [row], attempts, failure }: Lane): readonly FailingEvent[] {
   if (row === undefined || attempts === 0 || failure === undefined) return []
   const { type, index } = row
-  // All events share the lane without a name.
+  // The unnamed lane is shared by all events.
   const event = { aggregate: keyOf(row), event: eventIdOf(row), type, index, stopsAll: name === '' }
   return [{ ...event, attempts, ...failure }]
 }

@@ -1,4 +1,5 @@
-// Handlers: side effects of events, once per cluster. What a handler file may export, checked; and both forms as one.
+// Defines and validates handlers, which run side effects of events once per cluster. Both forms of a handler are
+// normalised to one.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { EventOf } from '../core/aggregate-types.ts'
 import type { DomainEvent, EnvelopeOf } from '../core/event.ts'
@@ -20,7 +21,7 @@ import {
   invalidField,
 } from './filter.ts'
 
-/** What a handler knows of a call beside the event. */
+/** The context that a handler receives with each event. */
 export interface HandlerContext {
   /**
    * `<handler>:<event id>`: the same for every attempt, after every restart and on every node. Pass it as the `Idempotency-Key` of an API,
@@ -28,65 +29,70 @@ export interface HandlerContext {
    * money, also look for an earlier charge (see "Late retries can charge twice" in docs/reactions.md).
    */
   readonly idempotencyKey: string
-  /** Aborted when the time is up, the node stops, or another node leads the partition now. */
+  /** Aborted when the call times out, the node stops or another node becomes the partition's leader. */
   readonly signal: AbortSignal
-  /** 1 for the first attempt of this node. */
+  /** The attempt number on this node, starting at 1. */
   readonly attempt: number
 }
 
-/** The short form of a handler; also what `handle` of the full form is. */
+/** The short form of a handler, and the type of `handle` in the full form. */
 export type HandlerFunction<Event extends DomainEvent = DomainEvent> = {
-  // A method: one that is for certain events can be given where one for any events is asked for.
-  /** Awaited; what it throws is a failure. */
+  // Method parameters are bivariant, so a handler for specific events is assignable to one for any event.
+  /** The result is awaited. A thrown error counts as a failure. */
   call(event: EnvelopeOf<Event>, context: HandlerContext): void | Promise<void>
 }['call']
 
-/** A side effect of events, once per cluster. */
+/** A handler, which runs a side effect of events once per cluster. */
 export interface HandlerDefinition<Event extends DomainEvent = DomainEvent> {
-  /** Names the handler's place in the log: another name is another handler, which starts anew, unless it says `formerly`. */
+  /** Identifies the handler's checkpoint. A renamed handler counts as a new one, unless it sets `formerly`. */
   readonly name: string
-  /** The name that it had first, after it got another one: its place, its parked events and its idempotency keys stay its own. */
+  /** The original name of a renamed handler. It keeps its checkpoint, parked events and idempotency keys. */
   readonly formerly?: string
-  /** Another version starts anew, too, as `startFrom` says, and its idempotency keys stay the same. 1 when left out. */
+  /** A new version starts again according to `startFrom`, with the same idempotency keys. Defaults to 1. */
   readonly version?: number
   readonly filter?: EventFilter
   /**
-   * Called for each event, in the order of its partition, one at a time per partition; events of different partitions at
-   * the same time. At least once: again after a crash or a change of leadership between the call and the checkpoint.
+   * Called for each event in partition order, one at a time per partition. Partitions run concurrently. Delivery is at
+   * least once: a crash or leader change before the checkpoint repeats the call.
    */
   readonly handle: HandlerFunction<Event>
   /**
-   * When `handle` throws: `retry` (default) with backoff, for ever, while the partition's later events wait; `park` puts the event aside
-   * after some attempts, and holds back what comes later in its aggregate, until somebody has it handled again (`glyn-node handlers`),
-   * while others go on; `skip` gives it up after some attempts, with an error in the log; `stop` at once on this partition, until its
-   * leader starts again or another node leads.
+   * What happens when `handle` throws:
+   * - `retry` (default) retries indefinitely with backoff, while the partition's later events wait.
+   * - `park` parks the event after some attempts and holds back its aggregate's later events, until an operator retries
+   *   it (`glyn-node handlers`). Other aggregates continue.
+   * - `skip` logs an error and skips the event after some attempts.
+   * - `stop` stops the handler on this partition at once, until the leader restarts or changes.
    */
   readonly onError?: 'retry' | 'park' | 'skip' | 'stop'
-  /** Before an event is parked, 10 when left out, which takes most of a minute; or skipped, 5 when left out. */
+  /**
+   * The number of attempts before an event is parked or skipped. Defaults to 10 for `park`, which takes almost a
+   * minute, and 5 for `skip`.
+   */
   readonly attempts?: number
-  /** For a handler that has never run on a partition: `now` (default) passes over what has happened before. */
+  /** Where the handler starts in a partition where it has never run. The default, `now`, skips earlier events. */
   readonly startFrom?: 'now' | 'beginning'
   /**
-   * Gives it what it has missed, once and in order, before it goes on: all that `filter` lets pass (`true`), or events of these types, which it
-   * wants since later. What it was given already does not come again.
+   * Delivers missed events once and in order before new ones: all that match `filter` (`true`), or those of the listed
+   * types, which were added to the filter later. Events that were already delivered are not repeated.
    */
   readonly backfill?: true | readonly string[]
-  /** Of one call; a call that takes longer has failed. Default 30 000. */
+  /** A call that takes longer counts as failed. Defaults to 30,000. */
   readonly timeoutMs?: number
 }
 
-/** Any handler of the full form: every definition can be given where this is asked for. */
+/** A handler of the full form. Every definition is assignable to this type. */
 export type AnyHandler = HandlerDefinition
 /** Any handler of the function form. */
 export type AnyHandlerFunction = HandlerFunction
 
-/** A handler of either form, with everything decided. `formerly`: its name of now where it never had another one. */
+/** A handler of either form with all defaults applied. `formerly` equals `name` if it was never renamed. */
 export type NormalHandler = Required<Omit<AnyHandler, 'filter'>> & { readonly filter: EventFilter }
 
 /**
- * Checks the definition and returns it, typed. With `filter: { aggregates: [member], eventTypes: ['Joined'] }` the events have the types of
- * these. With names in the filter, the type argument or the parameter of `handle` says what they are. Throws INVALID_ARGUMENT that names the
- * field.
+ * Validates the definition and returns it, typed. With `filter: { aggregates: [member], eventTypes: ['Joined'] }` the
+ * event types are inferred. With names in the filter, they come from the type argument or the parameter of `handle`.
+ * Throws INVALID_ARGUMENT, which names the field.
  */
 export function defineHandler<
   Definition extends AnyAggregate,
@@ -99,7 +105,7 @@ export function defineHandler<
 export function defineHandler<Event extends DomainEvent = DomainEvent>(
   definition: HandlerDefinition<Event>,
 ): HandlerDefinition<Event>
-// Allows no more than the others. The compiler explains a mistake with the last one.
+// This overload allows nothing new. The compiler uses the last overload to explain a mistake.
 export function defineHandler<
   Definition extends AnyAggregate,
   Type extends FilteredType<Definition> = EventOf<Definition>['type'],
@@ -108,13 +114,16 @@ export function defineHandler<
     readonly filter?: EitherFilter<Definition, Type>
   },
 ): HandlerDefinition<FilteredEvents<Definition, NoInfer<Type>>>
-export function defineHandler(given: object): AnyHandler {
-  const definition = withNamedFilter(given)
+export function defineHandler(input: object): AnyHandler {
+  const definition = withNamedFilter(input)
   checkHandler(definition)
   return definition
 }
 
-/** Throws INVALID_ARGUMENT for what is no handler. `name` is for the function form, whose own name counts without it. */
+/**
+ * Throws INVALID_ARGUMENT if the value is not a handler. For the function form, `name` overrides the function's own
+ * name.
+ */
 export function normalizeHandler(value: unknown, name?: string): NormalHandler {
   if (typeof value === 'function') {
     const own = name ?? value.name

@@ -1,4 +1,4 @@
-// Process managers: state per correlation, events in, commands out. The public form, checked.
+// Defines and validates process managers, which keep state per correlation id, receive events and send commands.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { EventOf } from '../core/aggregate-types.ts'
 import { checkSynchronous } from '../core/check-definition.ts'
@@ -34,7 +34,10 @@ export interface ProcessRejection {
   readonly details?: unknown
 }
 
-/** The next state and what to do; a list alone leaves the state as it is, nothing at all changes nothing. */
+/**
+ * The next state and the actions to take. A plain list of actions keeps the state, and returning nothing changes
+ * nothing.
+ */
 export type ProcessReaction<State> =
   | { readonly state?: State; readonly do?: readonly ProcessAction[] }
   | readonly ProcessAction[]
@@ -42,61 +45,70 @@ export type ProcessReaction<State> =
   // biome-ignore lint/suspicious/noConfusingVoidType: a case of `react` may end without a return.
   | void
 
-/** A process: a state per correlation, events in, commands out. */
+/** A process manager, which keeps state per correlation id, receives events and sends commands. */
 export interface ProcessDefinition<State, Event extends DomainEvent = DomainEvent> {
-  /** Names the process in what is stored and in the ids of its commands: another name is another process, unless it says `formerly`. */
+  /**
+   * Identifies the process in stored data and command ids. A renamed process counts as a new one, unless it sets
+   * `formerly`.
+   */
   readonly name: string
   /**
-   * The name that it had first, after it got another one: its instances, timers and refused commands stay its own. All that is stored goes
-   * on under this one, so it stays here for good.
+   * The original name of a renamed process, which keeps its instances, timers and refused commands. All data stays
+   * stored under this name, so never remove it.
    */
   readonly formerly?: string
   readonly filter?: EventFilter
-  /** The instance that an event belongs to; null for none. Pure. Every event that has one is an entry in the log. */
+  /**
+   * Returns the id of the event's instance, or null for none. It must be pure. Every correlated event adds a log entry.
+   */
   correlate(event: EnvelopeOf<Event>): string | null
-  /** JSON. */
+  /** The initial state of an instance. It must be JSON. */
   readonly emptyState: State
   /**
-   * Decides. Pure: the same state and event, the same reaction. Each event is given to its instance once, and once more for each timer that was set
-   * with `again()`: then `timer` names it.
+   * Decides how to react, and must be pure. Each event is delivered to its instance once, and once more for each timer
+   * set with `again()`, whose name is then passed as `timer`.
    */
   react(state: State, event: EnvelopeOf<Event>, timer?: string): ProcessReaction<State>
   /**
-   * Whether this event starts an instance again that has ended, with `emptyState`: for an entity that is deleted and made anew
-   * under its old id. Pure. Without it, an instance that has ended is told nothing more.
+   * Whether this event restarts an ended instance with `emptyState`, for an entity that is recreated under its old id.
+   * It must be pure. If omitted, an ended instance receives nothing more.
    */
   restartOn?(event: EnvelopeOf<Event>): boolean
   /**
-   * How long the steps of an instance stay after its end: `90d`, or `forever`. Left out: 30 days where old events are compressed, which gives their
-   * room back, and else for ever. Not with `restartOn`.
+   * How long an instance's steps are retained after its end, such as `90d` or `forever`. Defaults to 30 days where old
+   * events are compressed, which frees their disk space, and otherwise to `forever`. It cannot be combined with
+   * `restartOn`.
    */
   readonly keepFor?: string
-  /** An aggregate said no to a command of this instance. Pure. Without it, the command is listed: `glyn-node processes refused`. */
+  /**
+   * Reacts to the rejection of a command that this instance sent. It must be pure. If omitted, the command is listed by
+   * `glyn-node processes refused`.
+   */
   rejected?(state: State, rejection: ProcessRejection): ProcessReaction<State>
   /**
-   * When `react` or `correlate` throws: `park` (default) puts the event aside after some attempts, and with it all that comes for its instance,
-   * or later in its aggregate when `correlate` threw, until somebody has it told again (`glyn-node processes`); `retry` tries for ever. Other
-   * instances go on.
+   * What happens when `react` or `correlate` throws. `park` (default) parks the event after some attempts, until an
+   * operator retries it (`glyn-node processes`). Later inputs of its instance wait, or later events of its aggregate if
+   * `correlate` threw. `retry` retries indefinitely. Other instances continue.
    */
   readonly onError?: 'park' | 'retry'
-  /** Before an event is put aside; 5 when left out. */
+  /** The number of attempts before an event is parked. Defaults to 5. */
   readonly attempts?: number
-  /** For a process that has never run on a partition: `now` (default) passes over what has happened before. */
+  /** Where the process starts in a partition where it has never run. The default, `now`, skips earlier events. */
   readonly startFrom?: 'now' | 'beginning'
   /**
-   * Gives it what it has missed, once and in order, before it goes on: all that `filter` lets pass (`true`), or events of these types, which it
-   * wants since later. No
-   * instance is told anything twice, and one that has ended stays so.
+   * Delivers missed events once and in order before new ones: all that match `filter` (`true`), or those of the listed
+   * types, which were added to the filter later. No instance receives an event twice, and ended instances stay ended.
    */
   readonly backfill?: true | readonly string[]
 }
 
-/** Any process: every definition can be given where this is asked for. */
+/** Any process manager. Every definition is assignable to this type. */
 export type AnyProcess = ProcessDefinition<unknown>
 
 /**
- * Checks the definition and returns it, typed. With `filter: { aggregates: [copy], eventTypes: ['Lent'] }` the events have the types of these;
- * with names in the filter, the type arguments say what they are. Throws INVALID_ARGUMENT that names the field.
+ * Validates the definition and returns it, typed. With `filter: { aggregates: [copy], eventTypes: ['Lent'] }` the event
+ * types are inferred. With names in the filter, they come from the type arguments. Throws INVALID_ARGUMENT, which names
+ * the field.
  */
 export function defineProcess<
   State,
@@ -110,7 +122,7 @@ export function defineProcess<
 export function defineProcess<State, Event extends DomainEvent = DomainEvent>(
   definition: ProcessDefinition<State, Event>,
 ): ProcessDefinition<State, Event>
-// Allows no more than the others. The compiler explains a mistake with the last one.
+// This overload allows nothing new. The compiler uses the last overload to explain a mistake.
 export function defineProcess<
   State,
   Definition extends AnyAggregate,
@@ -120,8 +132,8 @@ export function defineProcess<
     readonly filter?: EitherFilter<Definition, Type>
   },
 ): ProcessDefinition<State, FilteredEvents<Definition, NoInfer<Type>>>
-export function defineProcess(given: object): AnyProcess {
-  const definition = withNamedFilter(given)
+export function defineProcess(input: object): AnyProcess {
+  const definition = withNamedFilter(input)
   checkProcess(definition)
   return definition
 }

@@ -1,10 +1,10 @@
-// Which events a handler or a process wants.
+// Validates the options that handlers and process managers share, such as filters and names.
 import { inWords } from '../core/check-definition.ts'
 import { GlynError } from '../core/errors.ts'
 
 export type { EventFilter } from '../core/event-filter.ts'
 
-/** Names the field in what it throws. */
+/** Throws INVALID_ARGUMENT, which names the field. */
 export function checkFilter(kind: 'handler' | 'process', filter: unknown): void {
   if (filter === undefined) return
   const complain = (field: string, found: unknown, allowed: string): never => {
@@ -20,7 +20,7 @@ export function checkFilter(kind: 'handler' | 'process', filter: unknown): void 
   }
 }
 
-/** What may name a handler or a process: it is part of command ids and of what is stored. */
+/** Names are restricted because they become part of command ids and stored keys. */
 const namePattern = /^[a-z0-9][a-z0-9_-]{0,63}$/
 
 export function checkReactionName(
@@ -32,14 +32,14 @@ export function checkReactionName(
   throw invalidField(kind, 'name', name, allowed)
 }
 
-/** The first name of what was renamed: it stays the name of all that is stored. */
+/** Validates the original name of a renamed reaction, under which its data stays stored. */
 export function checkFormerly(kind: 'handler' | 'process', formerly: unknown, name: unknown): void {
   if (formerly === undefined) return
   if (typeof formerly === 'string' && namePattern.test(formerly) && formerly !== name) return
   throw invalidField(kind, 'formerly', formerly, 'the name that it had first, which is not its name of now')
 }
 
-/** Types of events that it was not given when they came. */
+/** Validates the list of missed event types to deliver. */
 export function checkBackfill(kind: 'handler' | 'process', backfill: unknown): void {
   const isNames = Array.isArray(backfill) && backfill.every(name => typeof name === 'string')
   if (backfill === undefined || backfill === true || isNames) return
@@ -51,10 +51,10 @@ export function checkStartFrom(kind: 'handler' | 'process', startFrom: unknown):
   throw invalidField(kind, 'startFrom', startFrom, 'now, beginning')
 }
 
-/** Attempts of one event, beyond which nobody would hear of a failure for an hour. */
+/** With more attempts, a failure would go unreported for an hour. */
 const attemptsMax = 100
 
-/** `needs`: what has to be said for them to mean anything; null where that is. */
+/** `needs` names the missing option without which attempts are meaningless, or is null if it is set. */
 export function checkAttempts(kind: 'handler' | 'process', attempts: unknown, needs: string | null): void {
   if (attempts === undefined) return
   const isCount =

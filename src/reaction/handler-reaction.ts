@@ -1,4 +1,4 @@
-// A handler as a reaction: its events in order, at least once, each with its key.
+// Adapts a handler to a reaction, which delivers events in order and at least once, each with an idempotency key.
 import { blame } from '../core/blame.ts'
 import { passesSinceRenamed } from '../core/event-filter.ts'
 import { toEventEnvelope } from '../store/event-envelope.ts'
@@ -7,21 +7,21 @@ import { mayReactTo, type Reaction, type ReactionEnvironment } from './reaction.
 import { idempotencyKeyOf } from './restores.ts'
 import type { HandlerCall } from './run-handler.ts'
 
-/** What a handler says of itself, wherever its code runs. */
+/** A handler's settings without its code. */
 export type HandlerFacts = Omit<NormalHandler, 'handle'>
 
-/** Names its place. What earlier releases have written down is of version 1. */
+/** Returns the key of the handler's checkpoint. Checkpoints of earlier releases count as version 1. */
 export const handlerKey = ({ formerly, version }: Pick<HandlerFacts, 'formerly' | 'version'>): string =>
   version === 1 ? `handler/${formerly}` : `handler/${formerly}@${version}`
 
-/** `facts`: those that count now. Only names and version never change. */
+/** `settings` returns the current settings. Only the names and the version never change. */
 export function handlerReaction(
-  facts: () => HandlerFacts,
+  settings: () => HandlerFacts,
   call: (call: HandlerCall, signal: AbortSignal) => Promise<void>,
   environment: Pick<ReactionEnvironment, 'renamed' | 'traceHandler'>,
 ): Reaction {
   const { renamed, traceHandler: trace } = environment
-  const { name, formerly, version, startFrom, filter, backfill } = facts()
+  const { name, formerly, version, startFrom, filter, backfill } = settings()
   return {
     key: handlerKey({ formerly, version }),
     names: { kind: 'handler', name, stored: formerly },
@@ -29,15 +29,15 @@ export function handlerReaction(
     reads: { filter, backfill },
     insteadOf(other) {
       const [, stored = '', number = '1'] = /^handler\/([^@]+)(?:@(\d+))?$/.exec(other) ?? []
-      const named = (): HandlerFacts => ({ ...facts(), formerly: stored, version: Number(number) })
+      const named = (): HandlerFacts => ({ ...settings(), formerly: stored, version: Number(number) })
       const { names: _, reads: __, ...others } = handlerReaction(named, call, environment)
       return others
     },
     lanesMax: 1,
-    // One list for all versions: a new one goes on with it.
+    // All versions share one list of parked events, so a new version inherits it.
     parkedBy: handlerKey({ formerly, version: 1 }),
     laneOf(row) {
-      const { filter, onError } = facts()
+      const { filter, onError } = settings()
       if (!mayReactTo(row) || !passesSinceRenamed(filter, row, renamed)) return null
       return onError === 'park' ? `${row.aggregateType}/${row.aggregateId}` : ''
     },
@@ -47,9 +47,9 @@ export function handlerReaction(
       if (trace === undefined) return call(handling, signal)
       return trace(name, event, traceparent => call({ ...handling, traceparent }, signal))
     },
-    afterFailure(attempts, _, isUrged) {
-      if (isUrged) return 'park'
-      const { onError, attempts: attemptsMax } = facts()
+    afterFailure(attempts, _, isParkRequested) {
+      if (isParkRequested) return 'park'
+      const { onError, attempts: attemptsMax } = settings()
       return blame(1, { onError, attemptsMax, attempts: attempts - 1 }).next
     },
   }

@@ -1,4 +1,4 @@
-// Has a handler file handle events on its thread, and finds the call that is to blame when that is lost.
+// Runs a handler file on its own thread, and identifies the responsible call when the thread is lost.
 import { blame } from '../core/blame.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
@@ -12,25 +12,28 @@ import type { FromHandler, ToHandler } from './handler-messages.ts'
 import type { HandlerFacts } from './handler-reaction.ts'
 import type { HandlerCall } from './run-handler.ts'
 
-/** A call whose time is up and that does not even end then holds its thread: the thread is ended. */
+/** A timed-out call that still has not returned after this grace period blocks its thread, which is then terminated. */
 const graceMs = 2000
-/** Threads that a call holds for ever, as `execSync` can. An event is skipped after so many attempts, where it may be. */
+/**
+ * The limit on threads that a call blocks permanently, as `execSync` can. It matches the attempts after which an event
+ * may be skipped.
+ */
 const leftBehindMax = 5
 
 export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | 'reload'> {
   readonly file: string
-  /** Undefined until it has loaded for the first time. */
+  /** Returns undefined until the file has loaded once. */
   facts(): HandlerFacts | undefined
   state(): PluginThread<ToHandler>['state']
   lastError(): LastError | null
-  /** Rejects with what the handler threw, with TIMEOUT, or when its thread ended. */
+  /** Rejects with the handler's error, with TIMEOUT, or if the thread exits. */
   call(call: HandlerCall, signal: AbortSignal): Promise<void>
   close(): Promise<void>
 }
 
 interface Call {
   readonly message: Extract<ToHandler, { type: 'handle' }>
-  /** The thread has it. Its time runs from then on. */
+  /** True once the call is posted to the thread, which starts its timeout. */
   isGiven: boolean
   stopTimer: Cancel
   readonly finish: (error?: Error) => void
@@ -42,17 +45,17 @@ export function createHandlerThread(init: {
   readonly log: Log
   /** Defaults to a worker thread. */
   readonly startThread?: StartThread | undefined
-  /** Throws when the name is taken: the handler does not run then. */
-  readonly onLoaded: (facts: HandlerFacts) => void
-  /** It has sent a command to an aggregate of this type. */
+  /** Throws if the name is taken, in which case the handler does not run. */
+  readonly onLoaded: (settings: HandlerFacts) => void
+  /** Called when the handler sends a command to an aggregate of this type. */
   readonly onSent: (handler: string, aggregateType: string) => void
 }): HandlerThread {
   const { plugin, clock, log } = init
   const { file } = plugin
   const calls = new Map<number, Call>()
-  /** What the thread had when it was lost, where that was more than one: each is given alone, until all have ended. */
+  /** The calls that were running together when the thread was lost. Each is retried alone, until all have finished. */
   const suspects = new Set<Call>()
-  /** Calls that were interrupted and that the thread has not answered since: it may still be held by one. */
+  /** Interrupted calls that the thread has not answered yet. One of them may still block it. */
   const interrupted = new Map<number, Cancel>()
   const lastError = createErrorMemory(clock)
   let facts: HandlerFacts | undefined
@@ -72,7 +75,7 @@ export function createHandlerThread(init: {
     log,
     onMessage: receive,
     onCrash: lose,
-    // What it had not finished waits for the next one.
+    // Unfinished calls wait for the next thread.
     onDown() {
       for (const id of interrupted.keys()) forgetInterrupted(id)
       for (const call of calls.values()) {
@@ -87,7 +90,7 @@ export function createHandlerThread(init: {
       case 'loaded':
         thread.endTurn()
         try {
-          checkSamePlace(message.facts)
+          checkSameIdentity(message.facts)
           init.onLoaded(message.facts)
         } catch (error) {
           thread.failToLoad(toErrorText(error))
@@ -95,7 +98,7 @@ export function createHandlerThread(init: {
         }
         facts = message.facts
         thread.becomeOpen()
-        giveNext()
+        dispatchNext()
         return
       case 'load-failed':
         thread.failToLoad(message.error)
@@ -114,8 +117,8 @@ export function createHandlerThread(init: {
     }
   }
 
-  /** The file is read again with each thread, and another name or version has a place of its own in the log. */
-  function checkSamePlace(loaded: HandlerFacts): void {
+  /** Each new thread rereads the file, and another name or version would need another checkpoint. */
+  function checkSameIdentity(loaded: HandlerFacts): void {
     for (const field of ['name', 'formerly', 'version'] as const) {
       if (facts === undefined || facts[field] === loaded[field]) continue
       throw new GlynError(
@@ -125,13 +128,13 @@ export function createHandlerThread(init: {
     }
   }
 
-  function giveNext(): void {
+  function dispatchNext(): void {
     if (thread.phase !== 'open') return
     const [suspect] = suspects
-    for (const call of suspect === undefined ? calls.values() : [suspect]) if (!call.isGiven) give(call)
+    for (const call of suspect === undefined ? calls.values() : [suspect]) if (!call.isGiven) dispatch(call)
   }
 
-  function give(call: Call): void {
+  function dispatch(call: Call): void {
     const timeoutMs = facts?.timeoutMs ?? 0
     call.isGiven = true
     thread.post(call.message)
@@ -155,14 +158,14 @@ export function createHandlerThread(init: {
     interrupted.delete(id)
   }
 
-  /** The thread is gone, or useless. */
+  /** Handles a thread that has crashed or is blocked. */
   function lose(error: ErrorText): void {
-    const given = [...calls.values()].filter(({ isGiven }) => isGiven)
-    const isUnclear = blame(given.length + interrupted.size).next === 'singly'
-    if (isUnclear) for (const call of given) suspects.add(call)
+    const dispatched = [...calls.values()].filter(({ isGiven }) => isGiven)
+    const isUnclear = blame(dispatched.length + interrupted.size).next === 'singly'
+    if (isUnclear) for (const call of dispatched) suspects.add(call)
     lastError.remember(error)
     thread.restart(error)
-    if (!isUnclear) given[0]?.finish(toError(error))
+    if (!isUnclear) dispatched[0]?.finish(toError(error))
   }
 
   return {
@@ -189,12 +192,12 @@ export function createHandlerThread(init: {
             signal.removeEventListener('abort', onAbort)
             if (error === undefined) resolve()
             else reject(error)
-            giveNext()
+            dispatchNext()
           },
         }
         calls.set(id, call)
         signal.addEventListener('abort', onAbort)
-        giveNext()
+        dispatchNext()
       })
     },
     start: () => thread.start(),

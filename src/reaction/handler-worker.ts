@@ -1,4 +1,4 @@
-// The thread of one handler that came as a file.
+// The entry point of the worker thread that runs one handler file.
 import type { Clock } from '../core/clock.ts'
 import { toErrorText } from '../plugin/error-text.ts'
 import { insideThread } from '../plugin/inside-thread.ts'
@@ -9,7 +9,7 @@ import type { FromHandler, ToHandler } from './handler-messages.ts'
 import { runHandler } from './run-handler.ts'
 
 const thread = insideThread<ToHandler, FromHandler>()
-const underWay = new Map<number, AbortController>()
+const running = new Map<number, AbortController>()
 
 const clock: Clock = {
   now: () => performance.now(),
@@ -24,11 +24,11 @@ const clock: Clock = {
 thread.load('handler', normalizeHandler).then(
   handler => {
     thread.onMessage(message => {
-      if (message.type === 'abort') underWay.get(message.id)?.abort()
+      if (message.type === 'abort') running.get(message.id)?.abort()
       else void handle(handler, message)
     })
-    const { handle: _, ...facts } = handler
-    thread.post({ type: 'loaded', facts })
+    const { handle: _, ...settings } = handler
+    thread.post({ type: 'loaded', facts: settings })
     releaseMemory()
   },
   (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),
@@ -39,7 +39,7 @@ async function handle(
   { id, event, idempotencyKey, attempt }: Extract<ToHandler, { type: 'handle' }>,
 ): Promise<void> {
   const ending = new AbortController()
-  underWay.set(id, ending)
+  running.set(id, ending)
   try {
     await runHandler(
       handler,
@@ -53,6 +53,6 @@ async function handle(
   } catch (error) {
     thread.post({ type: 'failed', id, error: toErrorText(error) })
   } finally {
-    underWay.delete(id)
+    running.delete(id)
   }
 }

@@ -1,5 +1,5 @@
-// The handlers and processes that a node has: files in threads of their own, and definitions given in code. What they are called, and which
-// reactions each partition gets. Where they run, and from when on, is the job of `reactions.ts`.
+// The registry of a node's handlers and process managers, from files or defined in code. It tracks their names and
+// builds each partition's reactions. `reactions.ts` decides where and when they run.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -24,86 +24,92 @@ import type { OwnReactionStatus, ReactionStatus } from './reaction-status.ts'
 import { refusedAggregate } from './refused-commands.ts'
 import { type HandlerCall, runHandler } from './run-handler.ts'
 
-/** A file, which runs in a thread of its own, or a definition given in code, which runs on this one. */
+/** A handler file, which runs on its own thread, or a definition in code, which runs on the main thread. */
 export type HostedHandler = PluginFile | AnyHandler | AnyHandlerFunction
 
 export interface HostedProcess {
   readonly definition: AnyProcess
-  /** Null: given in code. */
+  /** The file's path, or null for a definition in code. */
   readonly file: string | null
 }
 
 export interface HostedReactions {
-  /** What the node must host for them, by type. */
+  /** The system aggregates that the node must host for them, by type. */
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
-  /** Resolves when each handler file has loaded, or failed to, or after some seconds: those go on beside the node. */
+  /**
+   * Resolves when every handler file has loaded or failed, or after a few seconds. Slower files keep loading in the
+   * background.
+   */
   start(): Promise<void>
   close(): Promise<void>
-  /** Those of a partition that this node begins to lead. */
+  /** Returns the reactions for a partition that this node begins to lead. */
   reactionsOf(context: Led): readonly Reaction[]
-  /** A thread loads the file, for the first time or anew. */
+  /** Loads or reloads a handler file on its thread. */
   loadHandler(file: PluginFile): void
-  /** Says whether its instances go on with other code. Throws INVALID_ARGUMENT for a name that is taken. */
+  /** Returns `known` if this replaces the code of an existing process. Throws INVALID_ARGUMENT if the name is taken. */
   addProcess(process: HostedProcess): 'new' | 'known'
-  /** By its first name. */
+  /** Looks the process up by its original name. */
   hasProcess(name: string): boolean
-  /** That name was given to a process with another first name. */
+  /** Whether this is the new name of a renamed process. */
   isLaterName(process: string): boolean
-  /** All names that are taken, with their kind: `handler mail`. */
+  /** Returns all names in use with their kind, such as `handler mail`. */
   names(): readonly string[]
-  /** Throws ENTITY_NOT_FOUND that names those there are. */
+  /** Throws ENTITY_NOT_FOUND, which lists the known names. */
   find(kind: ReactionStatus['kind'], name: string): { readonly formerly: string; readonly key: string }
-  /** Files of handlers that have not loaded yet, or cannot. */
+  /** Returns the handler files that have not loaded yet, or cannot load. */
   unloadedFiles(): readonly string[]
-  /** What each of them is, the keys of its places, and how its file is. */
+  /** Returns the identity, checkpoint keys and load state of each handler and process. */
   facts(): readonly {
     readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & { readonly formerly: string }
     readonly keys: readonly string[]
     readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'>
   }[]
-  /** Which events each of them wants that has loaded. */
+  /** Returns the filter of each loaded handler and process. */
   reads(): readonly (Pick<ReactionStatus, 'kind' | 'name'> & {
     readonly formerly: string
     readonly filter: EventFilter
   })[]
-  /** Those whose instances never start again, and how long each says that they stay after their end. */
+  /** Returns the processes whose instances never restart, with their retention period. */
   ending(): readonly {
     readonly name: string
     readonly formerly: string
     readonly keepFor?: string | undefined
   }[]
-  /** Of handlers, by name. */
+  /** The timings of handlers, by name. */
   readonly timings: Timings
-  /** Commands of handlers, by the name of the handler and the type of the aggregate that they went to. */
+  /** Counts the commands of handlers, by handler name and target aggregate type. */
   readonly sentByHandlers: PairCounts
-  /** Events that came for instances that have ended, by process. */
+  /** Counts the events that arrived for ended instances, by process. */
   readonly passedOver: ReadonlyMap<string, number>
-  /** Instances of processes that are told of this event, or were; `stored`: the first name of the process. */
+  /** Returns the process instances that this event correlates to. `stored` is the process's original name. */
   instancesOf(
     event: EventEnvelope,
   ): readonly { readonly name: string; readonly stored: string; readonly id: string }[]
 }
 
-/** `start()` waits no longer for files that load slowly. */
+/** `start()` waits at most this long for slow files. */
 const startMsMax = 3000
 const inCode = 'a definition given in code'
 
-/** Throws INVALID_ARGUMENT for a definition given in code that is none, or a name given twice. */
+/** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
 export function createHostedReactions(init: {
   readonly environment: ReactionEnvironment
   readonly handlers: readonly HostedHandler[]
   readonly processes: readonly HostedProcess[]
   readonly startThread?: StartThread | undefined
-  /** A file says what its handler is called, and which version it is. */
-  readonly onHandlerLoaded: (facts: HandlerFacts, file: string) => void
+  /** Called once a file has reported its handler's name and version. */
+  readonly onHandlerLoaded: (info: HandlerFacts, file: string) => void
 }): HostedReactions {
   const { environment } = init
   const { clock } = environment
   const inline: { readonly facts: HandlerFacts; readonly reaction: Reaction }[] = []
   const threads: HandlerThread[] = []
-  /** By the first name, which is also that of the definition here: everything is stored under it. `name`: that of now. */
+  /**
+   * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
+   * the current name.
+   */
   const processes = new Map<string, HostedProcess & { readonly name: string }>()
-  // The list of a process may be led by any node, also by one without its file.
+  // Any node may lead a process's list of refused commands, even one without its file.
   const aggregates = new Map<string, AnyAggregate>(
     [refusedAggregate, resumedAggregate, checkpointAggregate, consumersAggregate, parkedAggregate].map(
       one => [one.type, one],
@@ -126,9 +132,9 @@ export function createHostedReactions(init: {
       clock,
       log: environment.log,
       startThread: init.startThread,
-      onLoaded(facts) {
-        claim('handler', facts, plugin.file)
-        init.onHandlerLoaded(facts, plugin.file)
+      onLoaded(info) {
+        claim('handler', info, plugin.file)
+        init.onHandlerLoaded(info, plugin.file)
       },
       onSent: (handler, aggregateType) => sentByHandlers.add(handler, aggregateType),
     })
@@ -154,7 +160,7 @@ export function createHostedReactions(init: {
     }
     checkProcess(hosted.definition)
     claim('process', { name, formerly }, hosted.file ?? inCode)
-    // Whoever holds it finds the code of now behind it.
+    // The prototype lets existing references see reloaded code.
     const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
     processes.set(formerly, { ...hosted, definition, name })
     const aggregate = processAggregate(definition, { canRepeat: () => canPark(environment) })
@@ -162,7 +168,7 @@ export function createHostedReactions(init: {
     return 'new'
   }
 
-  /** The same file may say its names again. The first name of one is no name for another. */
+  /** Reserves the current and the original name. Only the same file may reserve them again. */
   function claim(
     kind: 'handler' | 'process',
     { name, formerly }: { readonly name: string; readonly formerly: string },
@@ -177,7 +183,7 @@ export function createHostedReactions(init: {
     for (const key of keys) names.set(key, by)
   }
 
-  /** With how long it takes. */
+  /** Wraps a handler to record its duration. */
   function timed(
     name: string,
     handle: (call: HandlerCall, signal: AbortSignal) => Promise<void>,
@@ -194,15 +200,15 @@ export function createHostedReactions(init: {
     }
   }
 
-  const threadReaction = (thread: HandlerThread, facts: HandlerFacts): Reaction =>
+  const threadReaction = (thread: HandlerThread, info: HandlerFacts): Reaction =>
     handlerReaction(
-      () => thread.facts() ?? facts,
-      timed(facts.name, (call, signal) => thread.call(call, signal)),
+      () => thread.facts() ?? info,
+      timed(info.name, (call, signal) => thread.call(call, signal)),
       environment,
     )
 
-  /** Mostly that is how it should be, so the log says it once. */
-  function passOver(process: string, instance: string, event: EventEnvelope): void {
+  /** Counts an event for an ended instance. That is usually intended, so it is logged only once. */
+  function countIgnored(process: string, instance: string, event: EventEnvelope): void {
     const count = (passedOver.get(process) ?? 0) + 1
     passedOver.set(process, count)
     if (count > 1) return
@@ -212,7 +218,7 @@ export function createHostedReactions(init: {
 
   const loadedHandlers = (): readonly HandlerFacts[] => [
     ...threads.flatMap(thread => thread.facts() ?? []),
-    ...inline.map(({ facts }) => facts),
+    ...inline.map(({ facts: info }) => info),
   ]
 
   return {
@@ -226,11 +232,12 @@ export function createHostedReactions(init: {
     },
     reactionsOf(context) {
       const fromFiles = threads.flatMap(thread => {
-        const facts = thread.facts()
-        return facts === undefined ? [] : [threadReaction(thread, facts)]
+        const info = thread.facts()
+        return info === undefined ? [] : [threadReaction(thread, info)]
       })
       const ofProcesses = [...processes.values()].flatMap(({ definition: process, name }) => {
-        const onPassedOver = (instance: string, event: EventEnvelope): void => passOver(name, instance, event)
+        const onPassedOver = (instance: string, event: EventEnvelope): void =>
+          countIgnored(name, instance, event)
         return processReactions({ name, process, environment, onPassedOver }, context)
       })
       return [...inline.map(({ reaction }) => reaction), ...fromFiles, ...ofProcesses]
@@ -248,13 +255,13 @@ export function createHostedReactions(init: {
     find(kind, name) {
       const keys = new Map(
         kind === 'handler'
-          ? loadedHandlers().map(facts => [facts.name, { formerly: facts.formerly, key: handlerKey(facts) }])
+          ? loadedHandlers().map(info => [info.name, { formerly: info.formerly, key: handlerKey(info) }])
           : [...processes].map(([formerly, each]) => [
               each.name,
               { formerly, key: processKeys(formerly).in },
             ]),
       )
-      // Either name goes: a member may have the file of before.
+      // Both names are accepted, because a member may still have the old file.
       const found = keys.get(name) ?? [...keys.values()].find(({ formerly }) => formerly === name)
       if (found !== undefined) return found
       const allowed = [...keys.keys()]
@@ -307,7 +314,7 @@ export function createHostedReactions(init: {
           const id = instanceOf(definition, event)
           return id === null ? [] : [{ name, stored, id }]
         } catch {
-          // It fails there, too, and is told by whoever leads.
+          // `correlate` also fails during delivery, where the leader reports it.
           return []
         }
       }),

@@ -1,7 +1,7 @@
-// What a handler or a process whose file is gone has left in one partition: its place, events that it has put aside, timers. Nobody owns it any
-// more, until somebody drops it or hands it over. A handler takes over what another one has not done, and does that under its keys. Instances of a
-// process go on in another one with their states and timers, unless that knows their case already: it may have been told what would have cancelled
-// such a timer.
+// Manages what a removed handler or process manager left in one partition: checkpoints, parked events and timers. That
+// state is orphaned until an operator drops it or hands it over. A handler takes over another's unfinished events under
+// the other's keys. Process instances move to another process with their state and timers, unless it already has that
+// instance, which may have received an event that cancels such a timer.
 import type { AggregateKey } from '../core/command.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { removedEventType } from '../core/system-types.ts'
@@ -25,14 +25,14 @@ import type { StuckTimers, Timers } from './timers.ts'
 
 export interface ReactionOwner {
   readonly kind: 'handler' | 'process'
-  /** Its first name, under which everything is stored. */
+  /** The original name, under which all data is stored. */
   readonly name: string
 }
 
-/** What there is of one owner. */
+/** The orphaned state of one owner. */
 export interface Leavings extends ReactionOwner {
   readonly timers: number
-  /** Events that it has put aside. */
+  /** The number of parked events. */
   readonly parked: number
 }
 
@@ -49,35 +49,35 @@ export interface LeftBehindInit {
 const stepsPerRead = 100
 const sendTimeoutMs = 10_000
 
-/** Where a handler does what another one has left: everything through this index. */
+/** A range, up to `through`, in which a handler does the work that another one left. */
 export interface StandIn {
-  /** Of the place of the other one. */
+  /** The checkpoint key of the other handler. */
   readonly key: string
   readonly through: number
 }
 
-/** All versions of a handler look after the same ones. */
+/** All versions of a handler share the same stand-ins. */
 const standInPrefix = (by: string): string => (by === '' ? 'instead/' : `instead/${by.replace(/@\d+$/, '')}#`)
 
-/** `by`: names the place of the handler that took over. */
+/** `by` is the checkpoint key of the handler that took over. */
 export const standInsOf = (positions: Readonly<Record<string, number>>, by: string): readonly StandIn[] =>
   Object.entries(positions).flatMap(([key, through]) =>
     key.startsWith(standInPrefix(by)) ? [{ key: key.slice(standInPrefix(by).length), through }] : [],
   )
 
-const placesOf = (checkpointer: Checkpointer, { kind, name }: ReactionOwner): readonly string[] =>
+const checkpointKeysOf = (checkpointer: Checkpointer, { kind, name }: ReactionOwner): readonly string[] =>
   Object.keys(checkpointer.places()).filter(key =>
     kind === 'process' ? key === processKeys(name).in : key.replace(/@\d+$/, '') === `handler/${name}`,
   )
 
-const versionOf = (place: string): number => Number(/@(\d+)$/.exec(place)?.[1] ?? 1)
+const versionOf = (key: string): number => Number(/@(\d+)$/.exec(key)?.[1] ?? 1)
 
-/** Keys of its places, that of its last version first: the others have stopped where that one went on. */
+/** Returns the owner's checkpoint keys, newest version first. Older versions stopped where a newer one took over. */
 export const leftPlaces = (checkpointer: Checkpointer, owner: ReactionOwner): readonly string[] =>
-  placesOf(checkpointer, owner).toSorted((a, b) => versionOf(b) - versionOf(a))
+  checkpointKeysOf(checkpointer, owner).toSorted((a, b) => versionOf(b) - versionOf(a))
 
-/** With those whose work it had taken over. */
-const allBehind = (checkpointer: Checkpointer, owner: ReactionOwner): readonly ReactionOwner[] => [
+/** Returns the owner and the handlers whose work it had taken over. */
+const withTakenOver = (checkpointer: Checkpointer, owner: ReactionOwner): readonly ReactionOwner[] => [
   owner,
   ...(owner.kind === 'process' ? [] : standInsOf(checkpointer.places(), `handler/${owner.name}`)).map(
     ({ key }) => ({ ...owner, name: key.slice('handler/'.length).replace(/@\d+$/, '') }),
@@ -90,19 +90,19 @@ const parkedOf = ({ environment, partition, term }: LeftBehindInit, { kind, name
     place: { partition, owner: kind === 'process' ? processKeys(name).in : `handler/${name}` },
   })
 
-/** What it has put aside, also in the place of others. */
+/** Returns the owner's parked events, including those it parked as a stand-in. */
 export async function parkedOfLeft(
   init: LeftBehindInit,
   owner: ReactionOwner,
 ): Promise<readonly ParkedEvent[]> {
-  const lists = allBehind(init.checkpointer, owner).map(one => parkedOf(init, one))
+  const lists = withTakenOver(init.checkpointer, owner).map(one => parkedOf(init, one))
   for (const parked of lists) await parked.open()
   return lists.flatMap(parked => parked.list())
 }
 
 export async function countLeft(init: LeftBehindInit, owner: ReactionOwner): Promise<Leavings> {
   let parked = 0
-  for (const one of allBehind(init.checkpointer, owner)) {
+  for (const one of withTakenOver(init.checkpointer, owner)) {
     const events = parkedOf(init, one)
     await events.open()
     parked += events.count
@@ -110,11 +110,11 @@ export async function countLeft(init: LeftBehindInit, owner: ReactionOwner): Pro
   return { ...owner, timers: owner.kind === 'process' ? init.timers.count(owner.name) : 0, parked }
 }
 
-/** For ever. Returns what that was. */
+/** Permanently drops the owner's state, and returns what was dropped. */
 export async function dropLeft(init: LeftBehindInit, owner: ReactionOwner): Promise<Leavings> {
   const { timers, checkpointer, commitIndex } = init
   const left = await countLeft(init, owner)
-  const owners = allBehind(checkpointer, owner)
+  const owners = withTakenOver(checkpointer, owner)
   for (const one of owners) {
     const parked = parkedOf(init, one)
     await parked.open()
@@ -123,27 +123,27 @@ export async function dropLeft(init: LeftBehindInit, owner: ReactionOwner): Prom
   const all = owner.kind === 'process' ? timers.of(owner.name) : []
   for (const timer of all) await forgetTimer(init, timer)
   if (owner.kind === 'process') {
-    // Steps of before set no timers again, should its file come back.
+    // If the file comes back, old steps must not set their timers again.
     const { in: _, ...others } = processKeys(owner.name)
     for (const key of Object.values(others)) checkpointer.note(key, commitIndex(), { passed: 0 })
   }
-  await forgetPlaces(checkpointer, owners)
+  await dropCheckpoints(checkpointer, owners)
   return left
 }
 
 async function forgetTimer({ timers, checkpointer }: LeftBehindInit, timer: PendingTimer): Promise<void> {
   timers.gone(timerKey(timer))
   checkpointer.gone(timerKey(timer))
-  const room = checkpointer.whenRoom()
-  if (room !== undefined) await room
+  const backpressure = checkpointer.whenRoom()
+  if (backpressure !== undefined) await backpressure
 }
 
-async function forgetPlaces(checkpointer: Checkpointer, owners: readonly ReactionOwner[]): Promise<void> {
-  const places = new Set(owners.flatMap(owner => placesOf(checkpointer, owner)))
+async function dropCheckpoints(checkpointer: Checkpointer, owners: readonly ReactionOwner[]): Promise<void> {
+  const keys = new Set(owners.flatMap(owner => checkpointKeysOf(checkpointer, owner)))
   await checkpointer.drop(
     key =>
-      places.has(key) ||
-      [...places].some(place =>
+      keys.has(key) ||
+      [...keys].some(place =>
         [`reads/${place}#`, `filled/${place}#`, standInPrefix(place)].some(of => key.startsWith(of)),
       ) ||
       owners.some(({ kind, name }) => key.startsWith(`formerly/${kind}/`) && key.endsWith(`/${name}`)),
@@ -151,8 +151,8 @@ async function forgetPlaces(checkpointer: Checkpointer, owners: readonly Reactio
 }
 
 /**
- * `to`: the handler that does what this one has not done, up to where it began itself. Events that were put aside are tried again. Returns undefined
- * where that one does not run yet.
+ * Hands the owner's unfinished events to the handler `to`, up to where `to` itself began. Parked events are retried.
+ * Returns undefined if `to` is not running yet.
  */
 export async function handOverHandler(
   init: LeftBehindInit,
@@ -161,18 +161,18 @@ export async function handOverHandler(
 ): Promise<Leavings | undefined> {
   const { checkpointer } = init
   if (beganAt(checkpointer.places(), to.key) === undefined) return undefined
-  // Whichever of its versions was the first.
-  const versions = placesOf(checkpointer, { kind: 'handler', name: to.formerly })
+  // The earliest start of any of its versions counts.
+  const versions = checkpointKeysOf(checkpointer, { kind: 'handler', name: to.formerly })
   const through = Math.min(...versions.flatMap(key => beganAt(checkpointer.places(), key) ?? []))
   const left = await countLeft(init, owner)
   const isNotOwn = (key: string): boolean => key.startsWith(standInPrefix(''))
   const outdated = new Set<string>()
-  for (const one of allBehind(checkpointer, owner)) {
+  for (const one of withTakenOver(checkpointer, owner)) {
     const parked = parkedOf(init, one)
     await parked.open()
     await parked.handle('retry', () => true)
     for (const [place, key] of leftPlaces(checkpointer, one).entries()) {
-      // Later versions went on instead.
+      // Later versions have superseded this one.
       if (place > 0) {
         outdated.add(key)
         continue
@@ -180,7 +180,7 @@ export async function handOverHandler(
       const before = Object.entries(checkpointer.places()).find(
         ([other]) => isNotOwn(other) && other.endsWith(`#${key}`),
       )
-      // One that is handed on ends where it did.
+      // A range that is handed over again keeps its end.
       const end = before?.[1] ?? through
       checkpointer.note(`${standInPrefix(to.key)}${key}`, end, { passed: 0 })
     }
@@ -190,7 +190,7 @@ export async function handOverHandler(
   return left
 }
 
-/** Returns what was handed over. What is not stays where it is. */
+/** Returns what was handed over. The rest stays with the owner. */
 export async function handOverProcess(
   init: LeftBehindInit,
   owner: ReactionOwner,
@@ -206,14 +206,14 @@ export async function handOverProcess(
       const set = read.setBy(timer)
       if (set === undefined) return []
       const delayMs = Math.max(0, timer.dueMs - environment.clock.wallTime())
-      // Those without a name are called after the step that set them. No other one has the number 0.
+      // Unnamed timers are named after the step that set them. No real step has the number 0.
       return { ...set, name: timer.name.startsWith('#') ? `#0.${ordinal}` : timer.name, delayMs }
     })
     const data: TakenOver = {
       timers: taken,
       ...(read.state.state === undefined ? {} : { state: read.state.state }),
     }
-    const told = await environment.send(
+    const outcome = await environment.send(
       {
         aggregate: { type: instanceType(to), id: instance },
         command: { type: 'TakeOver', data },
@@ -222,16 +222,16 @@ export async function handOverProcess(
       },
       { timeoutMs: sendTimeoutMs, signal },
     )
-    if (stepsIn(told).length === 0) continue
+    if (stepsIn(outcome).length === 0) continue
     for (const timer of all) await forgetTimer(init, timer)
     count += all.length
   }
-  if (timers.count(owner.name) === 0) await forgetPlaces(init.checkpointer, [owner])
+  if (timers.count(owner.name) === 0) await dropCheckpoints(init.checkpointer, [owner])
   else await init.checkpointer.flush()
   return { ...owner, timers: count, parked: 0 }
 }
 
-/** Without the code of its process: its steps have all that was decided. */
+/** Rebuilds an instance without its process's code, since its steps record every decision. */
 async function readInstance(
   { environment, partition, commitIndex }: LeftBehindInit,
   aggregate: AggregateKey,
@@ -263,7 +263,10 @@ async function readInstance(
 export interface LeftBehindAnswer {
   readonly partitions: readonly number[]
   readonly left: readonly Leavings[]
-  /** What files here define, as `process payment`. While nodes get other files, one of them may own what is left elsewhere. */
+  /**
+   * What this node's files define, such as `process payment`. During a deployment, they may own state that is orphaned
+   * on other nodes.
+   */
   readonly owned: readonly string[]
 }
 
@@ -272,7 +275,7 @@ export type LeftBehindOrder =
   | ({ readonly action: 'drop' } & ReactionOwner)
   | ({ readonly action: 'hand-over'; readonly to: string } & ReactionOwner)
 
-/** For the partitions of one node that know what there is. */
+/** Executes the request on this node's partitions whose checkpoints are loaded. */
 export async function handleLeft(
   order: LeftBehindOrder,
   {
@@ -282,12 +285,12 @@ export async function handleLeft(
   }: {
     readonly led: readonly {
       readonly partition: number
-      /** Undefined until it is known what there is. */
+      /** Returns undefined until the checkpoint is loaded. */
       left(): LeftBehindInit | undefined
       stuckTimers(): readonly StuckTimers[]
       refresh(): void
     }[]
-    /** What files here define, as `process payment`. */
+    /** What this node's files define, such as `process payment`. */
     readonly owned: readonly string[]
     /** Throws ENTITY_NOT_FOUND. */
     readonly find: (owner: ReactionOwner) => { readonly key: string; readonly formerly: string }
@@ -315,13 +318,13 @@ export async function handleLeft(
       if (order.action === 'drop') left.push(await dropLeft(init, owner))
       else {
         const to = find({ kind: order.kind, name: order.to })
-        const given =
+        const handedOver =
           order.kind === 'process'
             ? await handOverProcess(init, owner, to.formerly)
             : await handOverHandler(init, owner, to)
-        // The other one begins here a moment later.
-        if (given === undefined) continue
-        left.push(given)
+        // The receiving handler has not started on this partition yet.
+        if (handedOver === undefined) continue
+        left.push(handedOver)
         one.refresh()
       }
     }

@@ -1,4 +1,4 @@
-// The handlers and processes of a config directory.
+// Loads the handlers and process managers of a config directory.
 import { loadPluginFolder } from '../plugin/load-folder.ts'
 import { listPluginFiles } from '../plugin/plugin-files.ts'
 import type { CodePart } from '../plugin/plugin-parts.ts'
@@ -6,10 +6,11 @@ import { type AnyProcess, checkProcess } from './define-process.ts'
 import type { HostedHandler, HostedProcess } from './hosted-reactions.ts'
 
 /**
- * Handlers are only listed here: each is imported by the thread that runs it, and what is wrong inside shows in its status.
- * Processes decide, like aggregates, and run on the main thread. `problems`: files that are not used, a line each. `parts`: all
- * files of processes that were read. With a `generation` those are loaded anew, see `PluginFile`. `unloaded`: files of
- * processes that have failed.
+ * Handler files are only listed here. Each is imported by its own thread, and its errors show in its status. Process
+ * managers run on the main thread, like aggregates. A `generation` forces their files to reload; see `PluginFile`.
+ *
+ * `problems` has one line per unusable file, `parts` lists all process files that were read, and `unloaded` lists those
+ * that failed.
  */
 export async function loadReactions(
   folders: { readonly handlers: string; readonly processes: string },

@@ -1,9 +1,10 @@
-// What a reaction has read under which filter, and what of the history it has missed: types of events that it wants since later, and what was
-// there before it began. `backfill` gives it those. What was read rests among the places, whose names earlier releases hand on as they are.
+// Tracks which ranges a reaction read under which filter, and so which events it missed: types added to its filter
+// later, and events from before it started. `backfill` delivers those. The ranges are stored among the checkpoint
+// positions, whose keys earlier releases preserve.
 import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../core/event-filter.ts'
 import type { StoredEvent } from '../core/record.ts'
 
-/** Event types, or `true` for all that the filter lets pass: those that were missed are given after all. */
+/** The missed events to deliver: a list of event types, or `true` for all that match the filter. */
 export type Backfill = true | readonly string[]
 
 export interface Reads {
@@ -11,34 +12,34 @@ export interface Reads {
   readonly backfill: Backfill
 }
 
-/** From this place on, events were read under this filter. */
+/** From position `from` on, events were read under this filter. */
 interface Reading {
   readonly number: number
   readonly from: number
-  /** As JSON. */
+  /** The filter as JSON. */
   readonly text: string
 }
 
-/** A rolling upgrade in which leaderships go to and fro leaves some. */
+/** A rolling upgrade adds several readings as leaderships move back and forth. */
 const readingsMax = 20
 
-/** Events up to the place of a reaction that it is given now. */
+/** A range of earlier events that is being backfilled. */
 export interface Fill {
-  /** Names how far that is, among the places. */
+  /** The checkpoint key of the backfill's progress. */
   readonly key: string
-  /** Everything through this index was given. */
+  /** Everything up to this index has been backfilled. */
   readonly from: number
-  /** The place of the reaction: from there on it gets everything that it wants. */
+  /** The reaction's position. After it, the reaction gets all events that it wants. */
   readonly through: number
   isMissed(row: StoredEvent): boolean
 }
 
 export interface Missed {
-  /** To write down before anything is read. */
+  /** The checkpoint entries to record before reading. */
   readonly notes: Readonly<Record<string, number>>
-  /** They say too much: not to write again. */
+  /** The keys of surplus readings, which must not be written again. */
   readonly outdated: ReadonlySet<string>
-  /** Undefined: nothing was missed, or nobody wants it. */
+  /** Undefined if nothing was missed or no backfill is requested. */
   readonly fill: Fill | undefined
 }
 
@@ -66,27 +67,27 @@ function readingsOf(positions: Positions, reaction: string): readonly Reading[] 
   return found.sort((a, b) => a.number - b.number)
 }
 
-/** Where it began to read, as far as that was written down. */
+/** Returns the position at which the reaction began to read, if it was recorded. */
 export const beganAt = (positions: Positions, reaction: string): number | undefined =>
   readingsOf(positions, reaction)[0]?.from
 
-/** What it wanted last; everything, where that was not written down. */
+/** Returns the last recorded filter, or one that matches everything. */
 export const lastFilterOf = (positions: Positions, reaction: string): EventFilter =>
   filterOf(readingsOf(positions, reaction).at(-1)?.text ?? '[null,null]')
 
-/** An earlier release has begun it, and has not written down where. */
+/** Whether an earlier release started the reaction without recording where. */
 export const isBeginningUnsaid = (positions: Positions, reaction: string): boolean =>
   positions[reaction] !== undefined && beganAt(positions, reaction) === undefined
 
 /**
- * `place`: everything through it was read, or is passed over by a reaction that begins there. `began`: where one did that has a place and has
- * never said what it reads.
+ * Everything up to `position` was read, or is skipped by a reaction that starts there. `began` is the start of a
+ * reaction that has a checkpoint but no recorded filter.
  */
 export function findMissed({
   reaction,
   reads,
   positions,
-  place,
+  place: position,
   began = 0,
   renamed,
 }: {
@@ -104,7 +105,7 @@ export function findMissed({
   const last = before.at(-1)
   const isKnown = positions[reaction] !== undefined
   const readings = [...before]
-  // Whoever says at once which types came later has not read those.
+  // If the first recorded filter comes with a backfill list, the listed types were not read before.
   const { eventTypes: wantedNow } = filter
   if (
     isKnown &&
@@ -116,11 +117,11 @@ export function findMissed({
     readings.push({ number: 1, from: began, text: textOf({ ...filter, eventTypes }) })
   }
   if (readings.at(-1)?.text !== text) {
-    const from = isKnown && readings.length === 0 ? began : place
+    const from = isKnown && readings.length === 0 ? began : position
     readings.push({ number: (readings.at(-1)?.number ?? 0) + 1, from, text })
   }
   const outdated = new Set<string>()
-  // What is said of the time in between is given again rather than never.
+  // Forgetting a reading in the middle errs towards delivering events twice rather than never.
   while (readings.length > readingsMax)
     for (const one of readings.splice(1, 1)) outdated.add(readingKey(reaction, one))
   const added = readings.filter(one => !before.includes(one))
@@ -133,7 +134,7 @@ export function findMissed({
     const key = `${filledPrefix(reaction)}${textOfBackfill(wanted)}`
     const from = positions[key] ?? 0
     const ranges = readings.map((one, at) => ({
-      ...{ from: one.from, through: readings[at + 1]?.from ?? place },
+      ...{ from: one.from, through: readings[at + 1]?.from ?? position },
       ...{ text: one.text, filter: filterOf(one.text) },
     }))
     const isGap = (range: {
@@ -141,8 +142,8 @@ export function findMissed({
       readonly through: number
       readonly text: string
     }): boolean => range.text !== text && range.from < range.through && range.through > from
-    if ((readings[0]?.from ?? place) <= from && !ranges.some(isGap)) return undefined
-    if (from >= place) return undefined
+    if ((readings[0]?.from ?? position) <= from && !ranges.some(isGap)) return undefined
+    if (from >= position) return undefined
     const others = Object.entries(positions).flatMap(([other, through]) =>
       other.startsWith(filledPrefix(reaction)) && other !== key
         ? [{ through, backfill: backfillOf(other.slice(filledPrefix(reaction).length)) }]
@@ -151,7 +152,7 @@ export function findMissed({
     const isOf = (one: Backfill, row: StoredEvent): boolean =>
       one === true || passes({ eventTypes: one }, row)
     return {
-      ...{ key, from, through: place },
+      ...{ key, from, through: position },
       isMissed: row =>
         isOf(wanted, row) &&
         !ranges.some(one => row.index > one.from && row.index <= one.through && passes(one.filter, row)) &&

@@ -1,18 +1,18 @@
-// A handler or a process that gets another name keeps its first one in all that is stored. That it did rests among its places, so that nobody
-// takes the new name for the first one later.
+// A renamed handler or process manager keeps its original name in all stored data. The rename is recorded among the
+// checkpoint positions, so that the new name is never mistaken for an original one.
 
-/** What a handler or process is called now, and in all that is stored: by its first name, for ever. */
+/** The current name of a handler or process manager, and the original name under which its data is stored. */
 export interface ReactionNames {
   readonly kind: 'handler' | 'process'
   readonly name: string
   readonly stored: string
 }
 
-/** Among the positions, which earlier releases hand on as they are: this name was given to what is stored under that one. */
+/** Returns the checkpoint key that records a rename. Earlier releases preserve such keys. */
 export const renamedMark = ({ kind, name, stored }: ReactionNames): string =>
   `formerly/${kind}/${name}/${stored}`
 
-/** The name under which everything is stored of what had the name `stored` later. Undefined where that is the first one itself. */
+/** If `stored` is really the new name of a renamed reaction, returns its original name. */
 export function firstNameOf(
   positions: Readonly<Record<string, number>>,
   { kind, stored }: ReactionNames,
@@ -23,7 +23,10 @@ export function firstNameOf(
     ?.slice(prefix.length)
 }
 
-/** Whose places these are, by first name: `handler mail`, `process payment`. Not those that another handler looks after. */
+/**
+ * Returns the owners of these positions by original name, such as `handler mail`. Those that another handler took over
+ * are omitted.
+ */
 export const ownersOf = (positions: Readonly<Record<string, number>>): readonly string[] => {
   const keys = Object.keys(positions)
   const lookedAfter = new Set(keys.flatMap(key => /^instead\/.*#(.*)$/.exec(key)?.[1] ?? []))
@@ -33,7 +36,7 @@ export const ownersOf = (positions: Readonly<Record<string, number>>): readonly 
   })
 }
 
-/** `before`: whose places there were. Whoever is new is told which of them have nobody any more: one may be its first name. */
+/** Annotates each new reaction with the orphaned owners in `before`, because one of them may be its original name. */
 export function withLeftBehind<
   Named extends Pick<ReactionNames, 'kind' | 'name'> & { readonly formerly?: string },
 >(
@@ -51,7 +54,7 @@ export function withLeftBehind<
   })
 }
 
-/** Names of the four reactions of a process, as their places in checkpoints. */
+/** Returns the checkpoint keys of a process manager's four reactions. */
 export const processKeys = (name: string) => ({
   in: `process/${name}/in`,
   timers: `process/${name}/timers`,

@@ -1,5 +1,5 @@
-// Who has not handled all events of an aggregate yet, in words: before its events can be removed, each handler, process and consumer has to be
-// past them. What one has put aside is not handled.
+// Describes the readers that block the removal of an aggregate's events. Every handler, process manager and consumer
+// must have handled them first. A parked event does not count as handled.
 
 import type { AggregateKey } from '../core/command.ts'
 import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../core/event-filter.ts'
@@ -15,7 +15,7 @@ import type { PartitionReactions } from './partition-reactions.ts'
 export interface LastEvent {
   readonly aggregate: AggregateKey
   readonly partition: number
-  /** Of its entry. */
+  /** The log index of the event. */
   readonly index: number
   /** The stored types of all its events, if they were loaded. A reader whose filter passes none of them blocks nothing. */
   readonly history?: { readonly eventTypes: readonly string[]; readonly renamed: RenamedTypes }
@@ -25,7 +25,7 @@ export interface LastEvent {
 export interface LoadedReader {
   readonly kind: 'handler' | 'process'
   readonly name: string
-  /** Of its place. */
+  /** The key of its checkpoint. */
   readonly key: string
   readonly filter: EventFilter
 }
@@ -48,7 +48,7 @@ const unfinished = ({ id }: AggregateKey): string => `has not done all that its 
 export const isOnlyLag = (line: string, aggregate: AggregateKey): boolean =>
   [starting, leftUnknown, lagging(aggregate), unfinished(aggregate)].some(end => line.endsWith(end))
 
-/** `partition`: undefined where this node has just begun to lead it. */
+/** Returns one line per blocking reader. `partition` is undefined if this node has only just become its leader. */
 export async function whoIsNotThrough(
   last: LastEvent,
   {
@@ -63,36 +63,36 @@ export async function whoIsNotThrough(
 ): Promise<readonly string[]> {
   const { aggregate, index } = last
   const lines: string[] = []
-  const look = async (who: string, place: number | undefined, owner: ParkedOwner | undefined) => {
-    if (place === undefined || owner === undefined) lines.push(`${who} ${starting}`)
-    else if (place < index) lines.push(`${who} ${lagging(aggregate)}${failureOf(owner)}`)
+  const check = async (reader: string, position: number | undefined, owner: ParkedOwner | undefined) => {
+    if (position === undefined || owner === undefined) lines.push(`${reader} ${starting}`)
+    else if (position < index) lines.push(`${reader} ${lagging(aggregate)}${failureOf(owner)}`)
     else if ((await owner.parked()).some(parked => isSame(parked.aggregate, aggregate)))
       lines.push(
-        `${who} has put events of ${nameOf(aggregate)} aside: ${listCommandOf(who)}, then retry or drop them`,
+        `${reader} has put events of ${nameOf(aggregate)} aside: ${listCommandOf(reader)}, then retry or drop them`,
       )
   }
   for (const { kind, name, key, filter } of readers) {
     if (!mayRead(filter, last)) continue
     const own = partition?.cursor(key)
-    await look(`${kind} ${name}`, own?.status().position, own)
-    // What handlers without a file have left, it does in their place: up to where it began itself, and no further.
+    await check(`${kind} ${name}`, own?.status().position, own)
+    // A stand-in handles a removed handler's events only up to where it began itself.
     for (const { key: other, through } of standInsOf(partition?.left()?.checkpointer.places() ?? {}, key)) {
       const cursor = partition?.cursor(other)
-      const place = cursor?.status().position
-      await look(`${kind} ${name}`, place !== undefined && place >= through ? index : place, cursor)
+      const position = cursor?.status().position
+      await check(`${kind} ${name}`, position !== undefined && position >= through ? index : position, cursor)
     }
   }
   for (const consumer of consumers) {
     if (!mayRead(consumer.filter, last)) continue
     const own = partition?.consumer(consumer)
-    const { places } = (await own?.status()) ?? { places: null }
-    await look(consumerKey(consumer).split('/').slice(0, 2).join(' '), places?.get(last.partition), own)
+    const { places: positions } = (await own?.status()) ?? { places: null }
+    await check(consumerKey(consumer).split('/').slice(0, 2).join(' '), positions?.get(last.partition), own)
   }
-  lines.push(...(await whatIsLeftBehind(last, readers, partition?.left())))
+  lines.push(...(await describeOrphans(last, readers, partition?.left())))
   return lines
 }
 
-/** Of an instance: only its own process reads its steps. `process`: its first name. */
+/** Describes an instance's unfinished work. Only its own process reads its steps. `process` is the original name. */
 export function whatIsUndone(
   { aggregate, index }: LastEvent,
   { partition, process }: { readonly partition: PartitionReactions | undefined; readonly process: string },
@@ -104,28 +104,32 @@ export function whatIsUndone(
   return isDone ? [] : [`process ${process} ${unfinished(aggregate)}`]
 }
 
-/** A file that is gone may come back, or be on other nodes: what it had still to do waits for it. `init`: undefined until it is known. */
-async function whatIsLeftBehind(
+/**
+ * A missing file may come back or exist on other nodes, so its unfinished work blocks too. `init` is undefined until
+ * the checkpoint is loaded.
+ */
+async function describeOrphans(
   { aggregate, index }: LastEvent,
   readers: readonly LoadedReader[],
   init: LeftBehindInit | undefined,
 ): Promise<readonly string[]> {
   if (init === undefined) return [leftUnknown]
-  const places = init.checkpointer.places()
+  const positions = init.checkpointer.places()
   const owned = new Set(readers.flatMap(({ key }) => ownersOf({ [key]: 0 })))
   const lines: string[] = []
-  for (const text of new Set(ownersOf(places))) {
+  for (const text of new Set(ownersOf(positions))) {
     if (owned.has(text)) continue
     const [kind, name = ''] = text.split(' ')
     const owner = { kind: kind === 'handler' ? kind : 'process', name } as const
     const [key = ''] = leftPlaces(init.checkpointer, owner)
-    if (!readsType(lastFilterOf(places, key), aggregate)) continue
-    const isBehind = [{ key, through: index }, ...standInsOf(places, key)].some(
-      one => (places[one.key] ?? 0) < Math.min(one.through, index),
+    if (!readsType(lastFilterOf(positions, key), aggregate)) continue
+    const isBehind = [{ key, through: index }, ...standInsOf(positions, key)].some(
+      one => (positions[one.key] ?? 0) < Math.min(one.through, index),
     )
     const isUndone =
       isBehind || (await parkedOfLeft(init, owner)).some(one => isSame(one.aggregate, aggregate))
-    // Events wait in instances, and timers ask again with them. Only the code of a process can tell which instances those are.
+    // Instances may still need events that are parked or that timers refer to. Only the process's code can identify
+    // those instances.
     if (!isUndone && owner.kind === 'handler') continue
     const why = isUndone ? 'has not handled all' : 'its instances may still need'
     lines.push(

@@ -1,5 +1,5 @@
-// What a consumer with `order: 'cluster'` gets next: the events of all partitions in their one order, from the node that leads partition 1. Its
-// places in all of them rest there, beside those of others.
+// Selects the next events of a consumer with `order: 'cluster'`. The leader of partition 1 reads all partitions in
+// global order, and stores the consumer's positions in that partition's checkpoint.
 
 import { passesSinceRenamed } from '../core/event-filter.ts'
 import { cutsPartition } from '../core/event-order.ts'
@@ -26,7 +26,7 @@ import type { ParkedEvents } from './parked-events.ts'
 import { type ReactionEnvironment, type ReactionLog, whyUnclear } from './reaction.ts'
 import { type Restores, readRestored, restoresIn } from './restores.ts'
 
-/** The next cut is worth to be looked for after this long. */
+/** The polling interval for the next ordering barrier (cut). */
 const cutMs = 50
 
 export function createOrderedConsumerReader(init: {
@@ -34,9 +34,9 @@ export function createOrderedConsumerReader(init: {
   readonly all: AllEvents
   readonly environment: ReactionEnvironment
   readonly checkpointer: Checkpointer
-  /** Where everybody is, as the last leader of partition 1 knew. */
+  /** All positions in the checkpoint of partition 1's previous leader. */
   readonly known: Readonly<Record<string, number>>
-  /** They read `store`. */
+  /** Returns the parked events, which read from `store`. */
   readonly parked: () => ParkedEvents
   readonly signal: AbortSignal
 }): ConsumerReader & { readonly store: ReactionLog } {
@@ -45,16 +45,16 @@ export function createOrderedConsumerReader(init: {
   const { filter } = consumer
   const key = consumerKey(consumer)
   const keyIn = (partition: number): string => (partition === cutsPartition ? key : `${key}/${partition}`)
-  /** Everything through them is done, or was not wanted. */
-  let places: Positions = new Map()
+  /** Everything up to these positions is handled or skipped. */
+  let positions: Positions = new Map()
   let noted: Positions = new Map()
-  /** Read and not done, and where the reader stands behind them. */
-  let ahead: StoredEvent[] = []
-  let behind: Positions = places
+  /** The events that are read but unfinished, and the positions after them. */
+  let buffered: StoredEvent[] = []
+  let afterBuffered: Positions = positions
   let forgotten = all.forgotten()
   let suspects: Suspects | undefined
   let foundMs: number | null = null
-  let againMs = 0
+  let nextPollMs = 0
   const restores = new Map<number, Restores>()
 
   const isUnread = filter.aggregateTypes?.some(type => environment.whyUnread?.(type) !== undefined) === true
@@ -69,38 +69,38 @@ export function createOrderedConsumerReader(init: {
       const events = page.events.filter(({ index }) => index <= throughIndex)
       return { events, throughIndex: Math.min(throughIndex, page.throughIndex) }
     },
-    /** As far as the consumer is in the partition of the aggregate. */
+    /** Reads only up to the consumer's position in the aggregate's partition. */
     async readAggregate(aggregate, range) {
       const partition = all.partitionOf(aggregate)
       const rows = await all.readAggregate(aggregate, { ...range, partition }, { signal })
-      return rows.filter(({ index }) => index <= (places.get(partition) ?? 0))
+      return rows.filter(({ index }) => index <= (positions.get(partition) ?? 0))
     },
   }
 
-  /** Reads on from its places. */
+  /** Restarts reading from the consumer's positions. */
   async function begin(): Promise<void> {
     forgotten = all.forgotten()
-    const passed = places.size === 0 ? undefined : await all.findPassed(places, { signal })
-    ahead = []
-    behind = places
+    const passed = positions.size === 0 ? undefined : await all.findPassed(positions, { signal })
+    buffered = []
+    afterBuffered = positions
     reader.forget()
-    reader.move(places, passed)
+    reader.move(positions, passed)
   }
 
   async function open(): Promise<void> {
     const found = new Map<number, number>()
     for (const [partition, commitIndex] of all.heads()) {
-      const place =
+      const position =
         known[key] === undefined
           ? await findStart(consumer, { store, clock }, { partition, commitIndex })
           : (known[keyIn(partition)] ?? 0)
-      if (place > 0) found.set(partition, place)
+      if (position > 0) found.set(partition, position)
     }
-    places = found
+    positions = found
     await begin()
   }
 
-  /** The filter was fixed when the consumer was created: event types may have been renamed since. */
+  /** The filter was fixed when the consumer was created, and event types may have been renamed since. */
   const passes = (row: StoredEvent): boolean => {
     if (passesSinceRenamed(filter, row, environment.renamed)) return true
     const why = whyUnclear(filter, row, environment)
@@ -108,7 +108,7 @@ export function createOrderedConsumerReader(init: {
     return false
   }
 
-  /** Of what was read: nothing comes before what cannot be judged now. */
+  /** Returns the wanted rows before the first one that cannot be matched against the filter yet. */
   function wantedOf(rows: readonly StoredEvent[]): readonly StoredEvent[] {
     const at = rows.findIndex(row => whyUnclear(filter, row, environment) !== undefined)
     const clear = at === -1 ? rows : rows.slice(0, at)
@@ -121,22 +121,22 @@ export function createOrderedConsumerReader(init: {
   }
 
   async function findAhead(max: number): Promise<readonly StoredEvent[]> {
-    againMs = 0
+    nextPollMs = 0
     for (let reads = 0; reads < readsMax && !signal.aborted; reads += 1) {
-      const wanted = wantedOf(ahead)
+      const wanted = wantedOf(buffered)
       foundMs = wanted[0]?.timeMs ?? null
       if (wanted.length > 0) return firstEntries(wanted, { rowsMax: max, charactersMax: pageCharactersMax })
-      const passed = ahead.length
-      ahead = []
-      places = behind
+      const passed = buffered.length
+      buffered = []
+      positions = afterBuffered
       note({ performed: 0, passed })
       const page = await reader.next({ limit: Math.max(max, pageRowsMin) })
       if (page === undefined) {
-        againMs = clock.now() + cutMs
+        nextPollMs = clock.now() + cutMs
         return []
       }
-      ahead = [...page.events]
-      behind = page.after
+      buffered = [...page.events]
+      afterBuffered = page.after
       await nextTurn(clock)
     }
     return []
@@ -159,7 +159,7 @@ export function createOrderedConsumerReader(init: {
     const released = await findReleased(init.parked(), { max, suspects, passes, throughIndex })
     if (released !== undefined) return released
     const { released: suspected, last } = suspects ?? {}
-    const isSingly = last !== undefined && suspected === undefined && ahead.includes(last)
+    const isSingly = last !== undefined && suspected === undefined && buffered.includes(last)
     const [first, ...others] = await findAhead(isSingly ? 1 : max)
     if (first === undefined) return undefined
     return isSingly
@@ -168,12 +168,12 @@ export function createOrderedConsumerReader(init: {
   }
 
   function note(counts: { readonly performed: number; readonly passed: number }): void {
-    for (const [partition, index] of places)
+    for (const [partition, index] of positions)
       if (noted.get(partition) !== index && partition !== cutsPartition)
         checkpointer.note(keyIn(partition), index, { performed: 0, passed: 0 })
-    if (noted !== places || counts.performed > 0)
-      checkpointer.note(key, places.get(cutsPartition) ?? 0, counts)
-    noted = places
+    if (noted !== positions || counts.performed > 0)
+      checkpointer.note(key, positions.get(cutsPartition) ?? 0, counts)
+    noted = positions
   }
 
   return {
@@ -181,13 +181,14 @@ export function createOrderedConsumerReader(init: {
     open,
     lag: () =>
       [...all.heads()].reduce(
-        (sum, [partition, head]) => sum + Math.max(0, head - (places.get(partition) ?? 0)),
+        (sum, [partition, head]) => sum + Math.max(0, head - (positions.get(partition) ?? 0)),
         0,
       ),
-    places: () => new Map([...all.heads().keys()].map(partition => [partition, places.get(partition) ?? 0])),
+    places: () =>
+      new Map([...all.heads().keys()].map(partition => [partition, positions.get(partition) ?? 0])),
     restoreBefore: ({ partition, index }) => restores.get(partition)?.before(index),
     get againMs() {
-      return againMs
+      return nextPollMs
     },
     get foundMs() {
       return foundMs
@@ -203,15 +204,15 @@ export function createOrderedConsumerReader(init: {
     },
     done(rows) {
       const last = rows.at(-1)
-      const at = last === undefined ? -1 : ahead.indexOf(last)
+      const at = last === undefined ? -1 : buffered.indexOf(last)
       if (last === undefined || at === -1) return
-      const passed = ahead.splice(0, at + 1)
-      const [next] = ahead
+      const passed = buffered.splice(0, at + 1)
+      const [next] = buffered
       const isWhole = next?.index !== last.index || next.partition !== last.partition
-      const moved = new Map(places)
+      const moved = new Map(positions)
       for (const { partition, index } of passed) moved.set(partition, index)
       if (!isWhole) moved.set(last.partition, last.index - 1)
-      places = next === undefined ? behind : moved
+      positions = next === undefined ? afterBuffered : moved
     },
     async keep(performed) {
       note({ performed, passed: 0 })

@@ -1,4 +1,5 @@
-// The command that lists what a handler, a process or a consumer has parked. Each is spelled out, so that a test can check that it exists.
+// Returns the CLI command that lists a reader's parked events. Each is spelled out, so that a test can check that it
+// exists.
 
 export function parkedCommand(kind: string, name: string): string {
   if (kind === 'process') return `glyn-node processes refused ${name}`

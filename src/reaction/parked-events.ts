@@ -1,6 +1,6 @@
-// Dead letters of whoever takes the events of a partition in order: an event that it failed at too often is put aside, and with it all
-// that comes after it in its aggregate; the others go on. What is kept is the place of the event and no copy of it, so that data which
-// are forgotten are forgotten here, too. The list is an aggregate in the partition that it is about: the next leader goes on with it.
+// The dead letters of a reader that processes a partition in order. An event that fails too often is parked along with
+// the later events of its aggregate, while other aggregates continue. Only a reference is stored, never a copy, so
+// erasure also applies here. The list is an aggregate in the same partition, so the next leader inherits it.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey, Command } from '../core/command.ts'
 import type { DomainEvent } from '../core/event.ts'
@@ -16,59 +16,65 @@ import { ownIdPrefix, systemPrefix } from '../core/system-types.ts'
 import type { ReactionEnvironment } from './reaction.ts'
 import { type KeptReason, plainReasons } from './reasons.ts'
 
-/** An event at which a consumer failed too often. Later events of its aggregate are held back, so that their order holds. */
+/**
+ * A parked event (dead letter), which failed too often. Later events of its aggregate are held back to preserve their
+ * order.
+ */
 export interface ParkedEvent {
   readonly aggregate: AggregateKey
-  /** Its id. */
+  /** The event's id. */
   readonly event: string
   readonly type: string
   readonly sequence: number
   readonly attempts: number
-  /** Why it failed last, as the program said it. */
+  /** The last error message that the client reported. */
   readonly message: string
-  /** ISO 8601. */
+  /** When the event was parked, in ISO 8601. */
   readonly time: string
-  /** `retrying`: it is handed out again, and what was held back after it. */
+  /** `retrying` means that the event and those held back behind it are being redelivered. */
   readonly state: 'parked' | 'retrying'
 }
 
-/** As it rests in the log: without its reason, where that is kept under a key. `sequence`: the first that is not done. */
+/** The stored form, whose reason may be encrypted. `sequence` is that of the first unfinished event. */
 export type StoredParkedEvent = ParkedEvent &
   KeptReason & {
     /**
-     * The first part that is not done, where the event at `sequence` is several now. Earlier releases hand it on as it is, and move only the
-     * sequence: then it is outdated.
+     * The first unfinished part, if upcasting splits the event at `sequence`. Earlier releases advance only the
+     * sequence, which makes this field stale.
      */
     readonly next?: PartPlace
   }
 
-/** The first that is not done. */
+/** Returns the first unfinished event or part. */
 const nextOf = ({ sequence, next }: StoredParkedEvent): PartPlace =>
   next?.sequence === sequence ? next : { sequence }
 
-function movedTo({ next: _, ...one }: StoredParkedEvent, place: PartPlace): StoredParkedEvent {
-  const { sequence, part } = place
+function movedTo({ next: _, ...one }: StoredParkedEvent, target: PartPlace): StoredParkedEvent {
+  const { sequence, part } = target
   return { ...one, sequence, ...(part === undefined ? {} : { next: { sequence, part } }) }
 }
 
-/** Parked events of one owner in one partition at most, one for each aggregate. Then the partition waits. */
+/** The limit per owner and partition, with one parked event per aggregate. At the limit, the partition waits. */
 export const parkedMax = 500
-/** Of the reason. */
+/** The maximum length of a reason. */
 const messageCharactersMax = 500
-/** Parked events that one entry of the log changes. */
+/** The maximum number of parked events that one log entry changes. */
 const changesMax = 100
 const snapshotEvery = 100
 
 export const parkedType = `${systemPrefix}parked`
 
-/** Whose events are parked, and where. */
+/** Identifies a list of parked events. */
 export interface ParkedPlace {
-  /** `consumer/<name>/<generation>`, as its place in checkpoints. */
+  /** The owner's checkpoint key, such as `consumer/<name>/<generation>`. */
   readonly owner: string
   readonly partition: number
 }
 
-/** Outside of the hash: it lives in the partition that it is about. The ids of consumers are those of earlier releases. */
+/**
+ * The aggregate lives in the partition that it describes, not where its key hashes. Consumers keep the ids of earlier
+ * releases.
+ */
 export const parkedKey = ({ owner, partition }: ParkedPlace): AggregateKey => ({
   type: parkedType,
   id: owner.startsWith(ofConsumers)
@@ -78,14 +84,14 @@ export const parkedKey = ({ owner, partition }: ParkedPlace): AggregateKey => ({
 
 const ofConsumers = 'consumer/'
 
-/** The place that an id of {@link parkedKey} names. */
+/** Parses the id of a {@link parkedKey}. */
 export function parkedPlaceOf(id: string): ParkedPlace {
   const at = Math.max(id.lastIndexOf('/'), id.lastIndexOf('#'))
   const owner = id.slice(0, at)
   return { owner: id[at] === '#' ? owner : `${ofConsumers}${owner}`, partition: Number(id.slice(at + 1)) }
 }
 
-/** What changes in the list. */
+/** A change to the list. */
 export interface ParkedChange {
   readonly set?: readonly StoredParkedEvent[]
   readonly gone?: readonly AggregateKey[]
@@ -115,7 +121,7 @@ export const isSame = (a: AggregateKey, b: AggregateKey): boolean => a.id === b.
 
 export const keyOf = (row: StoredEvent): AggregateKey => ({ type: row.aggregateType, id: row.aggregateId })
 
-/** What comes after the event that failed. */
+/** Returns the position after the event that failed. */
 function afterFailed(one: StoredParkedEvent): PartPlace {
   const { sequence = 0, part = 1 } = parseEventId(one.event) ?? {}
   const next = nextOf(one)
@@ -125,68 +131,73 @@ function afterFailed(one: StoredParkedEvent): PartPlace {
 
 export type ParkedAction = 'retry' | 'drop'
 
-/** An event that somebody fails at now, and that is tried again. */
+/** An event that is currently failing and being retried. */
 export interface FailingEvent
   extends Pick<ParkedEvent, 'aggregate' | 'event' | 'type' | 'attempts' | 'message' | 'time'> {
   readonly stack: string | null
-  /** Of the event. */
+  /** The log index of the event. */
   readonly index: number
-  /** Everything that comes after it in its partition waits. Else that of its aggregate, or of its instance, does. */
+  /** True if it blocks the whole partition, and false if it blocks only its aggregate or instance. */
   readonly stopsAll: boolean
 }
 
-/** `retry`: it is tried again at once. `park`: it is put aside, whatever `onError` says. */
+/** `retry` retries the event at once. `park` parks it, regardless of `onError`. */
 export type FailingAction = 'retry' | 'park'
 
-/** Whoever has parked events in one partition. */
+/** A reader that can have parked events in one partition. */
 export interface ParkedOwner {
   parked(): Promise<readonly ParkedEvent[]>
-  /** `retry` hands the event out again, `drop` gives it up and hands out what was held back after it. Returns how many. */
+  /**
+   * `retry` redelivers the event. `drop` skips it and delivers the held-back events. Returns the number of events
+   * affected.
+   */
   handleParked(action: ParkedAction, isChosen: (parked: ParkedEvent) => boolean): Promise<number>
   failing(): readonly FailingEvent[]
-  /** Somebody does not want to wait. Returns how many events that is about. */
+  /** Applies an operator's action without waiting for the backoff. Returns the number of events affected. */
   urge(action: FailingAction, isChosen: (failing: FailingEvent) => boolean): Promise<number>
 }
 
-/** A handler may look after what another one has left. */
+/** Combines owners, because a handler may stand in for others. */
 export const allOf = (owners: readonly ParkedOwner[]): ParkedOwner => ({
   parked: async () => (await Promise.all(owners.map(one => one.parked()))).flat(),
-  handleParked: async (...given) => sum(await Promise.all(owners.map(one => one.handleParked(...given)))),
+  handleParked: async (...args) => sum(await Promise.all(owners.map(one => one.handleParked(...args)))),
   failing: () => owners.flatMap(one => one.failing()),
-  urge: async (...given) => sum(await Promise.all(owners.map(one => one.urge(...given)))),
+  urge: async (...args) => sum(await Promise.all(owners.map(one => one.urge(...args)))),
 })
 
 const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0)
 
-/** Of one owner in one partition, on the node that leads it. */
+/** The parked events of one owner in one partition, on its leader. */
 export interface ParkedEvents {
-  /** Reads the list. Everything else comes after it. */
+  /** Loads the list. It must be called first. */
   open(): Promise<void>
   readonly count: number
-  /** The event waits in the list, itself or behind an earlier one of its aggregate. */
+  /** Whether the event is parked, or held back behind a parked event of its aggregate. */
   holds(row: StoredEvent): boolean
-  /** Resolves when it is in the list for certain. */
+  /** Resolves when the event is durably in the list. */
   park(row: StoredEvent, failure: Pick<ParkedEvent, 'message' | 'attempts'>): Promise<void>
-  /** Somebody wants one to be tried again, or what is behind it. */
+  /** True if an operator has released an event, or the events behind it. */
   readonly hasReleased: boolean
   /**
-   * The events to try again next: of one aggregate, up to the place that the owner has read to. An aggregate that has none any more leaves
-   * the list, so nothing may be read further meanwhile. Undefined when nothing was released.
+   * Returns the next released events of one aggregate, up to the index that the owner has read, or undefined if there
+   * are none. An aggregate without further events leaves the list, so the owner must not read on meanwhile.
    */
   released(
-    place: number,
+    throughIndex: number,
     wanted: {
       readonly limitOf: (one: ParkedEvent) => number
       readonly passes: (row: StoredEvent) => boolean
     },
   ): Promise<{ readonly from: StoredParkedEvent; readonly rows: readonly StoredEvent[] } | undefined>
-  /** Released events of its aggregate are done through this one, or this part of one. */
+  /** Records that the aggregate's released events are done up to this event or part. */
   done(from: StoredParkedEvent, through: StoredEvent): Promise<void>
-  /** With their reasons, as far as these were not forgotten. */
+  /** Returns the parked events with their reasons, unless those were erased. */
   list(): readonly ParkedEvent[]
-  /** None of them is handled any more, nor what was held back behind them. */
+  /** Abandons all parked events and those held back behind them. */
   clear(): Promise<void>
-  /** `retry`: they are released. `drop`: so is what comes after them, and they are given up. Returns how many. */
+  /**
+   * `retry` releases the events. `drop` skips them and releases the later ones. Returns the number of events affected.
+   */
   handle(action: ParkedAction, isChosen: (parked: ParkedEvent) => boolean): Promise<number>
 }
 
@@ -201,7 +212,7 @@ export function createParkedEvents(init: {
   const key = parkedKey(place)
   let parked: readonly StoredParkedEvent[] = []
   let isOpen = false
-  /** After a recovery of the cluster terms may come again; times do not. */
+  /** Change numbers start from the time, because terms may repeat after a cluster recovery. */
   let lastChange = Math.floor(clock.wallTime())
 
   async function change(data: ParkedChange): Promise<void> {
@@ -277,7 +288,7 @@ export function createParkedEvents(init: {
       for (let at = 0; at < chosen.length; at += changesMax) {
         const set = chosen.slice(at, at + changesMax).map(
           (one): StoredParkedEvent => ({
-            // Given up is the event that failed, and once: what comes after it did not fail.
+            // Only the failed event is dropped, and only once, because the later events did not fail.
             ...(action === 'retry' ? one : movedTo(one, afterFailed(one))),
             state: 'retrying',
           }),

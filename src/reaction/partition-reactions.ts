@@ -1,4 +1,4 @@
-// The reactions of one partition, for as long as this node leads it: begins where the last leader wrote down that it was.
+// Runs the reactions of one partition while this node leads it, starting from the previous leader's checkpoint.
 import type { Clock } from '../core/clock.ts'
 import { cutsPartition } from '../core/event-order.ts'
 import { ownIdPrefix } from '../core/system-types.ts'
@@ -32,41 +32,44 @@ import {
 import { type Restores, readRestored, restoresIn } from './restores.ts'
 import { createTimers, type StuckTimers, type Timers } from './timers.ts'
 
-/** After a loss of events it is looked so often whether somebody has resumed the reactions. */
-const lookMs = 1000
-/** Nobody resumes them more often. */
+/** After a loss of events, this is how often the partition checks whether an operator has resumed the reactions. */
+const resumePollMs = 1000
+/** An upper bound on how often reactions are ever resumed. */
 const resumedMax = 10_000
-/** So many are set before others go on. */
+/** The number of timers set before yielding to other work. */
 const timersPerTurn = 1000
 
 export interface PartitionReactionsInit {
   readonly environment: ReactionEnvironment
   readonly partition: number
   readonly term: number
-  /** Committed when this leadership began to serve: `now` for a reaction that has never run here. */
+  /** The commit index when this leadership began to serve. It is `now` for a reaction that has never run here. */
   readonly firstIndex: number
-  /** Committed when the code of a reaction came, if that was while this node led the partition: its `now`. */
+  /**
+   * Returns the commit index at which a reaction's code was loaded, if that happened during this leadership. It is that
+   * reaction's `now`.
+   */
   readonly addedAt: (reaction: string) => number | undefined
   /** The last loss of events that this node has noticed. */
   readonly truncation: Truncation | undefined
   readonly isKnownProcess: (process: string) => boolean
   readonly reactionsOf: (led: Led) => readonly Reaction[]
-  /** It does not say its first name, and is not run: what is stored under that would be left behind. */
+  /** Called for a renamed reaction without `formerly`. It is not run, because its stored state would be orphaned. */
   readonly onMisnamed: (reaction: string, message: string) => void
-  /** Consumers may have more to hand out. */
+  /** Called when consumers may have more events to hand out. */
   readonly onConsumerNews: () => void
 }
 
-/** What reactions of one leadership share. */
+/** The state that the reactions of one leadership share. */
 export interface Led {
   readonly partition: number
   readonly timers: Timers
   readonly checkpointer: Checkpointer
 }
 
-/** The handler or process that is furthest behind in a partition: all others are done with everything up to there. */
+/** The slowest handler or process manager of a partition. All others are done up to its position. */
 export interface LastReader {
-  /** `handler mail`; null when there is none, or all have seen everything. */
+  /** A name such as `handler mail`, or null if no reader lags. */
   readonly name: string | null
   readonly position: number
 }
@@ -75,34 +78,37 @@ export interface PartitionReactions {
   readonly partition: number
   readonly term: number
   committed(index: number): void
-  /** Reactions that were not there at the beginning. */
+  /** Starts reactions that were added or changed since the leadership began. */
   refresh(): void
-  /** Undefined until it is known where all of them are. */
+  /** Returns undefined until all positions are known. */
   lastReader(): LastReader | undefined
-  /** Undefined until it is known where the last leader was, and when nothing new is begun any more. */
+  /** Returns undefined until the checkpoint is loaded, and while draining. */
   consumer(consumer: StoredConsumer): ConsumerPartition | undefined
-  /** One that somebody has asked for since this node leads. */
+  /** Returns a consumer only if it was already opened during this leadership. */
   openConsumer(name: string): ConsumerPartition | undefined
-  /** Those that are not in the list any more need no place. */
+  /** Drops the positions of consumers that are no longer listed. */
   forgetConsumers(list: Consumers): void
-  /** Of handlers that have no file any more, and for which the reaction with this key stands in. */
+  /** Returns the cursors of removed handlers for which this reaction stands in. */
   standIns(reaction: string): readonly Cursor[]
-  /** For what has nobody any more. Undefined until it is known what there is. */
+  /** Gives access to orphaned state. Returns undefined until the checkpoint is loaded. */
   left(): LeftBehindInit | undefined
-  /** Who had a place here before this leadership, and has it still: see {@link ownersOf}. Undefined until that is known. */
+  /**
+   * Returns the owners whose positions predate this leadership and still exist (see {@link ownersOf}), or undefined
+   * until that is known.
+   */
   formerOwners(): readonly string[] | undefined
-  /** Undefined until it is known where the reaction was. */
+  /** Returns undefined until the reaction's position is known. */
   cursor(reaction: string): Cursor | undefined
   lag(reaction: string): number
-  /** The shared store has lost events: nothing runs until somebody resumes it. */
+  /** Returns the shared store's unresolved loss of events. Nothing runs until an operator resumes the reactions. */
   loss(): Loss | undefined
   timers(process: string): number
   stuckTimers(): readonly StuckTimers[]
-  /** Resolves when the log has the places of all that was performed before, or the leadership is over. */
+  /** Resolves when all progress so far is in the log, or the leadership has ended. */
   logPlaces(): Promise<void>
-  /** Begins nothing more, waits so long for what is under way, and writes down what is done. Never rejects. */
+  /** Starts no new work, waits up to the timeout for current work and writes a checkpoint. Never rejects. */
   drain(options: { readonly timeoutMs: number }): Promise<void>
-  /** This node leads the partition no more. */
+  /** Called when this node stops leading the partition. */
   stop(): void
 }
 
@@ -121,14 +127,14 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     isKnown: init.isKnownProcess,
   })
   const cursors = new Map<string, Cursor>()
-  /** By name. */
+  /** Keyed by consumer name. */
   const consumers = new Map<string, ConsumerPartition>()
-  /** What each wants. Also those whose first place is not written down yet. */
+  /** The filter and backfill of each opened reaction, even if its first position is not yet written. */
   const opened = new Map<string, string>()
-  /** Where the work of each ends: never, unless it is done in the place of another one. */
+  /** The index at which each reaction's work ends. It is infinite except for stand-ins. */
   const lastIndexes = new Map<string, number>()
   let commitIndex = init.firstIndex
-  /** Once it is read where the last leader was. */
+  /** Set once the previous leader's checkpoint is loaded. */
   let begun:
     | {
         readonly positions: Checkpoint['positions']
@@ -151,13 +157,13 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
         if (signal.aborted) return
         if (loss !== undefined) {
           attempt = 0
-          await pause(clock, lookMs, signal)
+          await pause(clock, resumePollMs, signal)
           continue
         }
         await setTimers(known.state.timers)
         if (signal.aborted) return
-        const isUnlogged = ([reaction, place]: readonly [string, number]): boolean =>
-          place > (logged.state.positions[reaction] ?? 0)
+        const isUnlogged = ([reaction, checkpoint]: readonly [string, number]): boolean =>
+          checkpoint > (logged.state.positions[reaction] ?? 0)
         const unlogged = Object.fromEntries(Object.entries(kept).filter(isUnlogged))
         const checkpointer = createCheckpointer({
           ...{ environment, partition, term, known, kept, unlogged, signal },
@@ -175,7 +181,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     init.onConsumerNews()
   }
 
-  /** There may be a million. */
+  /** Yields regularly, because there may be a million timers. */
   async function setTimers(all: Checkpoint['timers']): Promise<void> {
     let count = 0
     for (const [key, timer] of all) {
@@ -185,9 +191,9 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     }
   }
 
-  /** The last part that is whole. One that a leader began and did not end is passed over. */
+  /** Reads the last complete part. A part that a leader left unfinished is skipped. */
   async function readKnown(): Promise<CheckpointerInit['known']> {
-    // It throws before all that earlier leaders wrote can be read here.
+    // This throws until everything that earlier leaders wrote is readable here.
     await environment.load(partition, checkpointKey(partition, 1))
     const throughIndex = commitIndex
     const last = await lastPart(store, partition, throughIndex)
@@ -197,7 +203,9 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     }
   }
 
-  /** The loss of events that nobody has dealt with. It is in the checkpoint, so that whoever leads next finds it. */
+  /**
+   * Returns the unresolved loss of events, if any. It is recorded in the checkpoint, so that the next leader finds it.
+   */
   async function openLoss({ state, part }: CheckpointerInit['known']): Promise<Loss | undefined> {
     const { truncation } = init
     if (state.lost === undefined && truncation === undefined) return undefined
@@ -205,18 +213,18 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     const last = (await store.readAggregate(resumedKey, range)).at(-1)
     const resumed = last?.sequence ?? 0
     if (state.lost !== undefined && state.lost.resumed >= resumed) return state.lost
-    // This node may have noticed one that another leader has written down, and somebody has dealt with.
+    // Another leader may have recorded the same loss, and an operator may have resolved it.
     const dealtWithMs = Math.max(state.lost?.timeMs ?? 0, last?.timeMs ?? 0)
     if (truncation === undefined || truncation.knownMs <= dealtWithMs) return undefined
     const { keptIndex, lostIndex, timeMs } = truncation
     const lost = { keptIndex, lostIndex, timeMs, resumed }
-    // A leader that did not know of it yet may have written down places in what was lost.
+    // A leader that was unaware of the loss may have recorded positions in the lost range.
     const positions = Object.fromEntries(
       Object.entries(state.positions).map(([key, index]) => [key, Math.min(index, keptIndex)]),
     )
     await environment.execute(partition, {
       aggregate: checkpointKey(partition, part),
-      // Its epoch is after all that were lost: no late checkpoint of theirs counts.
+      // This epoch exceeds all lost ones, which fences off their late checkpoints.
       command: { type: 'Checkpoint', data: { positions, lost, epoch: timeMs } },
       commandId: `${ownIdPrefix}lost/${environment.checkpointScope?.() ?? ''}${partition}/${timeMs}`,
       metadata: {},
@@ -228,20 +236,20 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     if (begun === undefined || signal.aborted || isDraining) return
     for (const reaction of init.reactionsOf({ partition, timers, checkpointer: begun.checkpointer })) {
       if (!opened.has(reaction.key)) void open(reaction, begun)
-      else if (opened.get(reaction.key) !== wantsOf(reaction)) void openAgain(reaction, begun)
+      else if (opened.get(reaction.key) !== wantsOf(reaction)) void reopen(reaction, begun)
       if (reaction.insteadOf === undefined) continue
       for (const { key, through } of standInsOf(begun.checkpointer.places(), reaction.key))
         if (!opened.has(key)) void open(reaction.insteadOf(key), begun, through)
     }
   }
 
-  /** Its file was saved, and wants other events: as if another leader went on from here. */
-  async function openAgain(reaction: Reaction, led: NonNullable<typeof begun>): Promise<void> {
+  /** Restarts a reaction whose reloaded file wants other events, as a new leader would. */
+  async function reopen(reaction: Reaction, led: NonNullable<typeof begun>): Promise<void> {
     const { key } = reaction
     const cursor = cursors.get(key)
     opened.set(key, wantsOf(reaction))
     await cursor?.drain()
-    // What has just ended is written down first.
+    // Work that has just finished is recorded first.
     await nextTurn(clock)
     if (!signal.aborted && !isDraining) await open(reaction, { ...led, positions: led.checkpointer.places() })
   }
@@ -266,18 +274,18 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     const { follows = key } = reaction
     const known = positions[key] ?? positions[follows]
     const now = Math.max(init.firstIndex, init.addedAt(key) ?? 0)
-    const place = known ?? (reaction.startFrom === 'now' ? now : 0)
-    const missed = await missedBy(reaction, positions, place)
+    const checkpoint = known ?? (reaction.startFrom === 'now' ? now : 0)
+    const missed = await missedBy(reaction, positions, checkpoint)
     if (signal.aborted || isDraining) return
-    // Kept as places of its kind are.
-    const asPlace = reaction.isRepeatable === true ? { passed: 0 } : { performed: 0, passed: 0 }
+    // These entries are persisted in the same way as the reaction's position.
+    const noteCounts = reaction.isRepeatable === true ? { passed: 0 } : { performed: 0, passed: 0 }
     if (missed !== undefined) {
-      for (const [note, from] of Object.entries(missed.notes)) checkpointer.note(note, from, asPlace)
+      for (const [note, from] of Object.entries(missed.notes)) checkpointer.note(note, from, noteCounts)
       if (missed.outdated.size > 0) checkpointer.forget(one => missed.outdated.has(one))
     }
     const fill = missed?.fill
-    const position = fill?.from ?? place
-    // Whoever reads from the beginning, and finds nothing written down, has read everything.
+    const position = fill?.from ?? checkpoint
+    // A reading from the beginning needs no record, because that is the default assumption.
     const isOtherFilter = missed !== undefined && Object.values(missed.notes).some(from => from > 0)
     const { parkedBy: owner } = reaction
     const cursor = createCursor({
@@ -298,21 +306,22 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
         if (fill !== undefined && index <= fill.through)
           checkpointer.note(fill.key, index, { ...counts, passed })
         else {
-          if (fill !== undefined) checkpointer.note(fill.key, fill.through, asPlace)
+          if (fill !== undefined) checkpointer.note(fill.key, fill.through, noteCounts)
           checkpointer.note(key, index, { ...counts, passed })
         }
       },
       whenRoom: checkpointer.whenRoom,
     })
-    // Written before anything is handled: the next leader must not take a later moment for `now`, nor a later name for the first.
+    // This is written before any event is handled, so the next leader takes neither a later moment for `now` nor a
+    // later name for the original.
     const isNew = known === undefined && reaction.startFrom === 'now'
     if (isNew || (follows !== key && positions[key] === undefined))
-      checkpointer.note(key, place, { passed: 0 })
+      checkpointer.note(key, checkpoint, { passed: 0 })
     if (isNew || isRenamed || isOtherFilter) {
       await checkpointer.flush()
       if (signal.aborted || isDraining) return
     }
-    // Another one has its place by now.
+    // A newer version of the reaction has replaced this one meanwhile.
     if (opened.get(key) !== wantsOf(reaction)) return
     cursors.set(key, cursor)
     cursor.advance()
@@ -321,13 +330,20 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
   async function missedBy(
     { key, reads, startFrom }: Reaction,
     positions: Checkpoint['positions'],
-    place: number,
+    checkpoint: number,
   ): Promise<Missed | undefined> {
     if (reads === undefined) return undefined
-    const isUnsaid = startFrom === 'now' && isBeginningUnsaid(positions, key)
+    const isUnrecorded = startFrom === 'now' && isBeginningUnsaid(positions, key)
     const range = { partition, throughIndex: init.firstIndex }
-    const began = isUnsaid ? await firstPlace(store, key, range, () => nextTurn(clock)) : 0
-    return findMissed({ reaction: key, reads, positions, place, began, renamed: environment.renamed })
+    const began = isUnrecorded ? await firstPlace(store, key, range, () => nextTurn(clock)) : 0
+    return findMissed({
+      reaction: key,
+      reads,
+      positions,
+      place: checkpoint,
+      began,
+      renamed: environment.renamed,
+    })
   }
 
   const wake = oncePerTurn(clock, () => {
@@ -335,7 +351,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
   })
 
   const beginning = Promise.withResolvers<void>()
-  // That the leadership serves is heard a moment before the state is complete here.
+  // The notification that the leader serves arrives just before its state is complete.
   clock.soon(() => void begin().then(beginning.resolve))
 
   return {
@@ -349,7 +365,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     consumer(consumer) {
       if (begun === undefined || isDraining || signal.aborted) return undefined
       const known = consumers.get(consumer.name)
-      // Who asks may not have heard yet that it was reset.
+      // The caller may not know yet that the consumer was reset.
       if (known !== undefined && known.consumer.generation >= consumer.generation) return known
       const isElsewhere = consumer.order !== undefined && partition !== cutsPartition
       const created = isElsewhere
@@ -423,9 +439,9 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
 
 const wantsOf = ({ reads }: Reaction): string => JSON.stringify(reads ?? null)
 
-// The reactions of one partition mostly stand at the same place: what one of them reads, the others need not read again.
+// A partition's reactions are usually at the same position, so they can share their reads.
 
-/** Keeps the page that was read last for as long as this turn lasts. */
+/** Caches the last page until the end of this turn. */
 function sharePages(
   store: Pick<ReactionLog, 'readPartition'>,
   clock: Clock,
@@ -433,7 +449,7 @@ function sharePages(
   let last: { readonly name: string; readonly page: ReturnType<ReactionLog['readPartition']> } | undefined
   return {
     readPartition(partition, range) {
-      // Each filter has another page.
+      // Filtered pages differ, so they are not shared.
       if (range.filter !== undefined) return store.readPartition(partition, range)
       const name = `${partition} ${range.afterIndex} ${range.throughIndex} ${range.limit}`
       if (last?.name === name) return last.page
@@ -448,7 +464,7 @@ function sharePages(
   }
 }
 
-/** Places that were kept beside the log are later ones, or the same. */
+/** Merges in the positions stored outside the log, keeping the later of each pair. */
 function withKept(
   known: CheckpointerInit['known'],
   kept: Readonly<Record<string, number>>,

@@ -1,5 +1,5 @@
-// Where in a partition the events since some moment begin. Leaders write down when each event was made, one after the other, so a sample says
-// where to look. Only imported events stand among later ones with times of their own.
+// Finds the position in a partition at which the events since a given time begin. Leaders assign event times in order,
+// so sampling narrows the search. Only imported events have times that are out of order.
 import type { Clock } from '../core/clock.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { pastIdPrefix } from '../core/system-types.ts'
@@ -7,11 +7,14 @@ import { mustGoOn } from '../store/event-page.ts'
 import { nextTurn } from '../time/waiting.ts'
 import type { ReactionLog } from './reaction.ts'
 
-/** A part of the history is read event by event where its ends do not say that all of it was before. */
+/** The log is sampled in this many segments. A segment is scanned unless its ends show that it is entirely earlier. */
 const partsMax = 64
 const pageRows = 50
 
-/** All events since `sinceMs` stand after this index. Records of the past do not count: they have old times, wherever they stand. */
+/**
+ * Returns an index that precedes all events since `sinceMs`. Records of the past are ignored, because their times are
+ * old wherever they are.
+ */
 export async function placeAtTime(
   { store, clock }: { readonly store: Pick<ReactionLog, 'readPartition'>; readonly clock: Clock },
   {

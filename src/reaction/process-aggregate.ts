@@ -1,5 +1,5 @@
-// An instance of a process is an aggregate of its own, in the partition that its correlation names. Each thing that it is
-// told is one event, which holds the new state and what is to be done: what was decided once is never decided again.
+// Each process instance is an aggregate, in the partition of its correlation id. Each input becomes one event, a step,
+// that holds the new state and the actions, so no decision is ever made twice.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { isPromise } from '../core/check-definition.ts'
 import type { Command, CommandContext } from '../core/command.ts'
@@ -10,111 +10,116 @@ import { type Actions, type After, noActions, type ProcessAction, type Send, sor
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
 import { type Schedule, turnAfter } from './schedule.ts'
 
-/** What an instance is told, as its commands. */
+/** The inputs of an instance, as commands. */
 export type InstanceCommand =
-  /** `isLate`: the process had missed it, and was told of later ones. */
-  | Command<'React', Told<EventEnvelope> & { readonly isLate?: boolean }>
+  /** `isLate` marks a backfilled event, which arrives after later ones. */
+  | Command<'React', EventInput<EventEnvelope> & { readonly isLate?: boolean }>
   | Command<
       'Rejected',
       {
         readonly rejection: ProcessRejection
         readonly commandId: string
-        /** Sequence of the step that decided the command. Earlier releases leave it out. */
+        /** The sequence of the step that decided the command. Earlier releases omit it. */
         readonly step?: number
-        /** Of the command among those of its step. */
+        /** The command's number within its step. */
         readonly ordinal?: number
       }
     >
-  /** `event`: of a timer that asks `react` again. Its data may have been forgotten since. */
-  | Command<'Fire', { readonly name: string; readonly setBy: number } & Partial<Told<EventEnvelope>>>
-  /** An event that it failed at: it waits, and everything else behind it. */
+  /** `event` is set for a timer that calls `react` again. Its data may have been erased since. */
+  | Command<'Fire', { readonly name: string; readonly setBy: number } & Partial<EventInput<EventEnvelope>>>
+  /** Parks an event that the instance failed at. All later inputs wait behind it. */
   | Command<
       'PutAside',
-      Told<Pick<EventEnvelope, 'id' | 'type' | 'aggregate' | 'sequence'>> & { readonly why: Why }
+      EventInput<Pick<EventEnvelope, 'id' | 'type' | 'aggregate' | 'sequence'>> & { readonly why: Why }
     >
-  /** What waits first is given up. */
+  /** Drops the first waiting input. */
   | Command<'PassOver', object>
   | Command<'Unlisted', Unlisted>
-  /** Another process has left it. An instance that was told anything itself does not take it. */
+  /** Adopts an instance of another process, unless this instance has already received an input. */
   | Command<'TakeOver', TakenOver>
 
-interface Told<Event> {
+interface EventInput<Event> {
   readonly event: Event
-  /** Of a stored event that is several now. */
+  /** The part number, if upcasting splits the stored event. */
   readonly part?: number
 }
 
-/** Of an instance of a process whose file is gone. */
+/** The state and timers of a removed process's instance. */
 export type TakenOver = Pick<Reacted, 'state' | 'timers'>
 
-/** Of what is told after it has waited: the step that put it aside. Told already, it leads to nothing. */
+/** Marks a delayed input with the step that parked it. Delivering it a second time has no effect. */
 interface Waited {
   readonly waited?: number
-  /** Another part of the same event comes next: it has become several since it was put aside. */
+  /** Set if another part of the same event follows, because upcasting has split it since it was parked. */
   readonly hasMore?: true
 }
 
-/** Why an event was put aside. */
+/** The reason why an event was parked. */
 export interface Why {
   readonly code: string
   readonly message: string
 }
 
-/** Where something rests that an instance is told later: no copy of it, so that what is forgotten is forgotten here, too. */
+/** A reference to an input that is delivered later. It is not a copy, so erasure also applies here. */
 export type Waiting =
   | ({ readonly type: 'event' } & EventPlace)
   | { readonly type: 'rejection'; readonly sentBy: number; readonly ordinal: number }
   | { readonly type: 'timer'; readonly name: string; readonly setBy: number }
 
-/** A step of an instance. */
+/** The event type of an instance's steps. */
 export const reactedType = 'Reacted'
 
-/** No step: people have to decide about something, and the list of refused commands was full. It is tried again, and listed later. */
+/**
+ * Records that something needs an operator but the list of refused commands was full. It is not a step. The item is
+ * retried and listed later.
+ */
 export const unlistedType = 'Unlisted'
 
-/** A command of a step, or the event that was put aside in it. */
+/** Identifies a command of a step, or the event parked in it. */
 export interface Unlisted {
   readonly step: number
   readonly ordinal: number
 }
 
-/** A timer that is set again when it fires. `turnMs`: its next turn, from which the one after that follows, whatever the clock says then. */
+/**
+ * A recurring timer. `turnMs` is its next occurrence, from which the following one is computed regardless of the clock.
+ */
 interface Repeated {
   readonly schedule: Schedule
   readonly turnMs: number
 }
 
-/** Its data, as they rest in the log. What is empty is left out. */
+/** The stored data of a step. Empty fields are omitted. */
 export interface Reacted {
   readonly input:
     | { readonly type: 'event'; readonly id: string; readonly event: string }
     | { readonly type: 'rejection'; readonly commandId: string; readonly code: string }
     | { readonly type: 'timer'; readonly name: string; readonly setBy: number }
-    /** Something that waited led to nothing, or was given up. */
+    /** A waiting input had no effect, or was dropped. */
     | { readonly type: 'none' }
-  /** It is told later: it, or something before it, was put aside. */
+  /** Set if the input must wait, because it or an earlier one was parked. */
   readonly waits?: Waiting
-  /** It was put aside in this step, and waits for people. */
+  /** Set if the input was parked in this step and waits for an operator. */
   readonly why?: Why
-  /** What waited first does no longer. This is next, null when there is none. */
+  /** Set if the first waiting input is done. It names the next one, or is null if there is none. */
   readonly next?: Next | null
-  /** Left out: unchanged. */
+  /** Omitted if the state is unchanged. */
   readonly state?: unknown
   readonly sends?: readonly Pick<Send, 'aggregate' | 'command'>[]
-  /** Set in this step. */
+  /** The timers set in this step. */
   readonly timers?: readonly {
     readonly name: string
     readonly delayMs: number
-    /** For a date: see {@link PendingTimer}. */
+    /** Set for a date. See {@link PendingTimer}. */
     readonly dated?: true
     readonly every?: Repeated
-    /** `react` is asked again, with this event. */
+    /** The event with which `react` is called again. */
     readonly again?: EventPlace
     readonly sends: readonly Pick<Send, 'aggregate' | 'command'>[]
   }[]
-  /** Dates that were over, for which nothing was set. ISO 8601. */
+  /** Past dates for which no timer was set, in ISO 8601. */
   readonly over?: readonly string[]
-  /** Names of timers that are no more. */
+  /** The names of cancelled timers. */
   readonly cancelled?: readonly string[]
   readonly ended?: true
 }
@@ -124,15 +129,15 @@ interface Step {
   readonly data: Reacted
 }
 
-/** `step`: the one that put it aside. */
+/** A waiting input and the step that queued it. */
 export type Next = Waiting & { readonly step: number }
 
 export interface InstanceState {
-  /** The user's. */
+  /** The user-defined state. */
   readonly state: unknown
-  /** Of the last event: every step is one. */
+  /** The sequence of the last event. Every step is one event. */
   readonly sequence: number
-  /** Those that are not due yet, by name. */
+  /** The pending timers by name. */
   readonly timers: Readonly<
     Record<
       string,
@@ -145,26 +150,26 @@ export interface InstanceState {
     >
   >
   readonly ended: boolean
-  /** Sequence of the step that started it again after its end. Left out: it has had one life. */
+  /** The sequence of the step that restarted the instance after its end, if any. */
   readonly restartedBy?: number
-  /** What it is told when the first of them is dealt with, in this order. Left out: nothing waits. */
+  /** The inputs that wait, in order, starting with the parked one. Omitted if there are none. */
   readonly waiting?: readonly Next[]
 }
 
 export const instanceType = (process: string): string => `${processPrefix}${process}`
 
-/** The process that an aggregate type belongs to; undefined for other types. */
+/** Returns the process that an aggregate type belongs to, or undefined for other types. */
 export const processOf = (aggregateType: string): string | undefined =>
   aggregateType.startsWith(processPrefix) ? aggregateType.slice(processPrefix.length) : undefined
 
-/** States are small, and most instances short. */
+/** States are small, and most instances have few steps. */
 const snapshotEvery = 50
-/** Beyond it, whatever comes for the instance is tried again where it comes from. */
+/** Beyond this limit, further inputs fail and are retried at their source. */
 const waitingMax = 1000
-/** Clocks of two leaders that are further apart: one of them was wrong. */
+/** If two leaders' clocks differ by more, one of them was wrong. */
 const clocksApartMsMax = 3_600_000
 
-/** `canRepeat`: earlier releases would let a timer of `every` fire once, and never again. */
+/** `canRepeat` guards recurring timers, which earlier releases would fire only once. */
 export function processAggregate(
   process: AnyProcess,
   { canRepeat = () => true }: { readonly canRepeat?: () => boolean } = {},
@@ -194,25 +199,25 @@ export function processAggregate(
       return wait(instance, command)
     }
     if (first?.step !== waited) return []
-    const told = decide(instance, command, timeMs)
-    if (hasMore === true) return told
+    const result = decide(instance, command, timeMs)
+    if (hasMore === true) return result
     const nothing: Reacted = { input: { type: 'none' }, ...(instance.ended ? { ended: true } : {}) }
-    const data = 'data' in told ? told.data : nothing
+    const data = 'data' in result ? result.data : nothing
     return { type: reactedType, data: { ...data, next: second } }
   }
 
   function decide(instance: InstanceState, command: InstanceCommand, timeMs: number): Step | readonly [] {
-    const told = decideAnyway(instance, command, timeMs)
+    const result = decideUnchecked(instance, command, timeMs)
     const isNew = ({ every, again }: NonNullable<Reacted['timers']>[number]): boolean =>
       every !== undefined || again !== undefined
-    if ('data' in told && told.data.timers?.some(isNew) === true && !canRepeat())
+    if ('data' in result && result.data.timers?.some(isNew) === true && !canRepeat())
       throw new Error(
         'every(…) and again() have to wait until all members run 0.4.0, and the level of the cluster has risen',
       )
-    return told
+    return result
   }
 
-  function decideAnyway(
+  function decideUnchecked(
     instance: InstanceState,
     command: InstanceCommand,
     timeMs: number,
@@ -221,12 +226,12 @@ export function processAggregate(
     switch (command.type) {
       case 'React': {
         const { event } = command.data
-        const about = placeIn(command.data)
+        const about = referenceTo(command.data)
         return step(instance, inputOf(event), process.react(instance.state, event), timeMs, about)
       }
       case 'Rejected': {
         const { rejection, commandId, step: decidedBy } = command.data
-        // A command of the life before.
+        // The command predates the instance's restart.
         if (decidedBy !== undefined && decidedBy < (instance.restartedBy ?? 0)) return []
         const input = { type: 'rejection', commandId, code: rejection.code } as const
         return step(instance, input, process.rejected?.(instance.state, rejection), timeMs)
@@ -234,12 +239,12 @@ export function processAggregate(
       case 'Fire': {
         const { name, setBy, event } = command.data
         const timer = instance.timers[name]
-        // Cancelled, or set anew: that never comes back.
+        // The timer was cancelled or replaced, which is final.
         if (timer?.setBy !== setBy) return []
         const { sends, every, again } = timer
         const next = every && {
           ...{ name, sends, dated: true as const, ...(again === undefined ? {} : { again }) },
-          ...nextTurnOf(every.schedule, timeMs, every.turnMs),
+          ...nextOccurrenceOf(every.schedule, timeMs, every.turnMs),
         }
         const input = { type: 'timer', name, setBy } as const
         if (again === undefined || event === undefined || event.type === forgottenEventType)
@@ -247,7 +252,7 @@ export function processAggregate(
             type: reactedType,
             data: { input, sends, ...(next === undefined || again !== undefined ? {} : { timers: [next] }) },
           }
-        const about = placeIn({ ...command.data, event })
+        const about = referenceTo({ ...command.data, event })
         const asked = step(instance, input, process.react(instance.state, event, name), timeMs, about)
         const { timers = [], cancelled = [], ended } = asked.data
         const isOver = ended || cancelled.includes(name) || timers.some(one => one.name === name)
@@ -262,34 +267,37 @@ export function processAggregate(
 
   function reactAfterEnd(
     instance: InstanceState,
-    told: Extract<InstanceCommand, { type: 'React' }>['data'],
+    result: Extract<InstanceCommand, { type: 'React' }>['data'],
     timeMs: number,
   ): Step | readonly [] {
-    const { event, isLate } = told
-    // For ever: a retry is told the same.
+    const { event, isLate } = result
+    // The end is permanent, so a retry gets the same result without a record.
     if (process.restartOn === undefined) return []
-    // Written down: brought again after a crash, it would otherwise be told to the next life.
+    // The event is recorded, or a redelivery after a crash could reach the restarted instance.
     if (isLate === true || !process.restartOn(event))
       return { type: reactedType, data: { input: inputOf(event), ended: true } }
     const reaction = process.react(process.emptyState, event)
-    const { type, data } = step(instance, inputOf(event), reaction, timeMs, placeIn(told))
-    // The state is always said, or that of the life before would go on.
+    const { type, data } = step(instance, inputOf(event), reaction, timeMs, referenceTo(result))
+    // The state is always recorded, or the state from before the restart would survive.
     return { type, data: { ...data, state: 'state' in data ? data.state : process.emptyState } }
   }
 }
 
-/** `lastMs`: the turn that is over. A clock that is a little behind must not bring it again; one that was far ahead must not end them. */
-const nextTurnOf = (schedule: Schedule, timeMs: number, lastMs: number) => {
+/**
+ * `lastMs` is the previous occurrence. A slightly slow clock must not repeat it, and a clock that was far ahead must
+ * not stall the schedule.
+ */
+const nextOccurrenceOf = (schedule: Schedule, timeMs: number, lastMs: number) => {
   const fromMs = lastMs - timeMs > clocksApartMsMax ? timeMs : lastMs
   const turnMs = turnAfter(schedule, Math.max(timeMs, fromMs), fromMs)
   return { delayMs: turnMs - timeMs, every: { schedule, turnMs } }
 }
 
-/** As it is kept, for what is told or asked later. */
-const placeIn = ({
+/** Returns the stored reference to an event that is delivered later. */
+const referenceTo = ({
   event: { aggregate, sequence },
   part,
-}: Told<Pick<EventEnvelope, 'aggregate' | 'sequence'>>): EventPlace => ({
+}: EventInput<Pick<EventEnvelope, 'aggregate' | 'sequence'>>): EventPlace => ({
   ...{ aggregate, sequence },
   ...partIn({ part }),
 })
@@ -310,7 +318,7 @@ function waitingStep({ type, data }: InstanceCommand): Reacted | undefined {
     case 'React':
     case 'PutAside': {
       const why = 'why' in data ? { why: data.why } : {}
-      return { input: inputOf(data.event), waits: { type: 'event', ...placeIn(data) }, ...why }
+      return { input: inputOf(data.event), waits: { type: 'event', ...referenceTo(data) }, ...why }
     }
     case 'Rejected': {
       const { commandId, rejection, step: sentBy = 0, ordinal = 0 } = data
@@ -328,7 +336,7 @@ function waitingStep({ type, data }: InstanceCommand): Reacted | undefined {
   }
 }
 
-/** `timeMs`: of this step. Only dates need it. `event`: what it is about; a rejection is about none. */
+/** Builds a step. `timeMs` is its time, which only dates need. `event` is its input event; a rejection has none. */
 function step(
   instance: InstanceState,
   input: Reacted['input'],
@@ -346,17 +354,17 @@ function step(
     const { name, delayMs, moment, every, sends, again } = timer
     if (isOver(timer)) return []
     return {
-      // No name of a user has this form: two of them never meet.
+      // User-defined names cannot have this form, so there are no collisions.
       name: name ?? `#${sequence}.${ordinal}`,
-      // Earlier releases know only delays.
+      // Earlier releases support only delays.
       delayMs: moment === undefined ? delayMs : Math.max(0, moment.atMs - timeMs),
-      ...(every === undefined ? {} : nextTurnOf(every, timeMs, timeMs)),
+      ...(every === undefined ? {} : nextOccurrenceOf(every, timeMs, timeMs)),
       ...(moment === undefined && every === undefined ? {} : { dated: true as const }),
       ...(again === undefined || event === undefined ? {} : { again: event }),
       sends: sends.map(bare),
     }
   })
-  // A new date replaces the one before, also where it is over.
+  // A new date replaces the earlier timer, even if the date has passed.
   const replaced = over.flatMap(({ name }) => name ?? [])
   const cancelled = actions.ends
     ? Object.keys(instance.timers)
@@ -381,7 +389,7 @@ function step(
 
 const bare = ({ aggregate, command }: Send): Pick<Send, 'aggregate' | 'command'> => ({ aggregate, command })
 
-/** Throws for what is none of the forms. */
+/** Throws if the value is not a valid reaction. */
 function normalizeReaction(reaction: unknown): {
   readonly state: unknown
   readonly actions: Actions
@@ -396,7 +404,7 @@ function normalizeReaction(reaction: unknown): {
   return { state, actions: actions === undefined ? noActions : sortActions(actions) }
 }
 
-/** Needs no code of the process. */
+/** Applies a step without the process's code. */
 export function applyStep(
   instance: InstanceState,
   { type, data }: DomainEvent<string, Reacted>,

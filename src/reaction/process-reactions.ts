@@ -1,6 +1,7 @@
-// A process is four reactions. `in` brings events to their instances, `timers` remembers what instances set, `out` sends
-// what they decided, and `unlisted` has what found no room on the list of refused commands: it waits there and holds up nobody. Every command on the way has an id that follows from what caused it, and its outcome is kept: done
-// again after a crash or by another leader, everything comes to the same.
+// A process manager consists of four reactions. `in` delivers events to instances, `timers` tracks the timers they set,
+// and `out` sends their commands. `unlisted` retries what did not fit on the list of refused commands, without blocking
+// the others. Every command has an id derived from its cause and a stored outcome, so repeating the work after a crash
+// or leader change has the same result.
 import { isPromise } from '../core/check-definition.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { passesSinceRenamed } from '../core/event-filter.ts'
@@ -25,11 +26,11 @@ import {
 import { followWaiting, listUnclear, metadataOf, tryUnlisted, unlist, whyOf } from './process-waiting.ts'
 import { canPark, mayReactTo, type PerformContext, type Reaction } from './reaction.ts'
 
-/** Instances that are told something, or whose commands are under way, at the same time in one partition. */
+/** The number of instances per partition that receive inputs or send commands concurrently. */
 const lanesMax = 32
 
 export function processReactions(
-  /** `process` has its first name; `name` is that of now, where it has another one. */
+  /** `process` carries the original name. `name` is the current one, if it differs. */
   init: Omit<ProcessContext, 'failures' | 'brokenSince' | 'isLast'> & { readonly name?: string },
   { checkpointer, timers }: Led,
 ): readonly Reaction[] {
@@ -40,7 +41,7 @@ export function processReactions(
   const keys = processKeys(process.name)
   const isOfInstance = (row: StoredEvent): boolean => processOf(row.aggregateType) === process.name
   const isStep = (row: StoredEvent): boolean => isOfInstance(row) && row.type === reactedType
-  // Instances may have steps from before this partition was ever looked at.
+  // Instances may have steps from before the reaction first ran on this partition.
   const common = {
     startFrom: 'beginning',
     isRepeatable: true,
@@ -51,7 +52,7 @@ export function processReactions(
     try {
       return instanceOf(process, toEventEnvelope(row))
     } catch {
-      // Found out again, and told, when it is performed.
+      // The error occurs again, and is reported, when the row is performed.
       return undefined
     }
   }
@@ -65,11 +66,13 @@ export function processReactions(
       startFrom: process.startFrom ?? 'now',
       reads: { filter: process.filter ?? {}, backfill: process.backfill ?? [] },
       laneOf: laneOfInput,
-      perform: (row, context) => tell(processContext, row, context),
+      perform: (row, context) => deliver(processContext, row, context),
       parkedBy: keys.in,
-      // What `correlate` throws at belongs to no instance that could wait: its aggregate does.
-      afterFailure: (attempts, row, isUrged) =>
-        laneOfInput(row) === undefined && (isUrged || isGivenUp(process, attempts)) ? 'park' : 'again',
+      // If `correlate` throws, there is no instance that could wait, so the event's aggregate is parked.
+      afterFailure: (attempts, row, isParkRequested) =>
+        laneOfInput(row) === undefined && (isParkRequested || isGivenUp(process, attempts))
+          ? 'park'
+          : 'again',
       onPark: (row, failure, context) => listUnclear(processContext, row, failure, context),
       async onReleased(row, attempts, { signal }) {
         await environment.send(unlist(process.name, eventIdOf(row), attempts), {
@@ -129,7 +132,7 @@ export function processReactions(
   ]
 }
 
-/** Null for an event that is none of the process's. Throws what `correlate` throws, and for what is no id. */
+/** Returns the event's instance id, or null if it has none. Throws if `correlate` throws or returns an invalid id. */
 export function instanceOf(process: AnyProcess, event: EventEnvelope): string | null {
   const instance: unknown = process.correlate(event)
   if (instance === null || instance === undefined) return null
@@ -138,10 +141,10 @@ export function instanceOf(process: AnyProcess, event: EventEnvelope): string | 
   return instance
 }
 
-async function tell(
+async function deliver(
   context: ProcessContext,
   row: StoredEvent,
-  { signal, restore, attempt, isUrged, isLate }: PerformContext,
+  { signal, restore, attempt, isUrged: isParkRequested, isLate }: PerformContext,
 ): Promise<void> {
   const { process, environment, onPassedOver } = context
   const event = toEventEnvelope(row)
@@ -154,13 +157,13 @@ async function tell(
     metadata: metadataOf(event),
   }
   const options = { timeoutMs: sendTimeoutMs, signal }
-  const told = await environment.send(envelope, options).catch((error: unknown) => {
-    const isOver = isUrged === true || isGivenUp(process, attempt)
+  const outcome = await environment.send(envelope, options).catch((error: unknown) => {
+    const isOver = isParkRequested === true || isGivenUp(process, attempt)
     if (!isFailure(error) || !isOver || !canPark(environment)) throw error
     const { id, type, aggregate, sequence } = event
     const data = { event: { id, type, aggregate, sequence }, ...partIn(row), why: whyOf(context, error, row) }
     return environment.send({ ...envelope, command: { type: 'PutAside', data } }, options)
   })
-  // Whatever an instance is told is an event, unless it has ended.
-  if (stepsIn(told).length === 0 && row.type !== removedEventType) onPassedOver(instance, event)
+  // Every input produces a step, unless the instance has ended.
+  if (stepsIn(outcome).length === 0 && row.type !== removedEventType) onPassedOver(instance, event)
 }

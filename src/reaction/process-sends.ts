@@ -1,4 +1,5 @@
-// The commands of a process on their way: each comes to one outcome, of which its instance hears. What nobody deals with is put on a list.
+// Sends a process manager's commands. Each has exactly one outcome, and a rejection is delivered to its instance.
+// Unhandled rejections go on the list of refused commands.
 import { blame } from '../core/blame.ts'
 import type { ErrorCode } from '../core/errors.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
@@ -15,15 +16,18 @@ import { plainReasons } from './reasons.ts'
 import { type RefusedCommand, refusedKey, refusedMax } from './refused-commands.ts'
 import { withRestore } from './restores.ts'
 
-/** Of one attempt; it is tried again for ever. */
+/** The timeout of one attempt. Attempts are repeated indefinitely. */
 export const sendTimeoutMs = 10_000
-/** Refusals that mean a mistake in somebody's code: `rejected` has to do something about them, or people have to. */
+/** Rejections that indicate a bug. Either `rejected` must act on them, or an operator must. */
 const commandFaults: ReadonlySet<string> = new Set<ErrorCode>([
   'UNKNOWN_COMMAND',
   'INVALID_COMMAND',
   'MESSAGE_TOO_LARGE',
 ])
-/** The target cannot decide until somebody cures it: the command is put on the list, so that others of its instance go on … */
+/**
+ * Errors that persist until the target is fixed. The command is then listed, so that its instance's other commands can
+ * continue.
+ */
 export const targetFaults = [
   'UNKNOWN_AGGREGATE_TYPE',
   'AGGREGATE_FAILED',
@@ -31,44 +35,49 @@ export const targetFaults = [
   'MESSAGE_TOO_LARGE',
   'INVALID_ARGUMENT',
 ] as const satisfies readonly ErrorCode[]
-/** … after so many attempts, which take most of a minute: a new file may be on its way to the nodes … */
+/**
+ * A command is listed after this many attempts. They take almost a minute, which allows for a deployment in progress.
+ */
 const failuresMax = 10
-/** … or at once, when none of this type has decided anything for so long. */
+/** A command is listed at once if its target type has been failing for this long. */
 const brokenMs = 50_000
-/** Of the code of a process at one event, which take a second or two. It is pure, so that more would change little. */
+/** The attempts at one event, which take a second or two. The code is pure, so more would rarely help. */
 const attemptsDefault = 5
-/** Of the reason in the list. */
+/** The maximum length of a reason in the list. */
 const messageCharactersMax = 500
 
 export interface ProcessContext {
   readonly process: AnyProcess
   readonly environment: ReactionEnvironment
-  /** An event came for an instance that has ended. */
+  /** Called when an event arrives for an ended instance. */
   readonly onPassedOver: (instance: string, event: EventEnvelope) => void
-  /** Attempts by command id that ended with one of `targetFaults`. */
+  /** The number of attempts that failed with one of `targetFaults`, by command id. */
   readonly failures: Map<string, number>
-  /** Since when every command to an aggregate of this type has ended with one of them. */
+  /** Since when all commands to each aggregate type have failed with one of `targetFaults`. */
   readonly brokenSince: Map<string, number>
-  /** What fails was given up before, and waits until the list has room. */
+  /** Set if the item has already used up its attempts and only waits for space on the list. */
   readonly isLast?: true
 }
 
 /** One command of a step. */
 export interface Sending {
-  /** The step that decided it. */
+  /** The step that decided the command. */
   readonly row: StoredEvent
   readonly ordinal: number
   readonly one: Pick<Send, 'aggregate' | 'command'>
 }
 
-/** What people are asked about. */
+/** An item for the list of refused commands. */
 export interface Listed
   extends Pick<RefusedCommand, 'entry' | 'instance' | 'aggregate' | 'command' | 'event'> {
-  /** In words, for the log. */
+  /** A description for the log. */
   readonly what: string
 }
 
-/** `waited`: its rejection has waited in the instance since this step, and is told now. */
+/**
+ * Sends one command. `waited` is set if its rejection has been queued in the instance since that step and is delivered
+ * now.
+ */
 export async function sendOne(
   context: ProcessContext,
   sending: Sending,
@@ -106,11 +115,11 @@ export async function sendOne(
   brokenSince.delete(aggregate.type)
   if (outcome.type === 'accepted') return
   const { code, message, details, position } = outcome as Rejected & Partial<RejectedAt>
-  // An apology must not come before the sale that it is about.
+  // In the global order, the reaction to a rejection must follow the events that caused it.
   if (position !== undefined) await environment.whenReached?.(position, signal)
   signal.throwIfAborted()
   if (code === answeredBeforeRestore) {
-    // What it came to is not known, so that the instance is told nothing.
+    // The real outcome is unknown, so the instance is not notified.
     await list(context, listedCommand(sending), { code, message, attempt: 2 }, { signal, restore })
     return
   }
@@ -121,8 +130,8 @@ export async function sendOne(
     message,
     ...(details === undefined ? {} : { details }),
   }
-  const steps = await tellRejection().catch(async (error: unknown) => {
-    // As without `rejected`: people decide about the command, and the instance goes on.
+  const steps = await deliverRejection().catch(async (error: unknown) => {
+    // If `rejected` keeps failing, the command is listed for an operator and the instance continues.
     if (!isFailure(error) || !(context.isLast || isGivenUp(process, attempt))) throw error
     return null
   })
@@ -132,7 +141,7 @@ export async function sendOne(
   if (!isDealtWith)
     await list(context, listedCommand(sending), { code, message, attempt: 2 }, { signal, restore })
 
-  async function tellRejection(): Promise<readonly Reacted[]> {
+  async function deliverRejection(): Promise<readonly Reacted[]> {
     const instance = row.aggregateId
     const data = {
       rejection,
@@ -141,7 +150,7 @@ export async function sendOne(
       ordinal,
       ...(waited === undefined ? {} : { waited }),
     }
-    const told = await environment.send(
+    const outcome = await environment.send(
       {
         aggregate: { type: row.aggregateType, id: instance },
         command: { type: 'Rejected', data },
@@ -153,17 +162,17 @@ export async function sendOne(
       },
       options,
     )
-    return stepsIn(told)
+    return stepsIn(outcome)
   }
 }
 
-/** What an instance has made of what it was told. It refuses nothing. */
-export function stepsIn(told: Outcome): readonly Reacted[] {
-  if (told.type === 'accepted') return told.events.map(({ data }) => data as Reacted)
-  throw new GlynError('INTERNAL', `an instance refused an input: ${told.message}`)
+/** Returns the steps that an input produced. An instance never rejects an input. */
+export function stepsIn(outcome: Outcome): readonly Reacted[] {
+  if (outcome.type === 'accepted') return outcome.events.map(({ data }) => data as Reacted)
+  throw new GlynError('INTERNAL', `an instance refused an input: ${outcome.message}`)
 }
 
-/** The code of the process throws, or answers what cannot be stored: the same again would fail again. */
+/** Whether the process's code threw or returned something that cannot be stored, so that a retry would fail too. */
 export const isFailure = (error: unknown): error is GlynError =>
   hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT')
 
@@ -178,13 +187,13 @@ const listedCommand = ({ row, ordinal, one: { aggregate, command } }: Sending): 
   what: `${command.type} of ${row.aggregateId} to ${aggregate.type}/${aggregate.id} was refused`,
 })
 
-/** It would be lost otherwise. Where the list has no room, the instance notes it: see {@link Unlisted}. */
+/** Lists an item that must not be lost. If the list is full, the instance records it; see {@link Unlisted}. */
 export async function listForCertain(
   context: ProcessContext,
   listed: Listed,
   reason: Pick<RefusedCommand, 'code' | 'message' | 'attempt'>,
   performing: Pick<PerformContext, 'signal' | 'restore'> & {
-    /** `row`: what led to it. */
+    /** `row` is the event that led to the item. */
     readonly cause: Unlisted & { readonly row: StoredEvent }
   },
 ): Promise<void> {
@@ -202,7 +211,7 @@ export async function listForCertain(
   await environment.send(envelope, { timeoutMs: sendTimeoutMs, signal: performing.signal })
 }
 
-/** Whether it is on the list of the process now. The log of this node tells it, or why not. */
+/** Adds an item to the process's list, logs the result and returns whether it is listed. */
 export async function list(
   { process, environment }: Pick<ProcessContext, 'process' | 'environment'>,
   { what, ...listed }: Listed,
@@ -232,7 +241,7 @@ export async function list(
     log.warn(fields, `${text}; ${place}glyn-node processes refused ${name}`)
     return isListed
   } catch (error) {
-    // Whoever leads that list runs an earlier release, which has none.
+    // The list's leader runs an earlier release, which has no such list.
     if (!hasCode(error, 'UNKNOWN_AGGREGATE_TYPE')) throw error
     log.warn(
       fields,

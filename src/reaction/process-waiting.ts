@@ -1,7 +1,7 @@
-// An event at which the code of a process fails is put aside, and its instance waits: whatever comes for it, rejections and timers included,
-// waits behind that event, or a timer would cancel an order that was paid. All other instances go on. The instance itself knows what waits and
-// in which order, as places in the history. People have the event told again, or drop it; then each step leads to the next thing that waits,
-// whoever leads.
+// An event at which a process manager's code fails is parked, and its instance waits. All later inputs queue behind it,
+// including rejections and timers; otherwise a timer could cancel an order that was paid. Other instances continue. The
+// instance stores the queue as references into the history. After an operator retries or drops the event, each step
+// triggers the next queued input, on whichever node leads.
 import type { CommandEnvelope } from '../core/command.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { passesSinceRenamed } from '../core/event-filter.ts'
@@ -27,10 +27,10 @@ import { refusedKey } from './refused-commands.ts'
 import { withRestore } from './restores.ts'
 import { askedBy } from './timers.ts'
 
-/** Of the reason. */
+/** The maximum length of a reason. */
 const messageCharactersMax = 500
 
-/** Something that an instance has put aside. `step`: the one in which it did. */
+/** An input that an instance has parked, and the step that parked it. */
 export interface PutAside {
   readonly process: string
   readonly instance: string
@@ -38,14 +38,14 @@ export interface PutAside {
 }
 
 /**
- * Tells the instance of the event, after all: these commands, in order. `rows`: what it is now. One that has become several since it was put
- * aside is told part by part, and waits until the last one.
+ * Returns the commands that redeliver a parked event, in order. `rows` is the event after upcasting. If that splits it,
+ * the parts are delivered one by one and the event stays parked until the last.
  */
-export const tellAgain = (aside: PutAside, rows: readonly StoredEvent[]): readonly CommandEnvelope[] =>
+export const tellAgain = (parked: PutAside, rows: readonly StoredEvent[]): readonly CommandEnvelope[] =>
   rows.length === 0
-    ? [passOver(aside)]
+    ? [passOver(parked)]
     : rows.map((row, at) => {
-        const { process, instance, step } = aside
+        const { process, instance, step } = parked
         const event = toEventEnvelope(row)
         const more = at < rows.length - 1 ? { hasMore: true } : {}
         return {
@@ -56,7 +56,7 @@ export const tellAgain = (aside: PutAside, rows: readonly StoredEvent[]): readon
         }
       })
 
-/** It is given up, and what waits behind it is next. */
+/** Returns the command that drops a parked input, so that the next one can follow. */
 export const passOver = ({ process, instance, step }: PutAside) => ({
   aggregate: { type: instanceType(process), id: instance },
   command: { type: 'PassOver', data: { waited: step } },
@@ -69,7 +69,7 @@ export const metadataOf = (event: EventEnvelope) => ({
   ...causedBy(event),
 })
 
-/** Why an instance failed at this event, as it may rest in the log. */
+/** Returns why an instance failed at this event, in a form that is safe to store. */
 export function whyOf(
   { environment: { reasons = plainReasons } }: Pick<ProcessContext, 'environment'>,
   { code, message }: Why,
@@ -79,18 +79,18 @@ export function whyOf(
   return { code, message: isPersonal ? reasonNotKept : message.slice(0, messageCharactersMax) }
 }
 
-/** What a step says of things that wait: people hear of what was put aside, and the instance of what is next. */
+/** Acts on a step's queue changes: it lists a parked event for operators, and delivers the next queued input. */
 export async function followWaiting(
   context: ProcessContext,
   row: StoredEvent,
   { why, next }: Reacted,
   performing: PerformContext,
 ): Promise<void> {
-  if (why !== undefined) await listAside(context, { row, step: row }, why, performing)
-  if (next !== undefined && next !== null) await tellOrList(context, row, next, performing)
+  if (why !== undefined) await listParked(context, { row, step: row }, why, performing)
+  if (next !== undefined && next !== null) await deliverOrList(context, row, next, performing)
 }
 
-/** The list of refused commands had no room for it. Its cause may be gone: it is tried again, and listed if it still fails. */
+/** Retries an item that did not fit on the list of refused commands. Its cause may be fixed; if not, it is listed. */
 export async function tryUnlisted(
   context: ProcessContext,
   row: StoredEvent,
@@ -102,27 +102,27 @@ export async function tryUnlisted(
   const { sends, waits } = JSON.parse(step.data) as Reacted
   const one = sends?.[ordinal]
   if (one !== undefined) await sendOne(context, { row: step, ordinal, one }, performing)
-  else if (waits !== undefined) await tellOrList(context, row, { ...waits, step: sequence }, performing)
+  else if (waits !== undefined) await deliverOrList(context, row, { ...waits, step: sequence }, performing)
 }
 
-async function tellOrList(
+async function deliverOrList(
   context: ProcessContext,
   row: StoredEvent,
   next: Next,
   performing: PerformContext,
 ): Promise<void> {
   try {
-    await tell(context, row, next, performing)
+    await deliver(context, row, next, performing)
   } catch (error) {
     if (!isFailure(error) || !(context.isLast || isGivenUp(context.process, performing.attempt))) throw error
     const [step] = await readStep(context, row, next.step)
     if (step === undefined || next.type !== 'event') throw error
-    await listAside(context, { row, step }, error, performing)
+    await listParked(context, { row, step }, error, performing)
   }
 }
 
-/** `step`: the one in which the instance has put an event aside. `row`: the one that says that people have to look at it now. */
-async function listAside(
+/** Lists a parked event. `step` parked it, and `row` is the event that now calls for an operator. */
+async function listParked(
   context: ProcessContext,
   { row, step }: Readonly<Record<'row' | 'step', StoredEvent>>,
   { code, message }: Why,
@@ -137,13 +137,13 @@ async function listAside(
   await listForCertain(
     context,
     { entry, instance, aggregate, command: input.event, event: input.id, what },
-    // It may come to the list again after it has left it.
+    // The event may be listed again after it has left the list.
     { code, message, attempt: row.sequence + 1 },
     { ...performing, cause: { row, step: step.sequence, ordinal: 0 } },
   )
 }
 
-/** An event that belongs to no instance, because `correlate` threw. `attempts`: all that failed. */
+/** Lists an event that has no instance because `correlate` threw. `attempts` counts all failed attempts. */
 export async function listUnclear(
   context: ProcessContext,
   row: StoredEvent,
@@ -161,12 +161,12 @@ export async function listUnclear(
     what: `correlate failed at ${row.type} (${eventIdOf(row)}), and its aggregate waits`,
   }
   const reason = { code: 'AGGREGATE_FAILED', message, attempt: attempts + 1 }
-  // Nobody would find what waits.
+  // Without a list entry, no operator would find the parked event.
   if (!(await list(context, listed, reason, performing)))
     throw new Error(`${listed.what}, and the list of refused commands has no room for it`)
 }
 
-/** People need not decide about it any more. */
+/** Returns the command that removes a resolved entry from the list. */
 export const unlist = (process: string, entry: string, attempts: number) => ({
   aggregate: refusedKey(process),
   command: { type: 'Settle', data: { entry } },
@@ -174,7 +174,7 @@ export const unlist = (process: string, entry: string, attempts: number) => ({
   metadata: {},
 })
 
-async function tell(
+async function deliver(
   context: ProcessContext,
   row: StoredEvent,
   next: Next,
@@ -182,12 +182,12 @@ async function tell(
 ): Promise<void> {
   const { process, environment } = context
   const options = { timeoutMs: sendTimeoutMs, signal: performing.signal }
-  const aside = { process: process.name, instance: row.aggregateId, step: next.step }
+  const parked = { process: process.name, instance: row.aggregateId, step: next.step }
   if (next.type === 'event') {
     const found = await environment.readEvent(next, options)
-    // Its data may have been forgotten meanwhile, which is another event.
+    // If its data was erased meanwhile, the event has another type.
     const wanted = found.filter(row => passesSinceRenamed(process.filter ?? {}, row, environment.renamed))
-    for (const command of tellAgain(aside, wanted)) await environment.send(command, options)
+    for (const command of tellAgain(parked, wanted)) await environment.send(command, options)
     return
   }
   const [step] = await readStep(context, row, next.type === 'timer' ? next.setBy : next.sentBy)
@@ -196,7 +196,7 @@ async function tell(
     const data = { name: next.name, setBy: next.setBy, waited: next.step, ...asked }
     const command = { type: 'Fire', data }
     const metadata = JSON.parse(step.metadata) as Record<string, string>
-    await environment.send({ ...passOver(aside), command, metadata }, options)
+    await environment.send({ ...passOver(parked), command, metadata }, options)
     return
   }
   if (step !== undefined && next.type === 'rejection') {
@@ -204,11 +204,11 @@ async function tell(
     if (one !== undefined)
       await sendOne(context, { row: step, ordinal: next.ordinal, one }, performing, next.step)
   }
-  // Where it was not told, it waits no longer either.
-  await environment.send(passOver(aside), options)
+  // The input leaves the queue even if it was not delivered.
+  await environment.send(passOver(parked), options)
 }
 
-/** A step of the same instance, which is in this partition. */
+/** Reads another step of the same instance, which is in this partition. */
 const readStep = async (
   { environment }: ProcessContext,
   { aggregateType: type, aggregateId: id, partition, index }: StoredEvent,

@@ -1,50 +1,52 @@
-// How the handlers and processes of a node are, over all partitions that it leads.
+// The status of a node's handlers and process managers, across all partitions that it leads.
 import type { Clock } from '../core/clock.ts'
 import { type LastError, newestError } from '../plugin/error-text.ts'
 import type { HeadHistory } from '../time/head-history.ts'
 import type { CursorStatus } from './cursor.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
-/** How a handler or a process is, on the node that was asked. */
+/** The status of a handler or process manager on the node that was asked. */
 export interface ReactionStatus {
   readonly name: string
-  /** Its first name, where it has another one now: ids and all that is stored go on under it. */
+  /** The original name, if it was renamed. Ids and stored data keep using this name. */
   readonly formerly?: string
-  /** It is new, and these of its kind have a place and no file any more: one of them may be its first name. */
+  /**
+   * Set for a new reaction if others of its kind have a checkpoint but no file. One of them may be its original name.
+   */
   readonly leftBehind?: readonly string[]
   readonly kind: 'handler' | 'process'
   readonly file: string | null
   /**
-   * `loading`: its file, or how far it was on some partition. `retrying`: something failed and is tried again, see `lastError`.
-   * `stopped`: on some partition, as its `onError` says, or because of `lost`.
+   * `loading` means that its file or a checkpoint is still loading. `retrying` means that something failed; see
+   * `lastError`. `stopped` means that it stopped on some partition, because of `onError` or `lost`.
    */
   readonly state: 'loading' | 'running' | 'retrying' | 'stopped' | 'failed'
-  /** Partitions that this node leads, and so runs it for. */
+  /** The number of partitions that this node leads, and so runs it on. */
   readonly partitions: number
-  /** Entries of these partitions that it has not seen or not finished yet. */
+  /** The number of entries in these partitions that it has not finished. */
   readonly lag: number
-  /** For how long the oldest of them has been waiting, as far as this node knows; 0 when there is none. */
+  /** How long the oldest of those entries has waited, as far as this node knows, or 0 if there is none. */
   readonly lagSeconds: number
-  /** Of these partitions: timers that are not due yet. */
+  /** The number of pending timers in these partitions. */
   readonly timers: number
   /**
-   * Commands of a process that were refused and wait for somebody, in the whole cluster: see `processes.refused`. Null when this
-   * node cannot say.
+   * The cluster-wide number of a process's refused commands that wait for an operator (see `processes.refused`), or
+   * null if this node cannot tell.
    */
   readonly refused: number | null
-  /** Of these partitions: events that a handler has parked. An earlier release does not say it. */
+  /** The number of events that a handler has parked in these partitions. Earlier releases omit it. */
   readonly parked?: number
-  /** Events that came for instances of a process that have ended, since this node runs. */
+  /** The number of events ignored because their instance had ended, since this node started. */
   readonly passedOver: number
   /**
-   * Partitions of which the shared store has lost events that it may have acted on: it is stopped there until somebody calls
-   * `resumeReactions`.
+   * The partitions in which the shared store lost events that it may have acted on. It is stopped there until
+   * `resumeReactions` is called.
    */
   readonly lost: readonly number[]
   readonly lastError: LastError | null
 }
 
-/** What a node knows by itself. */
+/** The part of the status that a node knows locally. */
 export type OwnReactionStatus = Omit<ReactionStatus, 'refused'>
 
 export function createStatusOf({
@@ -57,18 +59,18 @@ export function createStatusOf({
 }: {
   readonly clock: Clock
   readonly led: ReadonlyMap<number, PartitionReactions>
-  /** What is committed, by partition. */
+  /** Returns the commit index of each partition. */
   readonly heads: () => ReadonlyMap<number, number>
   readonly headHistory: HeadHistory
-  /** By key: why it is not run. */
+  /** Why a misnamed reaction is not run, by key. */
   readonly misnamed: ReadonlyMap<string, LastError>
-  /** By process: events that came for instances that have ended. */
+  /** The number of events for ended instances, by process. */
   readonly passedOver: ReadonlyMap<string, number>
 }) {
   return statusOf
 
   function statusOf(
-    { formerly, ...facts }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & { readonly formerly: string },
+    { formerly, ...info }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & { readonly formerly: string },
     keys: readonly string[],
     own: Pick<OwnReactionStatus, 'state' | 'lastError'>,
   ): OwnReactionStatus {
@@ -79,7 +81,7 @@ export function createStatusOf({
         return status === undefined ? [] : [status]
       }),
     )
-    // Until then nobody knows where it was, nor how far behind that is.
+    // Until all cursors have started, the position and the lag are unknown.
     const hasBegun = statuses.length === here.length * keys.length
     for (const partition of here)
       for (const key of keys) statuses.push(...partition.standIns(key).map(cursor => cursor.status()))
@@ -89,23 +91,23 @@ export function createStatusOf({
     const lagOf = (partition: PartitionReactions): number =>
       Math.max(0, ...keys.map(key => partition.lag(key)))
     const timersOf = (partition: PartitionReactions): number =>
-      facts.kind === 'process' ? partition.timers(formerly) : 0
+      info.kind === 'process' ? partition.timers(formerly) : 0
     return {
-      ...facts,
-      ...(formerly === facts.name ? {} : { formerly }),
+      ...info,
+      ...(formerly === info.name ? {} : { formerly }),
       state: own.state !== 'running' ? own.state : worst === 'running' && !hasBegun ? 'loading' : worst,
       partitions: here.length,
       lag: here.reduce((sum, partition) => sum + lagOf(partition), 0),
       lagSeconds: Math.max(0, ...here.map(partition => lagSecondsOf(partition, keys))),
       timers: here.reduce((sum, partition) => sum + timersOf(partition), 0),
-      parked: facts.kind === 'handler' ? statuses.reduce((sum, { parked }) => sum + parked, 0) : 0,
-      passedOver: facts.kind === 'process' ? (passedOver.get(facts.name) ?? 0) : 0,
+      parked: info.kind === 'handler' ? statuses.reduce((sum, { parked }) => sum + parked, 0) : 0,
+      passedOver: info.kind === 'process' ? (passedOver.get(info.name) ?? 0) : 0,
       lost,
       lastError: newestError([own.lastError, ...unnamed, ...statuses.map(({ lastError }) => lastError)]),
     }
   }
 
-  /** Who leads since a moment ago knows by the event itself how long it has been waiting. */
+  /** The event's own time is preferred, because a new leader has no history of commit times. */
   function lagSecondsOf(led: PartitionReactions, keys: readonly string[]): number {
     const { partition } = led
     const commitIndex = heads().get(partition) ?? 0

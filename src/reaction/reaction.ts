@@ -1,4 +1,5 @@
-// What runs over the events of the partitions that this node leads, and what it needs from the node.
+// The interface of reactions, which process the events of the partitions that this node leads, and what they need from
+// the node.
 
 import type { Verdict } from '../core/blame.ts'
 import type { Clock } from '../core/clock.ts'
@@ -17,63 +18,74 @@ import type { Reads } from './missed.ts'
 import type { ReactionNames } from './names.ts'
 import type { Reasons } from './reasons.ts'
 
-/** One reader of every partition that this node leads, with a place of its own in each. */
+/** A reader of every partition that this node leads, with its own checkpoint in each. */
 export interface Reaction {
-  /** Names its place in checkpoints. */
+  /** The key of its position in checkpoints. */
   readonly key: string
-  /** Of what brings events in. */
+  /** Set for reactions that deliver events to user code. */
   readonly names?: ReactionNames
   readonly startFrom: 'now' | 'beginning'
-  /** Of what brings events in: its filter, and what it is given of the events that it has missed. */
+  /** The filter and backfill of a reaction that delivers events to user code. */
   readonly reads?: Reads
-  /** The same code for what another one has left, whose place this is. */
+  /** Returns a reaction that runs the same code as a stand-in for the removed handler with this key. */
   insteadOf?(key: string): Reaction
-  /** Key of another one. Where this one has no place yet, it begins where that one is. */
+  /** The key of another reaction. Without a position of its own, this one starts at the other's. */
   readonly follows?: string
-  /** Done again after a crash, everything comes to the same: its place is written down seldom. */
+  /** Set if repeating the work after a crash has the same result, so checkpoints can be rare. */
   readonly isRepeatable?: true
-  /** Lanes that go on at the same time, in one partition. */
+  /** The number of lanes that run concurrently in one partition. */
   readonly lanesMax: number
   /**
-   * Rows of one lane are performed in order; null: not wanted; undefined: it cannot be said yet, and what follows of the same
-   * aggregate waits behind it. Throws nothing.
+   * Returns the row's lane, within which rows are performed in order. Null means that the row is not wanted. Undefined
+   * means that the lane is not known yet, and later rows of the aggregate wait. Never throws.
    */
   laneOf(row: StoredEvent): string | null | undefined
-  /** At once, where the work is only to remember something. Rejects, and is called again as `afterFailure` says. */
+  /**
+   * Performs the row, synchronously if it only records something. After a failure, `afterFailure` decides what happens.
+   */
   perform(row: StoredEvent, context: PerformContext): Promise<void> | undefined
-  /** Left out: it is performed again, until it succeeds. `attempts` have failed. `isUrged`: somebody wants it put aside. */
-  afterFailure?(attempts: number, row: StoredEvent, isUrged: boolean): Verdict
-  /** Names the list of what it has parked: `afterFailure` may say `park`. Then each lane has events of one aggregate. */
+  /**
+   * Decides what happens after `attempts` failures. If omitted, the row is retried until it succeeds. `isParkRequested`
+   * means that an operator wants it parked.
+   */
+  afterFailure?(attempts: number, row: StoredEvent, isParkRequested: boolean): Verdict
+  /**
+   * Names its list of parked events, which allows `afterFailure` to return `park`. Each lane must then hold events of
+   * one aggregate.
+   */
   readonly parkedBy?: string
-  /** Called before it is, with all attempts that failed. Rejects where it must not be. */
+  /** Called before a row is parked, with the number of failed attempts. Rejecting prevents the parking. */
   onPark?(
     row: StoredEvent,
     failure: { readonly message: string; readonly attempts: number },
     context: Pick<PerformContext, 'signal' | 'restore'>,
   ): Promise<void>
-  /** It was parked after so many attempts, and is done now. */
+  /** Called when a row that was parked after this many attempts has succeeded. */
   onReleased?(row: StoredEvent, attempts: number, context: Pick<PerformContext, 'signal'>): Promise<void>
 }
 
 export interface PerformContext {
   readonly partition: number
-  /** Aborted when this node leads the partition no more. */
+  /** Aborted when this node stops leading the partition. */
   readonly signal: AbortSignal
-  /** 1, 2, 3 … */
+  /** The attempt number, starting at 1. */
   readonly attempt: number
-  /** Somebody wants it put aside if it fails once more. */
+  /** True if an operator wants the row parked after its next failure. */
   readonly isUrged?: boolean
-  /** The number of the last restore before the event: see `restores.ts`. */
+  /** The number of the last restore before the event. See `restores.ts`. */
   readonly restore: number | undefined
-  /** It was missed, and is given after later ones. */
+  /** True for a backfilled event, which arrives after later ones. */
   readonly isLate?: boolean
 }
 
 type Rows = readonly StoredEvent[] | Promise<readonly StoredEvent[]>
 
-/** The log, wherever it rests: at once from the disk of this node, or as a promise. Events come in the version of now. */
+/**
+ * Reads the log, synchronously from the local disk or asynchronously otherwise. Events are upcast to their current
+ * version.
+ */
 export interface ReactionLog {
-  /** `filter`: others may be left out, and may come all the same. */
+  /** `filter` is a hint, so the result may include other events. */
   readPartition(
     partition: number,
     range: {
@@ -94,86 +106,92 @@ export interface ReactionLog {
   ): Rows
 }
 
-/** Keeps the places of handlers beside the log. */
+/** Stores the positions of handlers outside the log. */
 export interface ReactionPlaces {
   /**
-   * Everything through these indexes is done, by reaction. False unless every voter of the partition has it now: then the log has to
-   * keep it. Rejects as the store does.
+   * Stores the index up to which each reaction is done. Returns false unless every voter of the partition has it, in
+   * which case it must go into the log. Rejects if the store fails.
    */
   keep(partition: number, positions: Readonly<Record<string, number>>): Promise<boolean>
-  /** The last that any voter has kept. */
+  /** Returns the latest positions that any voter has stored. */
   kept(partition: number): Promise<Readonly<Record<string, number>>>
 }
 
-/** The node, as reactions see it. */
+/** The services that the node provides to reactions. */
 export interface ReactionEnvironment {
   readonly store: ReactionLog
-  /** Left out where the store is shared: events have no order between partitions there. */
+  /** Omitted on a shared store, which has no global order. */
   readonly all?: AllEvents
-  /** Event types whose names have changed. */
+  /** The event types that were renamed. */
   readonly renamed: RenamedTypes
-  /** Why nobody can say what events of this aggregate type are called now. Left out: that is always known. */
+  /** Returns why the current names of this aggregate type's events are unknown. If omitted, they are always known. */
   readonly whyUnread?: (aggregateType: string) => string | undefined
   readonly clock: Clock
   readonly log: Log
-  /** On a partition that this node leads; throws NOT_LEADER elsewhere. */
+  /** Throws NOT_LEADER unless this node leads the partition. */
   execute(partition: number, command: CommandEnvelope): Promise<Outcome>
   load(
     partition: number,
     aggregate: AggregateKey,
   ): Promise<{ readonly state: unknown; readonly sequence: number }>
-  /** Left out where nothing is about anybody. */
+  /** Omitted if no data is personal. */
   readonly reasons?: Reasons
-  /** Of the cluster. Left out: every member is of this release. */
+  /** Returns the cluster's feature level. If omitted, all members run this release. */
   readonly level?: () => number
-  /** Part of the ids of checkpoints, where clusters come and go over one history. */
+  /** Returns a part of checkpoint ids, for when successive clusters use one history. */
   readonly checkpointScope?: () => string
-  /** Left out where the store is shared: the log keeps all places. */
+  /** Omitted on a shared store, where all positions go into the log. */
   readonly places?: ReactionPlaces
-  /** Few, so that a simulator sees parts begin. */
+  /** A simulation sets this low, so that new parts begin often. */
   readonly checkpointsPerPartMax?: number
-  /** Calls a handler, with the `traceparent` of a span of its own where somebody traces. */
+  /** Calls a handler with the `traceparent` of a new span, if tracing is on. */
   readonly traceHandler?: (
     name: string,
     event: EventEnvelope,
     call: (traceparent: string | undefined) => Promise<void>,
   ) => Promise<void>
   /**
-   * Resolves when what follows from the event at this place comes after it for everybody who reads all events in one order, or soon after the
-   * signal aborts. Undefined: at once. Left out: there is no such order.
+   * Resolves once new events follow this position in the global order, or soon after the signal aborts. Returns
+   * undefined if they already do. If omitted, there is no global order.
    */
-  whenReached?(place: Position, signal: AbortSignal): Promise<void> | undefined
-  /** Resolves when this process was told of all events that are stored now, on all partitions. Left out: that is not waited for. */
+  whenReached?(position: Position, signal: AbortSignal): Promise<void> | undefined
+  /**
+   * Resolves once the process has received all events stored so far, on all partitions. If omitted, timers do not wait
+   * for that.
+   */
   whenTold?(process: string, signal: AbortSignal): Promise<void>
-  /** What the event is now, from the leader of the aggregate's partition, wherever it is. Nothing when there is no such event. */
+  /** Reads the upcast event from its partition's leader. The result is empty if there is no such event. */
   readEvent(
-    place: EventPlace,
+    position: EventPlace,
     options: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<readonly StoredEvent[]>
-  /** To the leader of the aggregate's partition, wherever it is. */
+  /** Sends a command to the leader of the aggregate's partition. */
   send(
     command: CommandEnvelope,
     options: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<Outcome>
 }
 
-/** Whether handlers and processes are told of it at all: an event of users, and not one of their past. */
+/**
+ * Whether handlers and process managers may receive the event. System events, loss markers and records of the past are
+ * excluded.
+ */
 export const mayReactTo = ({ aggregateType, commandId, type }: StoredEvent): boolean =>
   !isSystemType(aggregateType) && !isLossEvent(type) && !commandId.startsWith(pastIdPrefix)
 
-/** 0.3.0 would pass over what handlers and processes have put aside. */
+/** Release 0.3.0 would skip the events that handlers and process managers have parked. */
 const levelForParking = 4
 
 export const canPark = ({ level }: Pick<ReactionEnvironment, 'level'>): boolean =>
   (level?.() ?? levelForParking) >= levelForParking
 
-/** Before the next attempt at what failed, from 1. */
+/** Returns the backoff after the given failed attempt, counted from 1. */
 export const retryDelayMs = (attempt: number): number =>
   backoffMs(attempt, { backoffMsMin: 100, backoffMsMax: 30_000 })
 
 /**
- * Why nobody can say whether the filter wants the event, which it does not name: the file of the aggregate has not loaded, and `upcast` may give the
- * event a type that it wants. What is passed over never comes again.
+ * Returns why the filter cannot be applied to an event that it does not name. The aggregate's file has not loaded, and
+ * `upcast` might give the event a wanted type. Skipping it would be irreversible.
  */
 export function whyUnclear(
   { aggregateTypes, eventTypes }: EventFilter,
@@ -187,7 +205,7 @@ export function whyUnclear(
   return why && `nobody can say what ${type} of ${aggregateType} is called now: ${why}`
 }
 
-/** The same reaction, for which such events wait. */
+/** Wraps a reaction so that such events wait until the aggregate's file has loaded. */
 export function waitingForFiles(
   reaction: Reaction,
   environment: Pick<ReactionEnvironment, 'whyUnread'>,
@@ -206,9 +224,9 @@ export function waitingForFiles(
       if (text === undefined) return reaction.perform(row, context)
       throw new Error(text)
     },
-    afterFailure(attempts, row, isUrged) {
-      if (why(row) === undefined) return reaction.afterFailure?.(attempts, row, isUrged) ?? 'again'
-      return isUrged ? 'park' : 'again'
+    afterFailure(attempts, row, isParkRequested) {
+      if (why(row) === undefined) return reaction.afterFailure?.(attempts, row, isParkRequested) ?? 'again'
+      return isParkRequested ? 'park' : 'again'
     },
   }
 }

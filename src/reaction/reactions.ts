@@ -1,4 +1,4 @@
-// All handlers and processes of one node: they run where the partition leads, and follow the leadership.
+// Runs all handlers and process managers of a node, on the partitions that it currently leads.
 import { GlynError } from '../core/errors.ts'
 import type { LastError } from '../plugin/error-text.ts'
 import type { PluginFile } from '../plugin/plugin-files.ts'
@@ -31,7 +31,7 @@ export interface ReactionsInit {
   readonly processes: readonly HostedProcess[]
   /** Starts the thread of a handler file. Defaults to a worker thread. */
   readonly startThread?: StartThread | undefined
-  /** Names of processes that have taken steps in a log that rests here. None when left out. */
+  /** Returns the processes that have steps in a local log. Defaults to none. */
   readonly stepsOf?: () => readonly string[]
 }
 
@@ -40,79 +40,90 @@ export interface Reactions
     HostedReactions,
     'aggregates' | 'start' | 'reads' | 'ending' | 'timings' | 'sentByHandlers' | 'instancesOf'
   > {
-  /** This node serves the partition in this term, and `commitIndex` was committed when it began to. */
+  /** Called when this node begins to serve the partition in this term, at `commitIndex`. */
   lead(
     partition: number,
-    facts: {
+    info: {
       readonly term: number
       readonly commitIndex: number
       /** The last loss of events that this node has noticed, on a shared store. */
       readonly truncation?: Truncation | undefined
     },
   ): void
-  /** This node does not lead the partition. */
+  /** Called when this node no longer leads the partition. */
   leave(partition: number): void
-  /** Committed and durable here. */
+  /** Called when entries up to this index are committed and durable on this node. */
   committed(partition: number, index: number): void
   /**
-   * For a restore point: nothing reacts to what is committed in this partition from now on, until the returned function is called. Throws
-   * UNAVAILABLE where this node does not lead it.
+   * Pauses reactions to new commits in this partition for a restore point, until the returned function is called.
+   * Throws UNAVAILABLE unless this node leads the partition.
    */
   hold(partition: number): () => void
-  /** Resolves when the log has the places of all that was performed before. */
+  /** Resolves when all progress so far is in the log. */
   logPlaces(partition: number): Promise<void>
-  /** How far a process, by its first name, was told of the events of a partition. Undefined where this node does not know. */
+  /**
+   * Returns how far a process, by its original name, has received a partition's events, or undefined if this node does
+   * not know.
+   */
   toldOf(
     process: string,
     partition: number,
   ): { readonly position: number; readonly commitIndex: number } | undefined
-  /** Of a partition that this node leads. Undefined while it does not know. */
+  /** Returns the slowest reader of a partition that this node leads, or undefined while that is unknown. */
   lastReader(partition: number): LastReader | undefined
   /** Sorted by kind and name. */
   status(): readonly OwnReactionStatus[]
-  /** Sorted by name. `formerly`: the first one, which may be the same. Unlike `status`, it looks at no partition. */
+  /** Returns the current and original names, sorted by name. Unlike `status`, it inspects no partition. */
   processNames(): readonly { readonly name: string; readonly formerly: string }[]
-  /** Timers of the partitions that this node leads, which do not fire. */
+  /** Returns the timers that cannot fire in the partitions that this node leads. */
   stuckTimers(): readonly StuckTimers[]
   /**
-   * Who has not handled all events of an aggregate, or steps of an instance, a line each. For the leader of its partition. `consumers`: all there are.
+   * Returns one line per reader that has not handled all events of an aggregate, or all steps of an instance. It runs
+   * on the partition's leader, and `consumers` must list all consumers.
    */
   notThrough(last: LastEvent, consumers: readonly StoredConsumer[]): Promise<readonly string[]>
-  /** Finishes what is under way, within a bound, and writes down how far everything is. Nothing new is begun. */
+  /** Starts no new work, waits a limited time for current work and writes checkpoints. */
   drain(): Promise<void>
   close(): Promise<void>
-  /** The file of a handler is new, or has changed: a thread loads it. */
+  /** Loads a new or changed handler file on its thread. */
   reloadHandler(file: PluginFile): void
-  /** A new process, or other code for one whose instances go on where they are. Throws INVALID_ARGUMENT for a name that is taken. */
+  /**
+   * Adds a process, or replaces its code while its instances continue. Throws INVALID_ARGUMENT if the name is taken.
+   */
   reloadProcess(process: HostedProcess): void
-  /** All files of processes that cannot be loaded now. Nobody knows which events they want, so none are removed. */
+  /**
+   * Sets the process files that currently fail to load. Their filters are unknown, so they block all removal of events.
+   */
   setUnloadedProcesses(files: readonly string[]): void
-  /** Programs outside of the cluster that share its events. */
+  /** Serves the clients that consume events from outside the cluster. */
   readonly consumers: ConsumerHost
   /**
-   * Who has events that a handler has parked, or that `correlate` of a process threw at: by partition that this node leads. Throws
-   * ENTITY_NOT_FOUND that names those it runs.
+   * Returns, for each partition that this node leads, the owner of the events that a handler parked or that `correlate`
+   * threw at. Throws ENTITY_NOT_FOUND, which lists the known names.
    */
   owners(kind: ReactionStatus['kind'], name: string): ReadonlyMap<number, ParkedOwner>
-  /** What has no file any more, on the partitions that this node leads. Throws UNAVAILABLE while a file may turn out to be its own. */
+  /**
+   * Manages orphaned state in the partitions that this node leads. Throws UNAVAILABLE while an unloaded file might own
+   * it.
+   */
   leftBehind(order: LeftBehindOrder): ReturnType<typeof handleLeft>
 }
 
 interface Leadership {
   readonly term: number
-  /** Committed when it began. */
+  /** The commit index when the leadership began. */
   readonly firstIndex: number
   commitIndex: number
-  /** Nobody is told of what is committed now. */
+  /** While true, reactions are not notified of new commits. */
   isHeld: boolean
   readonly truncation: Truncation | undefined
 }
 
-/** A stop waits so long for what is under way, and so long for the checkpoints that follow. */
+/** How long a shutdown waits for current work, and then for the checkpoints. */
 const finishMsMax = 1000
 const flushMsMax = 1000
 
-/** Throws INVALID_ARGUMENT for a definition given in code that is none, or a name given twice. */
+/** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
 export function createReactions(init: ReactionsInit): Reactions {
   const { environment } = init
   const { clock } = environment
@@ -121,18 +132,18 @@ export function createReactions(init: ReactionsInit): Reactions {
   const heads = (): ReadonlyMap<number, number> =>
     new Map([...leading].map(([partition, { commitIndex }]) => [partition, commitIndex]))
   const headHistory = createHeadHistory({ clock, heads })
-  /** What was committed when a file of a handler came or changed while this node ran. */
+  /** The commit indexes at which each handler file was added or changed while the node ran. */
   const headsOfFile = new Map<string, ReadonlyMap<number, number>>()
-  /** The same by reaction, as its code came first; undefined: it was there when the node started. */
+  /** The commit indexes at which each reaction was first loaded, or undefined if it was there at startup. */
   const headsOfKey = new Map<string, ReadonlyMap<number, number> | undefined>()
-  /** By key: see `onMisnamed`. */
+  /** The errors by reaction key. See `onMisnamed`. */
   const misnamed = new Map<string, LastError>()
   let unloadedProcesses: readonly string[] = []
   let isDraining = false
   const hosted = createHostedReactions({
     ...init,
-    onHandlerLoaded(facts, file) {
-      const key = handlerKey(facts)
+    onHandlerLoaded(info, file) {
+      const key = handlerKey(info)
       if (!headsOfKey.has(key)) headsOfKey.set(key, headsOfFile.get(file))
       clock.soon(refresh)
     },
@@ -140,7 +151,7 @@ export function createReactions(init: ReactionsInit): Reactions {
   const { passedOver } = hosted
   const statusOf = createStatusOf({ clock, led, heads, headHistory, misnamed, passedOver })
 
-  /** Without handlers and processes nothing is begun before somebody asks for events of a consumer. */
+  /** Without handlers and processes, nothing starts until a client uses a consumer. */
   let isNeeded = init.handlers.length + init.processes.length > 0
   const consumers = createConsumerHost({
     clock,
@@ -179,12 +190,15 @@ export function createReactions(init: ReactionsInit): Reactions {
     if (commitIndex > firstIndex && !isHeld) created.committed(commitIndex)
   }
 
-  function tell(partition: number, { commitIndex }: Leadership): void {
+  function notifyCommitted(partition: number, { commitIndex }: Leadership): void {
     led.get(partition)?.committed(commitIndex)
     consumers.news()
   }
 
-  /** What a process did by its new name, before it said its first one, it does again under that: those timers have others in their place. */
+  /**
+   * Timers set under a new name before `formerly` was added are not missed, because the process sets them again under
+   * its original name.
+   */
   const isMissed = ({ process }: StuckTimers): boolean => !hosted.isLaterName(process)
 
   function refresh(): void {
@@ -205,7 +219,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       leading.set(partition, leadership)
       headHistory.advance()
       if (isNeeded) begin(partition, leadership)
-      // A process without a file may have timers here, which nobody would miss.
+      // A process without a file may have timers here, which would otherwise go unnoticed.
       else if (init.stepsOf?.().some(name => !hosted.hasProcess(name)) === true) need()
     },
     leave(partition) {
@@ -218,7 +232,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       if (leadership === undefined) return
       leadership.commitIndex = index
       headHistory.advance()
-      if (!leadership.isHeld) tell(partition, leadership)
+      if (!leadership.isHeld) notifyCommitted(partition, leadership)
     },
     hold(partition) {
       const leadership = leading.get(partition)
@@ -229,7 +243,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       leadership.isHeld = true
       return () => {
         leadership.isHeld = false
-        if (leading.get(partition) === leadership) tell(partition, leadership)
+        if (leading.get(partition) === leadership) notifyCommitted(partition, leadership)
       }
     },
     logPlaces: async partition => await led.get(partition)?.logPlaces(),
@@ -239,7 +253,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       return position === undefined || commitIndex === undefined ? undefined : { position, commitIndex }
     },
     lastReader(partition) {
-      // So that there is an answer, also where nothing reacts.
+      // An answer is needed even if no reactions exist.
       need()
       return led.get(partition)?.lastReader()
     },
@@ -269,16 +283,16 @@ export function createReactions(init: ReactionsInit): Reactions {
     status() {
       const all = hosted
         .facts()
-        .map(({ facts, keys, own }) => statusOf(facts, keys, own))
+        .map(({ facts: info, keys, own }) => statusOf(info, keys, own))
         .sort((a, b) => a.kind.localeCompare(b.kind) || byName(a, b))
-      // A file that has not loaded may be that of any of them.
+      // A file that has not loaded may own any of the orphaned state.
       if (all.some(({ state }) => state === 'loading' || state === 'failed')) return all
       return withLeftBehind(all, new Set([...led.values()].flatMap(one => one.formerOwners() ?? [])))
     },
     processNames: () =>
       hosted
         .facts()
-        .flatMap(({ facts }) => (facts.kind === 'process' ? [facts] : []))
+        .flatMap(({ facts: info }) => (info.kind === 'process' ? [info] : []))
         .sort(byName),
     stuckTimers() {
       const all = Map.groupBy(
@@ -292,7 +306,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       )
     },
     async notThrough(last, consumers) {
-      // Also without any: some may have been here before.
+      // Even without reactions, removed ones may have left state here.
       need()
       const partition = led.get(last.partition)
       const process = processOf(last.aggregate.type)

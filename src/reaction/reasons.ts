@@ -1,5 +1,6 @@
-// Why something failed, as it rests in the log for ever. Programs put what they know of a person into their errors, so the reason is kept under
-// the key of the event that it is about, and is forgotten with it. Where there is no such key, and people may be meant, it is not kept.
+// Prepares failure reasons for permanent storage in the log. Error messages often contain personal data, so a reason is
+// encrypted with its event's key and erased with it. If there is no key and the type has a `subject`, the reason is not
+// stored.
 import type { AggregateKey } from '../core/command.ts'
 import { reasonNotKept } from '../core/outcome.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -7,21 +8,21 @@ import type { SubjectCipher } from '../store/subject-cipher.ts'
 
 export interface KeptReason {
   readonly message: string
-  /** The reason itself. An earlier release passes it over, and shows the message. */
+  /** The encrypted reason. Earlier releases ignore it and show `message`. */
   readonly sealed?: string
 }
 
 export interface Reasons {
-  /** Whether aggregates of this type have a `subject`: reasons may speak of people. */
+  /** Whether aggregates of this type have a `subject`, so that reasons may contain personal data. */
   isPersonal(type: string): boolean
   keep(message: string, row: StoredEvent): KeptReason
-  /** `sequence`: of the event that it is about. */
+  /** `sequence` is that of the event that failed. */
   read(kept: KeptReason, about: { readonly aggregate: AggregateKey; readonly sequence: number }): string
 }
 
 const definition = 'glyn.reason'
 
-/** Instead of one that was kept. */
+/** Shown instead of a reason that cannot be decrypted. */
 const forgotten = 'the reason was forgotten with the data of the event, or its key is not on this node'
 
 export function createReasons(
@@ -32,8 +33,8 @@ export function createReasons(
     isPersonal,
     keep(message, { key, aggregateType: type, aggregateId: id, sequence }) {
       if (key === undefined) return { message: isPersonal(type) ? reasonNotKept : message }
-      const place = { aggregate: { type, id }, sequence, definition }
-      const sealed = cipher.sealState(message, { ...place, keys: [key] })
+      const context = { aggregate: { type, id }, sequence, definition }
+      const sealed = cipher.sealState(message, { ...context, keys: [key] })
       return { message: reasonNotKept, ...(sealed === undefined ? {} : { sealed }) }
     },
     read: ({ message, sealed }, about) =>
@@ -43,7 +44,7 @@ export function createReasons(
   }
 }
 
-/** Where nothing is about anybody, as on a shared store. */
+/** Stores reasons as plain text where no data is personal, as on a shared store. */
 export const plainReasons: Reasons = {
   isPersonal: () => false,
   keep: message => ({ message }),

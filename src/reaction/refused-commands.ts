@@ -1,42 +1,42 @@
-// Commands of processes that were refused: a list for each process, kept as an aggregate of its own, so that it
-// survives restarts and changes of leadership. People look at it, send its commands again, or drop them.
+// Each process manager has a list of refused commands. It is an aggregate, so it survives restarts and leader changes.
+// Operators inspect it, and resend or drop its commands.
 import { type AnyAggregate, reject } from '../core/aggregate.ts'
 import type { AggregateKey, Command } from '../core/command.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { systemPrefix } from '../core/system-types.ts'
 
-/** A command of a process that its target refused, or that could not be handed to it, and that nobody has dealt with. */
+/** A process manager's command that was rejected or could not be delivered, and is still unresolved. */
 export interface RefusedCommand {
-  /** Names it: `<step>.<number within the step>/<instance>`. */
+  /** The entry's id: `<step>.<number within the step>/<instance>`. */
   readonly entry: string
   readonly instance: string
-  /** To whom it was sent. */
+  /** The target of the command. */
   readonly aggregate: AggregateKey
-  /** Its type. Its data rest with the step of the instance that decided it. */
+  /** The command's type. Its data is stored with the step that decided it. */
   readonly command: string
-  /** It is no command: the process failed at this event, of the type `command` and of `aggregate`. */
+  /** Set if the entry is an event at which the process failed. `command` and `aggregate` then describe that event. */
   readonly event?: string
-  /** Why: a code of the domain, or of docs/errors.md. */
+  /** A domain rejection code, or an error code from docs/errors.md. */
   readonly code: string
   readonly message: string
-  /** ISO 8601, of the last refusal. */
+  /** The time of the last refusal, in ISO 8601. */
   readonly time: string
   /**
-   * It is sent with this number in its id next. A refusal is the outcome of its id for ever, so that the next attempt needs a
-   * new one; a command without an outcome keeps its id, under which it may have been accepted after all.
+   * The attempt number in the command's next id. A rejection is the permanent outcome of its id, so a retry needs a new
+   * one. A command without an outcome keeps its id, because it may have been accepted.
    */
   readonly attempt: number
 }
 
 export const refusedType = `${systemPrefix}refused`
 
-/** One list for each process, in the partition that its name hashes to: any node finds it. */
+/** Each process has one list, in the partition that its name hashes to, so any node can find it. */
 export const refusedKey = (process: string): AggregateKey => ({ type: refusedType, id: process })
 
-/** By entry, in the order of the first refusals. */
+/** Keyed by entry, in the order of first refusal. */
 export type RefusedCommands = Readonly<Record<string, RefusedCommand>>
 
-/** More are not listed: a process to which no refusal matters, and that does not say so, would fill the log. */
+/** Without a limit, a process that ignores refusals but has no `rejected` would fill the log. */
 export const refusedMax = 1000
 export const listFullCode = 'list_full'
 
@@ -45,7 +45,7 @@ type ListEvent =
   | { readonly type: 'Refused'; readonly data: RefusedCommand }
   | { readonly type: 'Settled'; readonly data: { readonly entry: string } }
 
-/** A state is up to some hundred kilobytes. */
+/** The state can reach a few hundred kilobytes. */
 const snapshotEvery = 1000
 
 export const refusedAggregate: AnyAggregate = {

@@ -1,13 +1,13 @@
-// Where a partition began anew: after a restore from a backup, or after a recovery of what was left. What comes behind may have the ids of
-// what was lost there, and that is known elsewhere: to other systems under idempotency keys, and, where there was no restore point, to other
-// partitions under command ids. So ids of what comes behind have the number of the restore in them.
+// Marks the points at which a partition was restored from a backup or recovered. Later events may reuse the ids of lost
+// ones. Those ids are known to other systems as idempotency keys and, without a restore point, to other partitions as
+// command ids. So ids derived after a restore include its number.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey, Metadata } from '../core/command.ts'
 import type { CommandRecord, StoredEvent } from '../core/record.ts'
 import { ownIdPrefix, restoreName, systemPrefix } from '../core/system-types.ts'
 import type { ReactionLog } from './reaction.ts'
 
-/** One for each partition, in that partition. Each of its events is a restore. */
+/** Each partition holds one of these aggregates, with one event per restore. */
 export const restoredAggregate: AnyAggregate = {
   type: `${systemPrefix}restored`,
   emptyState: null,
@@ -20,7 +20,7 @@ export const restoredKey = (partition: number): AggregateKey => ({
   id: `${partition}`,
 })
 
-/** What is written right after the entries that are left. `before`: how many restores they tell of. */
+/** Returns the record that follows the surviving entries. `before` is the number of earlier restores. */
 export const restoredRecord = (
   partition: number,
   { before, timeMs }: { readonly before: number; readonly timeMs: number },
@@ -33,18 +33,18 @@ export const restoredRecord = (
   events: [{ type: 'Restored', version: 1, data: '{}' }],
 })
 
-/** Earlier releases make other ids of the same causes: among them, a recovery leaves no mark. */
+/** Earlier releases derive other ids from the same causes, so below this level a recovery leaves no marker. */
 export const levelForRestores = 4
 
-/** Nobody restores a cluster more often. */
+/** An upper bound on how often a cluster is ever restored. */
 const restoresMax = 10_000
 
 export interface Restores {
-  /** The number of the last restore before this entry: the time when it was made. Undefined when there was none. */
+  /** Returns the number of the last restore before this entry, which is its time, or undefined if there was none. */
   before(index: number): number | undefined
 }
 
-/** Where the restores of a partition are told: the events of its {@link restoredAggregate}. */
+/** Reads a partition's restores, which are the events of its {@link restoredAggregate}. */
 export const readRestored = <Rows>(
   store: { readonly readAggregate: (key: AggregateKey, range: RestoredRange) => Rows },
   { partition, throughIndex }: Pick<RestoredRange, 'partition' | 'throughIndex'>,
@@ -60,13 +60,16 @@ export const restoresIn = (rows: readonly StoredEvent[]): Restores => ({
   before: index => rows.findLast(row => row.index < index)?.timeMs,
 })
 
-/** The same metadata, with the number of this restore and of no other. */
+/** Returns the metadata with its restore number replaced or removed. */
 export function withRestore(metadata: Metadata, restore: number | undefined): Metadata {
   const { [restoreName]: _, ...rest } = metadata
   return restore === undefined ? rest : { ...rest, [restoreName]: `${restore}` }
 }
 
-/** `<name>:<event id>`, and behind a restore its number: another event may have had the id before. */
+/**
+ * Returns `<name>:<event id>`. After a restore it appends the restore number, because a lost event may have had the
+ * same id.
+ */
 export const idempotencyKeyOf = (
   name: string,
   eventId: string,

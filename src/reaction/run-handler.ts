@@ -1,4 +1,4 @@
-// One call of a handler on this thread, with its deadline.
+// Runs one handler call on the current thread, with a timeout.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -8,13 +8,16 @@ import type { NormalHandler } from './define-handler.ts'
 
 export interface HandlerCall {
   readonly event: EventEnvelope
-  /** What the handler does belongs to this span, and not to that of the event. */
+  /** The span that the handler's work belongs to, instead of the event's span. */
   readonly traceparent?: string | undefined
   readonly idempotencyKey: string
   readonly attempt: number
 }
 
-/** Rejects with what the handler threw, or with TIMEOUT: then its signal is aborted, and what it still does is not waited for. */
+/**
+ * Rejects with the handler's error or with TIMEOUT. On a timeout, the handler's signal is aborted and it is no longer
+ * awaited.
+ */
 export function runHandler(
   handler: Pick<NormalHandler, 'name' | 'handle' | 'timeoutMs'>,
   { event, traceparent, idempotencyKey, attempt }: HandlerCall,
@@ -25,7 +28,7 @@ export function runHandler(
   }: {
     readonly signal: AbortSignal
     readonly clock: Clock
-    /** Its code has sent a command to an aggregate of this type, through this library. */
+    /** Called when the handler sends a command to an aggregate of this type through this library. */
     readonly onSent?: (aggregateType: string) => void
   },
 ): Promise<void> {

@@ -1,10 +1,10 @@
-// Turns that come again: every so often, or at a time of day in a time zone, also across a change of summer time.
+// Recurring schedules: at a fixed interval, or at a time of day in a time zone, including daylight saving changes.
 
 import { parseDelay } from '../core/delay.ts'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 
-/** In English, in small letters. */
+/** A day of the week, in lower-case English. */
 export type Weekday = 'sunday' | 'monday' | 'tuesday' | 'wednesday' | 'thursday' | 'friday' | 'saturday'
 const weekdays: readonly Weekday[] = [
   'sunday',
@@ -16,22 +16,22 @@ const weekdays: readonly Weekday[] = [
   'saturday',
 ]
 
-/** As it rests in the log, with the timer. `on`: days of the week, or of the month; every day when left out. */
+/** A schedule as stored with its timer. `on` lists days of the week or month, and defaults to every day. */
 export type Schedule =
   | { readonly everyMs: number }
   | { readonly time: string; readonly timeZone: string; readonly on?: readonly (Weekday | number)[] }
 
 const dayMs = 86_400_000
-/** More often it would be a loop. */
+/** A shorter interval would amount to a busy loop. */
 const everyMsMin = 1000
-/** Every month has it. */
+/** Every month has this day. */
 const dayOfMonthMax = 28
-/** Whatever `on` says, there is a turn within a month, and a day that a time zone has left out. */
+/** Every schedule occurs within a month, with a margin for days that a time zone skips. */
 const daysAheadMax = 40
 
 const timePattern = /^([01]\d|2[0-3]):([0-5]\d)$/
 
-/** Throws INVALID_ARGUMENT that names what is wrong. */
+/** Throws INVALID_ARGUMENT, which names the invalid field. */
 export function parseSchedule(
   when: unknown,
   { timeZone, on }: { readonly timeZone?: string; readonly on?: readonly (Weekday | number)[] },
@@ -71,7 +71,7 @@ function checkZone(timeZone: unknown): void {
       return
     }
   } catch {
-    // Said below, with what is allowed.
+    // The error below also lists what is allowed.
   }
   throw invalid('timeZone', timeZone, 'a name such as "Europe/Berlin"')
 }
@@ -80,8 +80,8 @@ const invalid = (field: string, found: unknown, allowed: string): GlynError =>
   new GlynError('INVALID_ARGUMENT', `every: ${field} is ${showValue(found)}; allowed: ${allowed}`)
 
 /**
- * The first turn after `afterMs`. Turns that were missed are passed over. `lastMs`: the last one, from which intervals are counted. A time of
- * day that the clocks skip in spring is as much later as they skip; of one that comes twice in autumn the first counts.
+ * Returns the first occurrence after `afterMs`, skipping missed ones. Intervals count from `lastMs`, the previous
+ * occurrence. A time that daylight saving skips is shifted by the gap, and a repeated time counts the first time.
  */
 export function turnAfter(schedule: Schedule, afterMs: number, lastMs: number): number {
   if ('everyMs' in schedule) {
@@ -104,7 +104,7 @@ export function turnAfter(schedule: Schedule, afterMs: number, lastMs: number): 
   )
 }
 
-/** `localMs`: what the clocks there show, as if it was UTC. */
+/** `localMs` is the local clock time, encoded as if it were UTC. */
 function toUtc(timeZone: string, localMs: number): number {
   const before = offsetMs(timeZone, localMs - dayMs)
   const after = offsetMs(timeZone, localMs + dayMs)
@@ -114,7 +114,7 @@ function toUtc(timeZone: string, localMs: number): number {
 
 const formats = new Map<string, Intl.DateTimeFormat>()
 
-/** Making one takes longer than using it. Throws RangeError for what is no time zone. */
+/** Formats are cached, because creating one is slow. Throws RangeError for an unknown time zone. */
 function formatOf(timeZone: string): Intl.DateTimeFormat {
   let format = formats.get(timeZone)
   if (format === undefined) {
@@ -131,7 +131,7 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
   return format
 }
 
-/** How far the clocks there are ahead of UTC. */
+/** Returns how far the time zone is ahead of UTC. */
 function offsetMs(timeZone: string, timeMs: number): number {
   const parts = new Map(
     formatOf(timeZone)

@@ -1,6 +1,6 @@
-// The timers of one partition that are not due yet, and their firing. A timer is due when the wall clock of the leader says
-// so, and a new leader waits for no timer longer than its delay, however its clock differs. So each stands in two queues, and only
-// those that are next in one of them are looked at, however many there are.
+// Tracks and fires the pending timers of one partition. A timer is due by the leader's wall clock, but a new leader
+// never waits longer than the timer's delay, whatever its clock skew. So each timer is in two priority queues, and only
+// their heads are checked.
 import type { Cancel } from '../core/clock.ts'
 import type { AggregateKey, Metadata } from '../core/command.ts'
 import { isGlynError } from '../core/errors.ts'
@@ -15,23 +15,28 @@ import { dueId } from './derived-id.ts'
 import { instanceType, processOf, type Reacted } from './process-aggregate.ts'
 import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 
-/** The wall clock is looked at so often: it may be set. */
-const lookMs = 1000
-/** Timers that are fired at the same time. */
+/** The wall clock is polled at this interval, because it may be adjusted. */
+const pollIntervalMs = 1000
+/** The number of timers that fire concurrently. */
 const firingMax = 32
-/** Those that their instance does not take, because of its code or of what waits there already, are tried again beside these. */
+/**
+ * Up to this many timers that their instance refuses, because its code fails or its queue is full, are retried without
+ * counting towards `firingMax`.
+ */
 const refusedMax = 10_000
-/** Timers that are gone leave the queues when they are next, or when they are so many and most of those that are there. */
+/** Removed timers leave the queues when they reach the head, or when they outnumber the live ones by this many. */
 const goneMax = 1000
 
 export interface Timers {
-  /** `key`: its {@link timerKey}, where the caller has it: to make and hash a million anew takes a second. */
+  /**
+   * The caller passes the {@link timerKey} if it has it, because building and hashing a million keys takes a second.
+   */
   set(timer: PendingTimer, key?: string): void
   gone(key: string): void
   count(process: string): number
-  /** All of them, those that are due included. */
+  /** Returns all of the process's timers, including those that are due. */
   of(process: string): readonly PendingTimer[]
-  /** Those that do not fire: their process has no file here, or its instances cannot be told. */
+  /** Returns the timers that cannot fire, because their process has no file here or their delivery fails. */
   stuck(): readonly StuckTimers[]
   stop(): void
 }
@@ -39,38 +44,38 @@ export interface Timers {
 export interface StuckTimers {
   readonly process: string
   readonly timers: number
-  /** Null: no file defines the process. */
+  /** The last error, or null if no file defines the process. */
   readonly error: string | null
 }
 
 interface Waiting {
   readonly timer: PendingTimer
-  /** Of those that are due at the same time, the first that was set is fired first. */
+  /** Timers that are due at the same time fire in the order in which they were set. */
   readonly order: number
-  /** By the clock of this leader, since it has heard of it. */
+  /** The end of the delay by this leader's clock, counted from when it learned of the timer. */
   readonly delayedUntilMs: number
-  /** False when it was fired, is gone, or was set anew. */
+  /** False once the timer has fired, been removed or been replaced. */
   isWaiting: boolean
 }
 
-/** By the two clocks. */
-interface Present {
+/** A moment by the wall clock and by the monotonic clock. */
+interface Instant {
   readonly wallMs: number
   readonly ms: number
 }
 
 interface OfProcess {
   readonly process: string
-  /** Those for dates wait apart: see `toldBy`. */
+  /** Timers for dates have separate queues. See `caughtUpAt`. */
   readonly isDated: boolean
-  /** The process was told of everything that was stored then. */
-  toldBy: Present | undefined
+  /** The process has received everything that was stored at this moment. */
+  toldBy: Instant | undefined
   isAsking: boolean
   readonly byWallTime: PriorityQueue<Waiting>
   readonly byDelay: PriorityQueue<Waiting>
-  /** Not fired. */
+  /** The number of timers that have not fired. */
   waiting: number
-  /** What is fired counts until its step has been read back. */
+  /** Also counts fired timers, until their step has been read back. */
   pending: number
 }
 
@@ -79,7 +84,7 @@ export function createTimers(init: {
   readonly partition: number
   readonly signal: AbortSignal
   readonly commitIndex: () => number
-  /** Timers of a process whose file is missing here wait. */
+  /** Timers wait while their process's file is missing on this node. */
   readonly isKnown: (process: string) => boolean
 }): Timers {
   const { environment, partition, signal } = init
@@ -91,15 +96,15 @@ export function createTimers(init: {
   let refused = 0
   let isStopped = false
   let cancel: Cancel | undefined
-  let lookAtMs = Number.POSITIVE_INFINITY
-  /** Due, and tried in vain, with the last error: by key. */
+  let nextCheckMs = Number.POSITIVE_INFINITY
+  /** The due timers that keep failing, with their last error, by key. */
   const failing = new Map<string, { readonly process: string; readonly error: string }>()
-  /** Some are due and wait for those that are being fired. */
+  /** True if due timers wait for a free slot. */
   let isFull = false
   const unregister = clock.skips?.register({
     isBusy: () => running + refused > 0 || delaysMs().some(ms => ms <= 0),
     dueInMs: () => Math.min(...delaysMs().filter(ms => ms > 0)),
-    wake: look,
+    wake: check,
   })
   signal.addEventListener('abort', stop)
 
@@ -118,50 +123,50 @@ export function createTimers(init: {
     cancel = undefined
   }
 
-  /** An earlier look stays: timers that are set one after the other do not put it off. */
-  function lookWithin(ms: number): void {
+  /** An earlier check is kept, so setting timers in quick succession cannot postpone it. */
+  function checkWithin(ms: number): void {
     const atMs = clock.now() + ms
-    if (isStopped || lookAtMs <= atMs) return
-    lookAtMs = atMs
+    if (isStopped || nextCheckMs <= atMs) return
+    nextCheckMs = atMs
     cancel?.()
-    cancel = clock.after(ms, look)
+    cancel = clock.after(ms, check)
   }
 
-  function look(): void {
+  function check(): void {
     cancel?.()
-    lookAtMs = Number.POSITIVE_INFINITY
+    nextCheckMs = Number.POSITIVE_INFINITY
     if (isStopped) return
     isFull = false
-    let waitMs = lookMs
+    let waitMs = pollIntervalMs
     const now = { wallMs: clock.wallTime(), ms: clock.now() }
     for (const queues of processes.values()) {
       if (!init.isKnown(queues.process)) continue
-      const mustAsk = queues.isDated && environment.whenTold !== undefined
-      if (!mustAsk) waitMs = Math.min(waitMs, fireBoth(queues, now))
+      const mustCatchUp = queues.isDated && environment.whenTold !== undefined
+      if (!mustCatchUp) waitMs = Math.min(waitMs, fireBoth(queues, now))
       else {
         if (queues.toldBy !== undefined) fireBoth(queues, queues.toldBy)
         const leftMs = leftOf(queues, now)
         if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
-        else if (!isFull) void ask(queues, now)
+        else if (!isFull) void awaitCatchUp(queues, now)
       }
     }
-    if (pending.size > 0) lookWithin(Math.ceil(waitMs))
+    if (pending.size > 0) checkWithin(Math.ceil(waitMs))
   }
 
-  const fireBoth = ({ byWallTime, byDelay }: OfProcess, { wallMs, ms }: Present): number =>
+  const fireBoth = ({ byWallTime, byDelay }: OfProcess, { wallMs, ms }: Instant): number =>
     Math.min(
       fireDue(byWallTime, ({ timer }) => timer.dueMs - wallMs),
       fireDue(byDelay, ({ delayedUntilMs }) => delayedUntilMs - ms),
     )
 
-  const leftOf = ({ byWallTime, byDelay }: OfProcess, { wallMs, ms }: Present): number =>
+  const leftOf = ({ byWallTime, byDelay }: OfProcess, { wallMs, ms }: Instant): number =>
     Math.min(
       (byWallTime.peek()?.timer.dueMs ?? Number.POSITIVE_INFINITY) - wallMs,
       (byDelay.peek()?.delayedUntilMs ?? Number.POSITIVE_INFINITY) - ms,
     )
 
-  /** What it has not heard of yet may cancel a timer that is due. */
-  async function ask(queues: OfProcess, now: Present): Promise<void> {
+  /** Waits until the process has caught up, because an event that it has not received yet may cancel a due timer. */
+  async function awaitCatchUp(queues: OfProcess, now: Instant): Promise<void> {
     if (queues.isAsking) return
     queues.isAsking = true
     try {
@@ -169,7 +174,7 @@ export function createTimers(init: {
       queues.toldBy = now
       queues.isAsking = false
       failing.delete(`${queues.process} dated`)
-      lookWithin(0)
+      checkWithin(0)
     } catch (error) {
       queues.isAsking = false
       if (signal.aborted) return
@@ -180,7 +185,7 @@ export function createTimers(init: {
     }
   }
 
-  /** Returns how long the next one has to wait. */
+  /** Fires the due timers and returns the time until the next one. */
   function fireDue(queue: PriorityQueue<Waiting>, leftMsOf: (waiting: Waiting) => number): number {
     for (let next = queue.peek(); next !== undefined; next = queue.peek()) {
       const leftMs = next.isWaiting ? leftMsOf(next) : 0
@@ -206,11 +211,11 @@ export function createTimers(init: {
       if (queue.size > 2 * queues.waiting + goneMax) queue.keep(({ isWaiting }) => isWaiting)
   }
 
-  /** What a timer leads to was caused by the event that set it. */
+  /** A timer's effects inherit the causation of the event that set it. */
   async function readStep(
     aggregate: AggregateKey,
     { name, setBy }: PendingTimer,
-  ): Promise<{ readonly metadata: Metadata; readonly asked: Asked }> {
+  ): Promise<{ readonly metadata: Metadata; readonly asked: TimerEvent }> {
     const range = { partition, fromSequence: setBy, throughIndex: init.commitIndex(), limit: 1 }
     const [row] = await environment.store.readAggregate(aggregate, range)
     if (row === undefined) return { metadata: {}, asked: {} }
@@ -246,7 +251,7 @@ export function createTimers(init: {
         const isRefused = isGlynError(error) && !error.retryable && refused < refusedMax
         if (isRefused) {
           refused += 1
-          makeRoom()
+          releaseSlot()
         }
         await pause(clock, retryDelayMs(attempt), signal)
         if (isRefused) {
@@ -255,14 +260,14 @@ export function createTimers(init: {
         }
       }
     }
-    makeRoom()
+    releaseSlot()
     failing.delete(key)
   }
 
-  function makeRoom(): void {
+  function releaseSlot(): void {
     running -= 1
-    // Not for each of them.
-    if (isFull && running <= firingMax / 2) lookWithin(0)
+    // The queues are checked once half of the slots are free, not after every timer.
+    if (isFull && running <= firingMax / 2) checkWithin(0)
   }
 
   function queuesOf({ process, dated }: PendingTimer): OfProcess {
@@ -301,7 +306,7 @@ export function createTimers(init: {
       queues.waiting += 1
       queues.byWallTime.push(waiting)
       queues.byDelay.push(waiting)
-      lookWithin(1)
+      checkWithin(1)
     },
     gone,
     count: process =>
@@ -325,23 +330,23 @@ const queueBy = (timeOf: (waiting: Waiting) => number): PriorityQueue<Waiting> =
 
 const readTimeoutMs = 10_000
 
-interface Asked {
+interface TimerEvent {
   readonly event?: EventEnvelope
   readonly part?: number
 }
 
-/** The event with which `react` is asked again, for the command of the timer that this step has set. */
+/** Returns the event with which a timer set by this step calls `react` again. */
 export async function askedBy(
   { readEvent, log }: Pick<ReactionEnvironment, 'readEvent' | 'log'>,
   step: Pick<StoredEvent, 'data' | 'aggregateType' | 'aggregateId'>,
   { name, signal }: { readonly name: string; readonly signal: AbortSignal },
-): Promise<Asked> {
-  const place = (JSON.parse(step.data) as Reacted).timers?.find(timer => timer.name === name)?.again
-  if (place === undefined) return {}
-  const [row] = await readEvent(place, { timeoutMs: readTimeoutMs, signal })
+): Promise<TimerEvent> {
+  const reference = (JSON.parse(step.data) as Reacted).timers?.find(timer => timer.name === name)?.again
+  if (reference === undefined) return {}
+  const [row] = await readEvent(reference, { timeoutMs: readTimeoutMs, signal })
   if (row !== undefined) return { event: toEventEnvelope(row), ...partIn(row) }
   const [process, instance] = [processOf(step.aggregateType), step.aggregateId]
-  const event = `${place.aggregate.type}/${place.aggregate.id}/${place.sequence}`
+  const event = `${reference.aggregate.type}/${reference.aggregate.id}/${reference.sequence}`
   const text = `process/${process}: timer ${name} of ${instance} does nothing: its event ${event} is removed, or left out by upcast`
   log.warn({ process, instance }, text)
   return {}
