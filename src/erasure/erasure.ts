@@ -1,4 +1,4 @@
-// Everything a node needs to keep the data of subjects encrypted, and to forget them. Introduces the parts to each other.
+// Wires together the parts that encrypt the data of subjects and erase it by destroying keys.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import type { Log } from '../core/log.ts'
@@ -23,19 +23,19 @@ export interface ErasureInit {
   readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
-  /** Those that are removed are none. */
+  /** Returns the members, excluding removed ones. */
   readonly members: () => readonly { readonly peerId: string; readonly name: string }[]
   readonly isConnected: (peerId: string) => boolean
-  /** Peer ids. */
+  /** Returns the peer ids of a partition's voters. */
   readonly votersOf: (partition: number) => readonly string[]
   readonly voterSets: GatherKeysInit['voterSets']
   readonly partitionOf: (aggregate: AggregateKey) => number
   readonly leads: (partition: number) => boolean
-  /** On this node, which leads the partition. */
+  /** Executes a command on this node, which must lead the partition. */
   readonly execute: (partition: number, command: CommandEnvelope) => Promise<unknown>
-  /** Keys of these aggregates are destroyed. */
+  /** Called when keys of these aggregates have been destroyed. */
   readonly onForgotten: (aggregates: readonly AggregateKey[]) => void
-  /** An aggregate of this node has a `subject`. */
+  /** Whether any aggregate type on this node has a `subject`. */
   readonly hasSubjects: boolean
   readonly partitions: LostKeySearchInit['partitions']
   readonly history: LostKeySearchInit['history']
@@ -44,16 +44,16 @@ export interface ErasureInit {
 export interface Erasure extends Forgetting {
   readonly lostKeys: LostKeySearch
   readonly cipher: SubjectCipher
-  /** Those that a subject has, or had, keys for, by the reference that stands for it. */
+  /** Returns the aggregates for which the subject with this reference has, or had, keys. */
   aggregatesOf(reference: string): readonly AggregateKey[]
   readonly gate: KeyGate
-  /** Calls the listener whenever keys were destroyed: nothing that was opened with them may be shown any more. */
+  /** Calls the listener whenever keys are destroyed. Data decrypted with them must no longer be shown. */
   onForgotten(listener: () => void): void
   /** Calls the listener with the keys that this node has generated or received. */
   onNewKeys(listener: (keys: readonly SubjectKey[]) => void): void
   /** See {@link gatherKeys}. */
   gatherKeys(signal: AbortSignal): Promise<void>
-  /** Resolves when what was forgotten while this node was away is known, after some seconds at most. */
+  /** Resolves once this node knows the erasures that it missed while it was down, or after a timeout. */
   whenReady(): Promise<void>
   roleChanged(partition: number, role: { readonly isLeader: boolean; readonly canServe: boolean }): void
   start(): void

@@ -1,4 +1,5 @@
-// Forgets a subject on every member, and says who has confirmed. Who is away hears of it when it comes back.
+// Erases a subject on every member and reports which members have confirmed. A member that is down learns of the
+// erasure when it returns.
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -12,45 +13,48 @@ import type { ToldLog, Tombstones } from './tombstones.ts'
 
 const forgetMethod = 'subject.forget'
 const statusMethod = 'subject.status'
-/** Who has not confirmed is asked again after this long. */
-const askAgainMs = 250
+/** The delay before unconfirmed members are asked again. */
+const retryDelayMs = 250
 
-/** What one member says. */
+/** The erasure state that one member reports. */
 export interface MemberMemory {
   readonly peerId: string
   readonly name: string
   /**
-   * `forgotten`: its keys are destroyed, and none comes back. `remembers`: they are not. `unknown`: it did not answer; it
-   * forgets as soon as another member tells it that the subject is forgotten.
+   * `forgotten` means that the keys are permanently destroyed, and `remembers` that they are not. `unknown` means that
+   * the member did not answer. It destroys the keys as soon as another member notifies it.
    */
   readonly state: 'forgotten' | 'remembers' | 'unknown'
-  /** Keys of the subject, destroyed or not: one for each aggregate. Null when it did not answer. */
+  /**
+   * The number of the subject's keys, destroyed or not, with one per aggregate. It is null if the member did not
+   * answer.
+   */
   readonly keys: number | null
   /**
-   * Aggregates whose log does not say yet that they are forgotten: those that it leads, or those that nobody leads just now. Null when it did not
-   * answer when it was asked last.
+   * The number of aggregates whose log still lacks a tombstone, among those that the member leads or that have no
+   * leader. It is null if the last request got no answer.
    */
   readonly untold: number | null
-  /** Why it did not answer when it was asked last. */
+  /** Why the last request got no answer. */
   readonly error: string | null
 }
 
-/** Something with data of a subject, maybe, that `forget` cannot delete. */
+/** A location that may hold a subject's data and that `forget` cannot erase. */
 export interface NotReached {
-  /** What it is, and what to do about it. */
+  /** A description of the location and what to do about it. */
   readonly text: string
-  /** Names of the members that it is on. */
+  /** The names of the members that have it. */
   readonly nodes: readonly string[]
 }
 
-/** What became of a subject, member by member. */
+/** The state of a subject's erasure on each member. */
 export interface SubjectReport extends KeysReport {
   /**
-   * Where its data may still be: read models, parked entries, processes, handlers, and files that glyn-node does not know. Empty for
-   * a subject that nothing was encrypted for.
+   * Where the data may remain: read models, parked entries, process managers, handlers and files unknown to glyn-node.
+   * It is empty if nothing was encrypted for the subject.
    */
   readonly notReached: readonly NotReached[]
-  /** The state of the key copy. Left out without `--keys-to`, and while no member has forgotten the subject. */
+  /** The state of the key copy. Omitted without `--keys-to`, and while no member has forgotten the subject. */
   readonly keyCopy?: KeyCopyReport | undefined
 }
 
@@ -66,28 +70,31 @@ export interface KeyCopyReport {
   readonly otherClusters: readonly string[]
 }
 
-/** What became of the keys. */
+/** The state of a subject's keys. */
 export interface KeysReport {
-  /** As it was given. */
+  /** The subject as the caller named it. */
   readonly subject: string
-  /** Stands for the subject in the files of keys. */
+  /** The pseudonym that stands for the subject in key files. */
   readonly reference: string
-  /** Every member has destroyed its keys, the log of every aggregate says so, and the keys have left the key copy. */
+  /**
+   * True once every member has destroyed its keys, every aggregate's log has a tombstone, and the keys have left the
+   * key copy.
+   */
   readonly complete: boolean
   readonly members: readonly MemberMemory[]
 }
 
-/** How a subject is forgotten. */
+/** The options for erasing a subject. */
 export interface ForgetOptions {
-  /** How long to wait for members that do not confirm. Default 10 000. */
+  /** How long to wait for members to confirm. Defaults to 10,000. */
   readonly timeoutMs?: number
-  /** Also a subject that no member that answered has a key of: it may have been misspelt. */
+  /** Erases the subject even if no responding member has a key for it, which may indicate a typo. */
   readonly force?: boolean
   readonly signal?: AbortSignal
 }
 
 export interface Forgetting {
-  /** Throws ENTITY_NOT_FOUND for a subject without keys, unless it is forced. */
+  /** Throws ENTITY_NOT_FOUND for a subject without keys, unless `force` is set. */
   forget(subject: string, options: ForgetOptions & { readonly timeoutMs: number }): Promise<KeysReport>
   status(
     subject: string,
@@ -96,31 +103,31 @@ export interface Forgetting {
 }
 
 interface Answer extends Pick<MemberMemory, 'state' | 'keys' | 'untold'> {
-  /** Members before 0.4.0 do not say. */
+  /** Members before 0.4.0 omit this. */
   readonly logs?: readonly ToldLog[]
 }
 
-type Heard = MemberMemory & Answer
+type MemberResponse = MemberMemory & Answer
 
 /**
- * During an election, or while a leadership is handed over, each member has done all that is its own, and a log still lacks its tombstones. They
- * are there when one member knows of as many as any has keys.
+ * During an election or leadership transfer, every member may be idle while a log still lacks tombstones. A log is
+ * complete once some member knows of as many tombstones as any member has keys.
  */
-function countUnled(heard: readonly Heard[]): readonly MemberMemory[] {
-  const isIdle = heard.every(({ untold, logs }) => untold === 0 && logs !== undefined)
+function countMissingTombstones(responses: readonly MemberResponse[]): readonly MemberMemory[] {
+  const isIdle = responses.every(({ untold, logs }) => untold === 0 && logs !== undefined)
   const written = new Map<number, number>()
-  for (const { partition, told } of heard.flatMap(({ logs = [] }) => logs))
-    written.set(partition, Math.max(told, written.get(partition) ?? 0))
+  for (const { partition, told: tombstones } of responses.flatMap(({ logs = [] }) => logs))
+    written.set(partition, Math.max(tombstones, written.get(partition) ?? 0))
   const lacking = (sum: number, { partition, keys }: ToldLog): number =>
     sum + Math.max(0, keys - (written.get(partition) ?? 0))
-  return heard.map(({ logs = [], ...member }) =>
+  return responses.map(({ logs = [], ...member }) =>
     isIdle ? { ...member, untold: logs.reduce(lacking, 0) } : member,
   )
 }
 
 /**
- * Keys that are destroyed do not come back: who confirmed that, and does not answer when it is asked again, has forgotten.
- * Whether the logs say so has to be asked.
+ * Destroyed keys never return, so an earlier confirmation stays valid if the member stops answering. The tombstone
+ * count becomes unknown, though.
  */
 function keepConfirmation(confirmed: Map<string, MemberMemory>, answer: MemberMemory): MemberMemory {
   const { peerId, state, error } = answer
@@ -129,13 +136,13 @@ function keepConfirmation(confirmed: Map<string, MemberMemory>, answer: MemberMe
   return state === 'unknown' && earlier !== undefined ? { ...earlier, untold: null, error } : answer
 }
 
-const isUnheardOf = (known: readonly MemberMemory[]): boolean =>
+const isUnknownSubject = (known: readonly MemberMemory[]): boolean =>
   known.every(({ state, keys }) => state !== 'forgotten' && (keys ?? 0) === 0)
 
 const answerCount = (known: readonly MemberMemory[]): number =>
   known.filter(({ state }) => state !== 'unknown').length
 
-/** A key is on a majority before its first event is stored: fewer who have none do not know that there is none. */
+/** A key reaches a majority before its first event is stored, so only a majority can prove that there is none. */
 const isMajority = (known: readonly MemberMemory[]): boolean => 2 * answerCount(known) > known.length
 
 export function createForgetting(init: {
@@ -166,7 +173,7 @@ export function createForgetting(init: {
     reference: string,
     member: { readonly peerId: string; readonly name: string },
     options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
-  ): Promise<Heard> {
+  ): Promise<MemberResponse> {
     const { timeoutMs, signal } = options
     try {
       if (member.peerId === self) {
@@ -198,7 +205,7 @@ export function createForgetting(init: {
     options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
   ): Promise<readonly MemberMemory[]> {
     const { timeoutMs, signal } = options
-    return countUnled(
+    return countMissingTombstones(
       await Promise.all(members().map(member => ask(method, reference, member, { timeoutMs, signal }))),
     )
   }
@@ -234,9 +241,9 @@ export function createForgetting(init: {
         const survey = (waitMs: number): Promise<readonly MemberMemory[]> =>
           askAll(statusMethod, reference, { timeoutMs: Math.min(waitMs, leftMs()), signal })
         let known = await survey(2000)
-        // The others may only be busy, or this node was.
-        if (isUnheardOf(known) && !isMajority(known)) known = await survey(5000)
-        if (isUnheardOf(known)) {
+        // The other members, or this node, may only have been busy.
+        if (isUnknownSubject(known) && !isMajority(known)) known = await survey(5000)
+        if (isUnknownSubject(known)) {
           const count = answerCount(known)
           if (!isMajority(known)) {
             throw new GlynError(
@@ -250,16 +257,16 @@ export function createForgetting(init: {
           )
         }
       }
-      // Durable here first: from now on it spreads by itself, whatever becomes of this call.
+      // Once the erasure is durable here, it spreads automatically, even if this call fails.
       await forgetHere(reference)
       const confirmed = new Map<string, MemberMemory>()
       for (;;) {
         const timeout = Math.min(5000, leftMs())
         const answers = await askAll(forgetMethod, reference, { timeoutMs: timeout, signal })
         const found = answers.map(answer => keepConfirmation(confirmed, answer))
-        const said = report(subject, reference, found)
-        if (said.complete || clock.now() + askAgainMs >= deadline) return said
-        await pause(clock, askAgainMs, signal)
+        const result = report(subject, reference, found)
+        if (result.complete || clock.now() + retryDelayMs >= deadline) return result
+        await pause(clock, retryDelayMs, signal)
         signal?.throwIfAborted()
       }
     },

@@ -1,5 +1,5 @@
-// Every member has every key, and knows of every subject that is forgotten. New keys are put to the others at once; what one
-// missed, it gets when they compare.
+// Replicates all keys and erasures to every member. New keys are pushed at once, and periodic comparisons
+// (anti-entropy) repair whatever a member missed.
 import { LRUCache } from 'lru-cache'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
@@ -17,16 +17,16 @@ const compareMethod = 'keys.compare'
 const bucketMethod = 'keys.bucket'
 
 const requestTimeoutMs = 5000
-/** Members that agree compare again after this long: 64 numbers each time. */
-const compareAgainMs = 10_000
+/** The interval between comparisons of members that agree. Each exchanges 64 fingerprints. */
+const compareIntervalMs = 10_000
 const roundMs = 200
-/** Keys in one message: some 100 KiB. */
+/** The number of keys in one message, which makes about 100 KiB. */
 export const pageMax = 500
-/** Keys that wait to be put to one member. */
+/** The limit on keys queued for one member. */
 const queueMax = 50_000
-/** Keys of which this node remembers who has them. */
+/** The number of keys for which this node remembers which members have them. */
 const confirmedMax = 100_000
-/** A node that comes back waits so long for members that it cannot ask what was forgotten meanwhile. */
+/** How long a restarted node waits for unreachable members to report the erasures that it missed. */
 const firstCompareMsMax = 30_000
 
 export interface KeyExchangeInit {
@@ -35,37 +35,40 @@ export interface KeyExchangeInit {
   readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
-  /** Peer ids of all members, this one included. */
+  /** Returns the peer ids of all members, including this one. */
   readonly members: () => readonly string[]
   readonly isConnected: (peerId: string) => boolean
-  /** Of a partition: peer ids. */
+  /** Returns the peer ids of a partition's voters. */
   readonly votersOf: (partition: number) => readonly string[]
-  /** Subjects exist as far as the code of this node knows. */
+  /** Whether this node's code declares any subjects. */
   readonly hasSubjects: boolean
-  /** They were here until now. Called before anyone is told that they are destroyed. */
+  /** Called with keys that this node has just destroyed, before it confirms that to any caller. */
   readonly onDestroyed: (keys: readonly SubjectKey[]) => void
-  /** There are more destroyed keys than before: also such as never were here whole. */
+  /** Called when more keys need a tombstone, including keys that arrived already destroyed. */
   readonly onUntold?: () => void
   /** Called with the keys that this node did not have before, once they are durable. */
   readonly onNewKeys?: (keys: readonly SubjectKey[]) => void
 }
 
 export interface KeyExchange {
-  /** Takes in what is known elsewhere. Durable when it resolves, and nothing in memory knows what is destroyed. */
+  /**
+   * Merges keys and erasures from another source. When it resolves, they are durable and no destroyed data remains in
+   * memory.
+   */
   join(known: KnownKeys): Promise<void>
-  /** A majority of the partition's voters said that the key is on their disk. */
+  /** Whether a majority of the partition's voters has confirmed that the key is on disk. */
   isDurable(key: string, partition: number): boolean
-  /** Resolves when {@link isDurable}, or when the key is destroyed. Throws UNAVAILABLE after some seconds. */
+  /** Resolves once {@link isDurable} holds or the key is destroyed. Throws UNAVAILABLE after a few seconds. */
   makeDurable(key: SubjectKey, partition: number): Promise<void>
-  /** Asks the members that can be reached. True when it is here now. */
+  /** Requests the key from the reachable members, and returns whether this node has it now. */
   fetch(key: string): Promise<boolean>
-  /** This node has asked the others, since it runs, what was forgotten meanwhile. */
+  /** Whether this node has asked the other members for missed erasures since it started. */
   isReady(): boolean
-  /** Resolves when it is, after some seconds at most. */
+  /** Resolves once this node is ready, which takes at most `firstCompareMsMax`. */
   whenReady(): Promise<void>
   /**
-   * A comparison that began then or later ended with both having the same, and nothing has failed since. When there is none,
-   * one begins soon.
+   * Whether a comparison that began at or after `since` left both members equal, with no failure since. If not, one is
+   * scheduled.
    */
   hasAgreedSince(peerId: string, since: number): boolean
   start(): void
@@ -75,7 +78,7 @@ export interface KeyExchange {
 interface Peer {
   agreedAt: number | undefined
   comparedAt: number
-  /** Somebody waits for a comparison that begins then or later. */
+  /** A caller waits for a comparison that begins at or after this time. */
   wantedSince: number
   isComparing: boolean
   readonly queue: { readonly key: SubjectKey; resolve(): void; reject(error: unknown): void }[]
@@ -85,7 +88,8 @@ interface Peer {
 export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
   const { self, store, rpc, clock, log, members, isConnected } = init
   const peers = new Map<string, Peer>()
-  // With `max` it would take the room for all of them now: milliseconds and megabytes, for nodes that may have no key.
+  // With `max`, the cache would preallocate all slots, which costs milliseconds and megabytes even on nodes without
+  // keys.
   const confirmed = new LRUCache<string, Set<string>>({ maxSize: confirmedMax, sizeCalculation: () => 1 })
   let cancel: Cancel = () => {}
   let isStopped = false
@@ -94,7 +98,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
   const waiting: (() => void)[] = []
 
   const others = (): readonly string[] => members().filter(peerId => peerId !== self)
-  /** Somebody wants to know that the others have no more than this node. */
+  /** True once a caller needs to know that other members have no additional keys. */
   let isAsked = false
   const isUsed = (): boolean => init.hasSubjects || !store.isEmpty()
   const isReady = (): boolean => hasCompared || !isUsed()
@@ -133,7 +137,10 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     else known.add(peerId)
   }
 
-  /** Resolves when that member has it on its disk, or says that its subject is forgotten; then it is here, too. */
+  /**
+   * Resolves when the member has the key on disk, or reports that its subject is erased, which is then applied here
+   * too.
+   */
   function put(peerId: string, key: SubjectKey): Promise<void> {
     const peer = peerOf(peerId)
     if (peer.queue.length >= queueMax) {
@@ -141,11 +148,11 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     }
     return new Promise((resolve, reject) => {
       peer.queue.push({ key, resolve, reject })
-      if (!peer.isPutting) clock.soon(() => void putOn(peerId, peer))
+      if (!peer.isPutting) clock.soon(() => void drainQueue(peerId, peer))
     })
   }
 
-  async function putOn(peerId: string, peer: Peer): Promise<void> {
+  async function drainQueue(peerId: string, peer: Peer): Promise<void> {
     if (peer.isPutting) return
     peer.isPutting = true
     while (peer.queue.length > 0) {
@@ -168,7 +175,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
   }
 
   async function putPage(peerId: string, keys: readonly SubjectKey[]): Promise<void> {
-    // What was destroyed since it was queued leaves as destroyed.
+    // A key that was destroyed while it was queued is sent as destroyed.
     const known = { keys: keys.map(key => store.find(key.id) ?? key), forgotten: [] }
     const { forgotten } = await ask<{ readonly forgotten: readonly string[] }>(
       peerId,
@@ -178,7 +185,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     if (forgotten.length > 0) await join(parseKnownKeys({ keys: [], forgotten }))
   }
 
-  /** Both have the same afterwards. */
+  /** Exchanges differences until both members have the same keys. */
   async function compare(peerId: string): Promise<void> {
     const { fingerprints } = await ask<{ readonly fingerprints: readonly number[] }>(
       peerId,
@@ -216,8 +223,8 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     } catch (error) {
       peer.agreedAt = undefined
       if (isStopped) return
-      // A newcomer is a member here before it is one there.
-      const isExpected = hasCode(error, ...passing)
+      // A new node may be a member here before it knows that itself.
+      const isExpected = hasCode(error, ...transientCodes)
       log[isExpected ? 'debug' : 'warn']({ peerId, error: String(error) }, 'keys: they could not be compared')
     } finally {
       peer.isComparing = false
@@ -228,7 +235,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     if (isUsed() || isAsked) {
       for (const peerId of peers.keys()) {
         const peer = peers.get(peerId)
-        // What it missed while it was away, nobody told it.
+        // A disconnected member misses updates, so it must be compared again.
         if (peer !== undefined && !isConnected(peerId)) peer.agreedAt = undefined
         if (!members().includes(peerId) && peer?.isComparing === false && !peer.isPutting)
           peers.delete(peerId)
@@ -237,7 +244,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
         const { isComparing, agreedAt, comparedAt, wantedSince } = peerOf(peerId)
         if (isComparing || !isConnected(peerId)) continue
         const isWanted = agreedAt === undefined || agreedAt < wantedSince
-        if (clock.now() - comparedAt >= (isWanted ? roundMs : compareAgainMs)) void compareWith(peerId)
+        if (clock.now() - comparedAt >= (isWanted ? roundMs : compareIntervalMs)) void compareWith(peerId)
       }
     }
     maybeReady()
@@ -246,7 +253,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
 
   function maybeReady(): void {
     if (isReady()) {
-      for (const tell of waiting.splice(0)) tell()
+      for (const wake of waiting.splice(0)) wake()
       return
     }
     const all = members()
@@ -263,7 +270,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
         'keys: too few members could be asked what was forgotten while this node was away; it goes on with what it knows, and asks when they are there',
       )
     }
-    for (const tell of waiting.splice(0)) tell()
+    for (const wake of waiting.splice(0)) wake()
   }
 
   const isDurable = (key: string, partition: number): boolean => {
@@ -275,21 +282,21 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
   async function makeDurable(key: SubjectKey, partition: number): Promise<void> {
     const deadline = clock.now() + requestTimeoutMs
     const isDone = (): boolean => isDurable(key.id, partition) || store.find(key.id)?.key === null
-    const underWay = new Set<string>()
+    const inFlight = new Set<string>()
     while (!isDone()) {
       if (isStopped) throw new GlynError('SHUTTING_DOWN', 'this node is stopping')
       if (clock.now() >= deadline) throw notDurable(key, partition)
       const progress = Promise.withResolvers<void>()
       for (const peerId of others()) {
-        if (underWay.has(peerId) || confirmed.get(key.id)?.has(peerId) === true || !isConnected(peerId))
+        if (inFlight.has(peerId) || confirmed.get(key.id)?.has(peerId) === true || !isConnected(peerId))
           continue
-        underWay.add(peerId)
+        inFlight.add(peerId)
         put(peerId, key).then(
           () => {
-            underWay.delete(peerId)
+            inFlight.delete(peerId)
             progress.resolve()
           },
-          () => void underWay.delete(peerId),
+          () => void inFlight.delete(peerId),
         )
       }
       await within(clock, roundMs, progress.promise)
@@ -367,15 +374,23 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
           reject(new GlynError('SHUTTING_DOWN', 'this node is stopping'))
         }
       }
-      for (const tell of waiting.splice(0)) tell()
+      for (const wake of waiting.splice(0)) wake()
     },
   }
 }
 
-const passing = ['TIMEOUT', 'PEER_UNREACHABLE', 'OUTCOME_UNKNOWN', 'UNAVAILABLE', 'UNAUTHORIZED'] as const
+const transientCodes = [
+  'TIMEOUT',
+  'PEER_UNREACHABLE',
+  'OUTCOME_UNKNOWN',
+  'UNAVAILABLE',
+  'UNAUTHORIZED',
+] as const
 
-/** Both lists go on after the same item: what comes twice is known already. */
-/** The content of a bucket. `read` answers with {@link pageMax} of each at most. */
+/**
+ * Pages through a bucket. `read` returns at most {@link pageMax} items per list. Both lists continue after the same
+ * item, so some items may repeat, which is harmless.
+ */
 export async function* pagesOf(read: (after: string) => Promise<KnownKeys>): AsyncGenerator<KnownKeys> {
   for (let after = ''; ; ) {
     const page = await read(after)

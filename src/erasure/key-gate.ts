@@ -1,19 +1,18 @@
-// Holds up a change of a group's voters until the keys of its events are where the events will be: an event outlives its old
-// voters only with its key.
+// Blocks a change of a group's voters until the new voters have the keys, because an event is useless without its key.
 import type { Clock } from '../core/clock.ts'
 import type { KeyExchange } from './key-exchange.ts'
 
 export interface KeyGate {
   /**
-   * Asked by the leader before each change of voters. True when this node, since it leads, has compared with a majority of
-   * the voters (so that it has the key of every event that was acknowledged), and after that with a majority of those who
-   * will be voters.
+   * Called by the leader before each change of voters. Returns true if, during this leadership, it has compared keys
+   * with a majority of the current voters and then with a majority of the new ones. The first step gives it the key of
+   * every acknowledged event.
    */
   mayChange(
     partition: number,
     voters: { readonly now: readonly string[]; readonly next: readonly string[] },
   ): boolean
-  /** This node leads the partition now, or no more. */
+  /** Called when this node starts or stops leading the partition. */
   roleChanged(partition: number, isLeader: boolean): void
 }
 
@@ -21,11 +20,11 @@ export function createKeyGate(init: {
   readonly self: string
   readonly exchange: Pick<KeyExchange, 'hasAgreedSince'>
   readonly clock: Clock
-  /** There are no subjects: nothing is held up. */
+  /** Whether any subjects exist. Without them, nothing is blocked. */
   readonly isUsed: () => boolean
 }): KeyGate {
   const { self, exchange, clock } = init
-  /** Since when this node leads, and since when it has all keys of the partition. */
+  /** When this node began to lead each partition, and since when it has had all of its keys. */
   const led = new Map<number, { readonly since: number; completeSince: number | undefined }>()
 
   const hasMajority = (voters: readonly string[], since: number): boolean => {

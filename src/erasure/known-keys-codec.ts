@@ -1,10 +1,10 @@
-// Keys on their way between members of a cluster, as JSON. The mesh encrypts what it carries.
+// The JSON form in which members exchange keys. The mesh encrypts it in transit.
 import { GlynError } from '../core/errors.ts'
 import { checkAggregateKey } from '../core/names.ts'
 import type { KnownKeys, SubjectKey } from '../store/key-store.ts'
 import { keyBytes } from '../store/sealing-key.ts'
 
-/** What {@link parseKnownKeys} takes. */
+/** The inverse of {@link parseKnownKeys}. */
 export const formatKnownKeys = ({ keys, forgotten }: KnownKeys) => ({
   keys: keys.map(({ id, subject, aggregate, key }) => ({
     id,

@@ -1,5 +1,6 @@
-// Keys that events need and no member has: all copies were lost, or a backup was restored without them. Readers wait for such a key,
-// because a member that is away may bring it back. When nobody will, people say so: then it counts as destroyed, as a forgotten one.
+// Finds keys that events need but no member has, because all copies were lost or a backup was restored without them.
+// Readers wait for such a key, since a member that is down may still have it. An operator can declare it lost, and it
+// then counts as destroyed.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -11,30 +12,33 @@ import { decodeRecord } from '../store/record-codec.ts'
 import { pause } from '../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
 
-const lookMs = 50
-/** Members that do not say by then what they have are named; those that cannot be reached, sooner. */
+const pollIntervalMs = 50
+/** Members that have not compared keys within this time are reported. Unreachable members are reported sooner. */
 const agreeMsMax = 10_000
 const reachMsMax = 1000
 const aggregatesNamed = 10
 
-/** What nobody has the keys of. */
+/** The result of a search for keys that no member has. */
 export interface LostKeys {
   readonly keys: number
-  /** Events that cannot be read. */
+  /** The number of events that cannot be decrypted. */
   readonly events: number
-  /** The first ten aggregates that have some. */
+  /** The first ten aggregates with such events. */
   readonly aggregates: readonly AggregateKey[]
-  /** Names of members that did not say which keys they have. */
+  /** The names of the members that did not report their keys. */
   readonly notAsked: readonly string[]
 }
 
-/** Whose the keys are that were declared lost: no name of a subject has a control character. */
+/**
+ * The pseudo-subject of keys that were declared lost. It cannot collide, because subject names have no control
+ * characters.
+ */
 export const lostReference = (scope: string): string => referenceOf(scope, '\u0000lost')
 
 export interface LostKeySearch {
   /**
-   * Reads all of the history. `forget`: from now on the keys that it finds count as destroyed; throws UNAVAILABLE when a member that
-   * may have them cannot be asked.
+   * Scans the whole history. With `forget`, the missing keys count as destroyed from now on, and it throws UNAVAILABLE
+   * if a member that may have them is unreachable.
    */
   find(options: { readonly forget: boolean; readonly signal: AbortSignal }): Promise<LostKeys>
 }
@@ -48,7 +52,7 @@ export interface LostKeySearchInit {
   readonly members: () => readonly { readonly peerId: string; readonly name: string }[]
   readonly isConnected: (peerId: string) => boolean
   readonly partitions: () => readonly number[]
-  /** The committed history, whichever members hold it. */
+  /** Reads the committed history from whichever members hold it. */
   readonly history: () => {
     head(partition: number, signal: AbortSignal): Promise<number>
     entries(partition: number, throughIndex: number, signal: AbortSignal): AsyncIterable<readonly Entry[]>
@@ -58,7 +62,9 @@ export interface LostKeySearchInit {
 export function createLostKeySearch(init: LostKeySearchInit): LostKeySearch {
   const { self, scope, store, exchange, clock, members } = init
 
-  /** Waits until this node has the keys that the others had when it was called. Returns who did not answer. */
+  /**
+   * Waits until this node has the keys that the other members had at the call. Returns the members that did not answer.
+   */
   async function gatherKeys(signal: AbortSignal): Promise<readonly string[]> {
     const since = clock.now()
     for (;;) {
@@ -67,14 +73,14 @@ export function createLostKeySearch(init: LostKeySearchInit): LostKeySearch {
       )
       const waitMsMax = silent.some(({ peerId }) => init.isConnected(peerId)) ? agreeMsMax : reachMsMax
       if (silent.length === 0 || clock.now() - since >= waitMsMax) return silent.map(({ name }) => name)
-      await pause(clock, lookMs, signal)
+      await pause(clock, pollIntervalMs, signal)
       signal.throwIfAborted()
     }
   }
 
   return {
     async find({ forget, signal }) {
-      // An event is proposed after its key is durable: whoever has the key of one of these has it by now.
+      // An event is proposed only after its key is durable, so the keys of all events up to these heads already exist.
       const heads = await Promise.all(
         init
           .partitions()
@@ -110,7 +116,7 @@ export function createLostKeySearch(init: LostKeySearchInit): LostKeySearch {
         }
         keys += lost.size
       }
-      // The others compare soon in any case; then it is done when this returns.
+      // The members would compare soon anyway, but waiting means that all know the result on return.
       if (forget && keys > 0) await gatherKeys(signal)
       return { keys, events, aggregates: [...aggregates.values()], notAsked }
     },

@@ -1,4 +1,4 @@
-// The cipher of a node: finds or makes the key of a subject, and lets nothing be proposed before it is durable.
+// The cipher of a node. It finds or creates a subject's key, and blocks proposals until that key is durable.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -18,8 +18,8 @@ import type { SubjectCipher } from '../store/subject-cipher.ts'
 import { pause } from '../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
 
-/** A key that nobody has is asked for again and again, but not more often than this. */
-const fetchAgainMs = 250
+/** The minimum interval between requests for a key that no member has. */
+const fetchRetryMs = 250
 
 export function createSubjectKeys(init: {
   readonly scope: string
@@ -29,14 +29,14 @@ export function createSubjectKeys(init: {
   readonly createKey?: CreateSubjectKey | undefined
 }): SubjectCipher {
   const { scope, store, exchange, clock, createKey = createSubjectKey } = init
-  /** By subject and aggregate: two commands at the same time need one key. */
+  /** The keys being created, by subject and aggregate, so that concurrent commands share one key. */
   const making = new Map<string, Promise<SubjectKey | undefined>>()
   const fetching = new Map<string, Promise<void>>()
 
   async function makeKey(subject: string, aggregate: AggregateKey): Promise<SubjectKey | undefined> {
     const key = createKey(subject, aggregate)
     await exchange.join({ keys: [key], forgotten: [] })
-    // Not there when its subject was forgotten meanwhile.
+    // The key is missing if its subject was erased meanwhile.
     return store.keysFor(subject, aggregate).find(({ id }) => id === key.id)
   }
 
@@ -44,8 +44,8 @@ export function createSubjectKeys(init: {
     const [known] = store.keysFor(subject, aggregate)
     if (known !== undefined) return Promise.resolve(known)
     const name = JSON.stringify([subject, aggregate.type, aggregate.id])
-    const underWay = making.get(name)
-    if (underWay !== undefined) return underWay
+    const pending = making.get(name)
+    if (pending !== undefined) return pending
     const made = makeKey(subject, aggregate).finally(() => making.delete(name))
     making.set(name, made)
     return made
@@ -59,8 +59,8 @@ export function createSubjectKeys(init: {
   }
 
   function fetch(key: string): Promise<void> {
-    const underWay = fetching.get(key)
-    if (underWay !== undefined) return underWay
+    const pending = fetching.get(key)
+    if (pending !== undefined) return pending
     const fetched = fetchNow(key).finally(() => fetching.delete(key))
     fetching.set(key, fetched)
     return fetched
@@ -69,7 +69,7 @@ export function createSubjectKeys(init: {
   async function fetchNow(key: string): Promise<void> {
     await exchange.whenReady()
     if (store.find(key) !== undefined || (await exchange.fetch(key))) return
-    await pause(clock, fetchAgainMs)
+    await pause(clock, fetchRetryMs)
     throw new GlynError(
       'KEY_UNAVAILABLE',
       `key ${key} is not on this node, and no member that was asked has it. Start the members that are away; if nobody has it any more, see glyn-node forget --lost-keys`,
@@ -83,9 +83,9 @@ export function createSubjectKeys(init: {
     if (!isLikeSealed(row.data)) return row
     const id = parseSealed(row.data)?.keys[0]
     if (id === undefined) return row
-    // What was forgotten while this node was away is not to be opened any more.
+    // Nothing is decrypted until this node knows the erasures that it missed while it was down.
     if (exchange.isReady() && store.find(id) !== undefined) return openRow(store, row)
-    // Whoever tries again finds it.
+    // The key is fetched in the background, for the caller's retry.
     fetch(id).catch(() => undefined)
     const name = `${row.aggregateType}/${row.aggregateId}/${row.sequence}`
     throw new GlynError('KEY_UNAVAILABLE', `event ${name}: its key ${id} is not on this node yet`, {
@@ -116,9 +116,9 @@ export function createSubjectKeys(init: {
     async prepare(partition, aggregate, subjects) {
       await Promise.all(subjects.map(subject => prepare(partition, aggregate, subject)))
     },
-    sealState: (state, place) => sealState(store, state, place),
-    openState: (state, place) =>
-      isLikeSealed(state) && !exchange.isReady() ? undefined : openState(store, state, place),
+    sealState: (state, context) => sealState(store, state, context),
+    openState: (state, context) =>
+      isLikeSealed(state) && !exchange.isReady() ? undefined : openState(store, state, context),
   }
 }
 

@@ -1,5 +1,6 @@
-// Writes into the log of each aggregate that a key of its was destroyed: queries and other readers hear of it as of any event,
-// in its place and exactly once. Whoever leads the aggregate does it, so nobody has to remember who wanted it.
+// Writes a tombstone into an aggregate's log when one of its keys is destroyed. Queries and other readers receive it
+// like any event, in order and exactly once. The aggregate's current leader writes it, so the original request need not
+// be remembered.
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
 import { hasCode } from '../core/errors.ts'
@@ -8,12 +9,12 @@ import { type Forgotten, forgetIdPrefix } from '../core/system-types.ts'
 import type { KeyStore, SubjectKey } from '../store/key-store.ts'
 import { lostReference } from './lost-keys.ts'
 
-/** What failed (a majority that is away) is tried again after this long. */
-const againMs = 1000
-/** Commands under way at the same time. */
+/** The delay before a retry, for example after a loss of quorum. */
+const retryDelayMs = 1000
+/** The number of concurrent commands. */
 const lanesMax = 8
 
-/** The destroyed keys that a subject has in one partition, and for how many of them this node knows that the log has a tombstone. */
+/** A subject's destroyed keys in one partition. `told` counts those that this node knows to have a tombstone. */
 export interface ToldLog {
   readonly partition: number
   readonly keys: number
@@ -21,9 +22,12 @@ export interface ToldLog {
 }
 
 export interface Tombstones {
-  /** Keys were destroyed, or this node leads something more. */
+  /** Called when keys were destroyed or this node has gained a leadership. */
   wake(): void
-  /** Of a subject. `untold`: destroyed keys of aggregates that this node leads and whose log does not say so yet. */
+  /**
+   * Returns a subject's progress. `untold` counts destroyed keys without a tombstone in the aggregates that this node
+   * leads.
+   */
   progress(subject: string): { readonly untold: number; readonly logs: readonly ToldLog[] }
   stop(): void
 }
@@ -61,35 +65,35 @@ export function createTombstones(init: {
           isRunning = false
           if (isStopped) return
           if (isWoken) wake()
-          else if (!isDone) cancel = clock.after(againMs, wake)
+          else if (!isDone) cancel = clock.after(retryDelayMs, wake)
         })
     })
   }
 
-  /** False when something is left to do. */
+  /** Returns false if work remains. */
   async function run(): Promise<boolean> {
     isWoken = false
     const waiting = store.untold().filter(isMine)
     let isDone = true
     const lane = async (): Promise<void> => {
       for (let key = waiting.pop(); key !== undefined && !isStopped; key = waiting.pop()) {
-        const isTold = await tell(key)
-        isDone &&= isTold
+        const isWritten = await writeTombstone(key)
+        isDone &&= isWritten
       }
     }
     await Promise.all(Array.from({ length: Math.min(lanesMax, waiting.length) }, lane))
     return isDone
   }
 
-  async function tell({ id, aggregate, subject }: SubjectKey): Promise<boolean> {
+  async function writeTombstone({ id, aggregate, subject }: SubjectKey): Promise<boolean> {
     if (subject === lost) {
-      // Nobody was forgotten: what read models have of it may be all that is left.
+      // A lost key is not an erasure, and read models may hold the only remaining copy of the data.
       await store.markTold([id])
       return true
     }
     const data: Forgotten = { type: null, key: id }
     try {
-      // Its id follows from the key: whoever leads later, and tells it again, is told that it was done.
+      // The id is derived from the key, so a later leader's repeat is deduplicated.
       await init.execute(init.partitionOf(aggregate), {
         aggregate,
         command: { type: 'Forget', data },
@@ -100,7 +104,7 @@ export function createTombstones(init: {
       return true
     } catch (error) {
       if (hasCode(error, 'SHUTTING_DOWN')) return true
-      // The next leader tells it, unless that is this node, which does not serve yet.
+      // The next leader writes the tombstone. If that is this node, which does not serve yet, it must retry.
       if (hasCode(error, 'NOT_LEADER')) return !init.leads(init.partitionOf(aggregate))
       const text = `forgetting: ${aggregate.type} ${aggregate.id} could not be told: ${String(error)}; tried again`
       log[hasCode(error, 'OUTCOME_UNKNOWN', 'OVERLOADED', 'UNAVAILABLE') ? 'debug' : 'warn']({}, text)
