@@ -116,9 +116,9 @@ export function createSubjectKeys(init: {
     async prepare(partition, aggregate, subjects) {
       await Promise.all(subjects.map(subject => prepare(partition, aggregate, subject)))
     },
-    sealState: (state, context) => sealState(store, state, context),
-    openState: (state, context) =>
-      isLikeSealed(state) && !exchange.isReady() ? undefined : openState(store, state, context),
+    sealState: (state, place) => sealState(store, state, place),
+    openState: (state, place) =>
+      isLikeSealed(state) && !exchange.isReady() ? undefined : openState(store, state, place),
   }
 }
 

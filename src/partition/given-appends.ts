@@ -35,7 +35,7 @@ const aggregatesPerTurn = 20
 
 interface IndexedAppend {
   /** The position in the call's list of appends. */
-  readonly place: number
+  readonly slot: number
   readonly append: Append
 }
 
@@ -125,8 +125,8 @@ export function createEventAppender(init: {
     let retryError: Error | undefined
     await Promise.all(
       group
-        .filter(({ place: slot }) => answers[slot] === undefined)
-        .map(async ({ place: slot, append }) => {
+        .filter(({ slot }) => answers[slot] === undefined)
+        .map(async ({ slot, append }) => {
           if (retryError !== undefined) return
           if (obstacle !== undefined) {
             answers[slot] = { type: 'failed', error: obstacle }
@@ -169,7 +169,7 @@ export function createEventAppender(init: {
           })
         } catch (error) {
           if (!isGlynError(error)) throw error
-          for (const { place: slot } of group) answers[slot] ??= { type: 'failed', error }
+          for (const { slot } of group) answers[slot] ??= { type: 'failed', error }
         }
       }),
     )
@@ -225,8 +225,8 @@ function byAggregate(appends: readonly Append[]): readonly (readonly IndexedAppe
   for (const [slot, append] of appends.entries()) {
     const name = actorName(append.aggregate)
     const group = groups.get(name)
-    if (group === undefined) groups.set(name, [{ place: slot, append }])
-    else group.push({ place: slot, append })
+    if (group === undefined) groups.set(name, [{ slot, append }])
+    else group.push({ slot, append })
   }
   return [...groups.values()]
 }

@@ -43,9 +43,9 @@ interface TrustedNode {
   /** The number of ticks since the node was last seen. */
   silentTicks: number
   /** True if a watcher reported the node as silent and nothing has arrived since. */
-  isDoubted: boolean
+  isSuspected: boolean
   /** The interval last announced to the node, or 0 if none was. */
-  toldTicks: number
+  announcedTicks: number
 }
 
 export function createNodeHeartbeats(init: {
@@ -84,7 +84,7 @@ export function createNodeHeartbeats(init: {
     for (const id of trusted) {
       const other = others.get(id)
       if (other === undefined)
-        others.set(id, { groups: new Set([group]), silentTicks: 0, isDoubted: false, toldTicks: 0 })
+        others.set(id, { groups: new Set([group]), silentTicks: 0, isSuspected: false, announcedTicks: 0 })
       else other.groups.add(group)
     }
   }
@@ -133,14 +133,14 @@ export function createNodeHeartbeats(init: {
       const other = others.get(id)
       if (other !== undefined) {
         other.silentTicks = 0
-        other.isDoubted = false
+        other.isSuspected = false
       }
       if (greeting === undefined) return
       if (greeting.nextTicks > 0) nextTicksOf.set(id, greeting.nextTicks)
       for (const silent of greeting.silent) {
         const suspect = isWatchedHere(silent) ? undefined : others.get(silent)
         if (suspect === undefined) continue
-        suspect.isDoubted = true
+        suspect.isSuspected = true
         suspect.silentTicks = electionTicks - 1
       }
     },
@@ -153,7 +153,7 @@ export function createNodeHeartbeats(init: {
         const isWatched = isWatchedHere(id)
         // The report is sent one tick early, so that all nodes time out together.
         if (isWatched && other.silentTicks === electionTicks - 1) reportSilent(id)
-        const isExpected = !isWatched && !other.isDoubted
+        const isExpected = !isWatched && !other.isSuspected
         const silentMax = isExpected ? missedFramesMax * (nextTicksOf.get(id) ?? 0) : 0
         if (other.silentTicks >= Math.max(electionTicks, silentMax)) {
           handleSilent(id)
@@ -161,8 +161,8 @@ export function createNodeHeartbeats(init: {
         }
         if (!isDue) continue
         const nextTicks = nextTicksOf.has(id) && !watchers.includes(id) ? otherTicks : watcherTicks
-        if (other.toldTicks === nextTicks && ticks % nextTicks !== 0) continue
-        other.toldTicks = nextTicks
+        if (other.announcedTicks === nextTicks && ticks % nextTicks !== 0) continue
+        other.announcedTicks = nextTicks
         init.greet(id, { nextTicks, silent: [] })
       }
     },

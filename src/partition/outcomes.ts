@@ -161,12 +161,12 @@ export const isRemovedOutcome = (
  */
 export function acceptedOnce(
   command: Pick<CommandEnvelope, 'aggregate' | 'commandId'>,
-  facts: { readonly left: StoredEvent; readonly replicas: number },
+  info: { readonly left: StoredEvent; readonly replicas: number },
 ): Accepted {
   const { aggregate, commandId } = command
-  const { sequence, partition, index } = facts.left
+  const { sequence, partition, index } = info.left
   if (commandId.startsWith(ownIdPrefix) && !commandId.startsWith(pastIdPrefix)) {
-    const { replicas } = facts
+    const { replicas } = info
     return {
       ...acceptedWithoutEvents(command, { sequence, position: { partition, index }, replicas }),
       replayed: true,
@@ -228,14 +228,14 @@ const keptLengthMax = 16 * 1024
  */
 export function toKeepOfRetry(
   decided: Decided,
-  facts: { readonly sequence: number; readonly hasSubject: boolean },
+  info: { readonly sequence: number; readonly hasSubject: boolean },
 ): Extract<Decided, { type: 'accepted' }> {
-  if (decided.type === 'accepted') return toKeep(decided, facts.sequence)
+  if (decided.type === 'accepted') return toKeep(decided, info.sequence)
   const { code, message, details } = decided.rejection
-  const rejection = facts.hasSubject
+  const rejection = info.hasSubject
     ? reject(code, `rejected before; ${reasonNotKept}`)
     : reject(code, message.slice(0, keptLengthMax), isSmallJson(details) ? details : undefined)
-  return toKeep({ type: 'rejected', rejection }, facts.sequence)
+  return toKeep({ type: 'rejected', rejection }, info.sequence)
 }
 
 function isSmallJson(details: unknown): boolean {

@@ -56,7 +56,7 @@ export function createConsumerHost(init: {
   readonly clock: Clock
   /** The partitions that this node leads, by number. */
   readonly led: () => ReadonlyMap<number, PartitionReactions>
-}): { readonly host: ConsumerHost; readonly news: () => void } {
+}): { readonly host: ConsumerHost; readonly notify: () => void } {
   const { clock } = init
   const waiting = new Set<() => void>()
   let notifications = 0
@@ -170,5 +170,5 @@ export function createConsumerHost(init: {
 
     owners: openAll,
   }
-  return { host, news: notify }
+  return { host, notify }
 }

@@ -88,7 +88,7 @@ interface Lane {
   /** Ends the backoff before the next attempt. */
   wake?: () => void
   /** Set if an operator wants the first row parked. */
-  isUrged?: true
+  isParkRequested?: true
   /** Set if the rows belong to a parked aggregate that an operator has released. */
   readonly released?: StoredParkedEvent
 }
@@ -237,7 +237,7 @@ export function createCursor(init: CursorInit): Cursor {
       if (isPaused) break
       lane.rows.shift()
       lane.attempts = 0
-      delete lane.isUrged
+      delete lane.isParkRequested
       counts.performed += 1
       close(row)
       // Held-back events lie before the position, and are redelivered unless the position is stored.
@@ -281,7 +281,7 @@ export function createCursor(init: CursorInit): Cursor {
       signal,
       attempt: lane.attempts + 1,
       restore: restores.before(row.index),
-      isUrged: lane.isUrged === true,
+      isParkRequested: lane.isParkRequested === true,
       isLate: isLate(row),
     }
     try {
@@ -306,7 +306,7 @@ export function createCursor(init: CursorInit): Cursor {
     lane.attempts += 1
     const { attempts } = lane
     // A released event that fails again is parked at once, because an operator is already dealing with it.
-    const isParkRequested = lane.isUrged === true
+    const isParkRequested = lane.isParkRequested === true
     const next =
       lane.released === undefined
         ? (reaction.afterFailure?.(attempts, row, isParkRequested) ?? 'again')
@@ -408,7 +408,7 @@ export function createCursor(init: CursorInit): Cursor {
     async urge(action, isChosen) {
       const chosen = [...lanes.values()].filter(lane => failingOf(lane).some(isChosen))
       for (const lane of chosen) {
-        if (action === 'park') lane.isUrged = true
+        if (action === 'park') lane.isParkRequested = true
         lane.wake?.()
       }
       return chosen.length

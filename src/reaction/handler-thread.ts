@@ -34,7 +34,7 @@ export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | '
 interface Call {
   readonly message: Extract<ToHandler, { type: 'handle' }>
   /** True once the call is posted to the thread, which starts its timeout. */
-  isGiven: boolean
+  isDispatched: boolean
   stopTimer: Cancel
   readonly finish: (error?: Error) => void
 }
@@ -58,9 +58,9 @@ export function createHandlerThread(init: {
   /** Interrupted calls that the thread has not answered yet. One of them may still block it. */
   const interrupted = new Map<number, Cancel>()
   const lastError = createErrorMemory(clock)
-  let facts: HandlerFacts | undefined
+  let settings: HandlerFacts | undefined
   let lastId = 0
-  const name = (): string => facts?.name ?? stemOf(file)
+  const name = (): string => settings?.name ?? stemOf(file)
 
   const code = { name: 'glyn-handler', entry: 'reaction/handler-worker', plugin, data: {} } as const
   const thread = createPluginThread<ToHandler, FromHandler>({
@@ -80,7 +80,7 @@ export function createHandlerThread(init: {
       for (const id of interrupted.keys()) forgetInterrupted(id)
       for (const call of calls.values()) {
         call.stopTimer()
-        call.isGiven = false
+        call.isDispatched = false
       }
     },
   })
@@ -96,7 +96,7 @@ export function createHandlerThread(init: {
           thread.failToLoad(toErrorText(error))
           return
         }
-        facts = message.facts
+        settings = message.facts
         thread.becomeOpen()
         dispatchNext()
         return
@@ -120,10 +120,10 @@ export function createHandlerThread(init: {
   /** Each new thread rereads the file, and another name or version would need another checkpoint. */
   function checkSameIdentity(loaded: HandlerFacts): void {
     for (const field of ['name', 'formerly', 'version'] as const) {
-      if (facts === undefined || facts[field] === loaded[field]) continue
+      if (settings === undefined || settings[field] === loaded[field]) continue
       throw new GlynError(
         'PLUGIN_FAILED',
-        `${file}: its ${field} is ${loaded[field]} now, and was ${facts[field]} when the node started; allowed: the same ${field} until the node starts again`,
+        `${file}: its ${field} is ${loaded[field]} now, and was ${settings[field]} when the node started; allowed: the same ${field} until the node starts again`,
       )
     }
   }
@@ -131,12 +131,13 @@ export function createHandlerThread(init: {
   function dispatchNext(): void {
     if (thread.phase !== 'open') return
     const [suspect] = suspects
-    for (const call of suspect === undefined ? calls.values() : [suspect]) if (!call.isGiven) dispatch(call)
+    for (const call of suspect === undefined ? calls.values() : [suspect])
+      if (!call.isDispatched) dispatch(call)
   }
 
   function dispatch(call: Call): void {
-    const timeoutMs = facts?.timeoutMs ?? 0
-    call.isGiven = true
+    const timeoutMs = settings?.timeoutMs ?? 0
+    call.isDispatched = true
     thread.post(call.message)
     call.stopTimer = clock.after(timeoutMs + graceMs, () => {
       const message = `a call did not return within ${timeoutMs} ms, and holds its thread`
@@ -160,7 +161,7 @@ export function createHandlerThread(init: {
 
   /** Handles a thread that has crashed or is blocked. */
   function lose(error: ErrorText): void {
-    const dispatched = [...calls.values()].filter(({ isGiven }) => isGiven)
+    const dispatched = [...calls.values()].filter(({ isDispatched }) => isDispatched)
     const isUnclear = blame(dispatched.length + interrupted.size).next === 'singly'
     if (isUnclear) for (const call of dispatched) suspects.add(call)
     lastError.remember(error)
@@ -170,7 +171,7 @@ export function createHandlerThread(init: {
 
   return {
     file,
-    facts: () => facts,
+    facts: () => settings,
     state: () => thread.state,
     lastError: () => lastError.last,
     call(handling, signal) {
@@ -178,12 +179,12 @@ export function createHandlerThread(init: {
       const id = lastId
       return new Promise<void>((resolve, reject) => {
         const onAbort = (): void => {
-          if (call.isGiven) interrupt(id)
+          if (call.isDispatched) interrupt(id)
           call.finish(new GlynError('UNAVAILABLE', `handler ${name()} was interrupted`))
         }
         const call: Call = {
           message: { type: 'handle', id, ...handling },
-          isGiven: false,
+          isDispatched: false,
           stopTimer: () => {},
           finish(error) {
             calls.delete(id)

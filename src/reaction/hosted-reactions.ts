@@ -102,7 +102,7 @@ export function createHostedReactions(init: {
 }): HostedReactions {
   const { environment } = init
   const { clock } = environment
-  const inline: { readonly facts: HandlerFacts; readonly reaction: Reaction }[] = []
+  const inline: { readonly settings: HandlerFacts; readonly reaction: Reaction }[] = []
   const threads: HandlerThread[] = []
   /**
    * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
@@ -147,7 +147,7 @@ export function createHostedReactions(init: {
     claim('handler', handler, inCode)
     const onSent = (aggregateType: string): void => sentByHandlers.add(handler.name, aggregateType)
     const handle = timed(handler.name, (call, signal) => runHandler(handler, call, { signal, clock, onSent }))
-    inline.push({ facts: handler, reaction: handlerReaction(() => handler, handle, environment) })
+    inline.push({ settings: handler, reaction: handlerReaction(() => handler, handle, environment) })
   }
 
   function addProcess(hosted: HostedProcess): 'new' | 'known' {
@@ -218,7 +218,7 @@ export function createHostedReactions(init: {
 
   const loadedHandlers = (): readonly HandlerFacts[] => [
     ...threads.flatMap(thread => thread.facts() ?? []),
-    ...inline.map(({ facts: info }) => info),
+    ...inline.map(({ settings }) => settings),
   ]
 
   return {
@@ -280,7 +280,7 @@ export function createHostedReactions(init: {
           own: { state: thread.state(), lastError: thread.lastError() },
         }
       })
-      const ofInline = inline.map(({ facts: { name, formerly, version } }) => ({
+      const ofInline = inline.map(({ settings: { name, formerly, version } }) => ({
         facts: { name, formerly, kind: 'handler', file: null } as const,
         keys: [handlerKey({ formerly, version })],
         own: running,

@@ -143,8 +143,8 @@ async function dropCheckpoints(checkpointer: Checkpointer, owners: readonly Reac
   await checkpointer.drop(
     key =>
       keys.has(key) ||
-      [...keys].some(place =>
-        [`reads/${place}#`, `filled/${place}#`, standInPrefix(place)].some(of => key.startsWith(of)),
+      [...keys].some(own =>
+        [`reads/${own}#`, `filled/${own}#`, standInPrefix(own)].some(of => key.startsWith(of)),
       ) ||
       owners.some(({ kind, name }) => key.startsWith(`formerly/${kind}/`) && key.endsWith(`/${name}`)),
   )
@@ -171,9 +171,9 @@ export async function handOverHandler(
     const parked = parkedOf(init, one)
     await parked.open()
     await parked.handle('retry', () => true)
-    for (const [place, key] of leftPlaces(checkpointer, one).entries()) {
+    for (const [rank, key] of leftPlaces(checkpointer, one).entries()) {
       // Later versions have superseded this one.
-      if (place > 0) {
+      if (rank > 0) {
         outdated.add(key)
         continue
       }

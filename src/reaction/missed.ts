@@ -87,14 +87,14 @@ export function findMissed({
   reaction,
   reads,
   positions,
-  place: position,
+  position,
   began = 0,
   renamed,
 }: {
   readonly reaction: string
   readonly reads: Reads
   readonly positions: Positions
-  readonly place: number
+  readonly position: number
   readonly began?: number
   readonly renamed: RenamedTypes
 }): Missed {

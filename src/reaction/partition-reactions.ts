@@ -340,7 +340,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       reaction: key,
       reads,
       positions,
-      place: checkpoint,
+      position: checkpoint,
       began,
       renamed: environment.renamed,
     })

@@ -144,7 +144,7 @@ export function instanceOf(process: AnyProcess, event: EventEnvelope): string | 
 async function deliver(
   context: ProcessContext,
   row: StoredEvent,
-  { signal, restore, attempt, isUrged: isParkRequested, isLate }: PerformContext,
+  { signal, restore, attempt, isParkRequested, isLate }: PerformContext,
 ): Promise<void> {
   const { process, environment, onPassedOver } = context
   const event = toEventEnvelope(row)

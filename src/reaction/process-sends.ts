@@ -88,9 +88,9 @@ export async function sendOne(
   const { clock } = environment
   const { row, ordinal, one } = sending
   const { aggregate, command } = one
-  const place = { sequence: row.sequence, ordinal }
+  const origin = { sequence: row.sequence, ordinal }
   const metadata = JSON.parse(row.metadata) as Record<string, string>
-  const commandId = outputId(process.name, row.aggregateId, place)
+  const commandId = outputId(process.name, row.aggregateId, origin)
   const options = { timeoutMs: sendTimeoutMs, signal }
   const sent = withRestore(metadata, restore)
   const envelope = { aggregate, command, commandId, metadata: sent, keepsOutcome: true }
@@ -156,7 +156,7 @@ export async function sendOne(
         command: { type: 'Rejected', data },
         commandId:
           waited === undefined
-            ? rejectionId(process.name, instance, place)
+            ? rejectionId(process.name, instance, origin)
             : waitedId(process.name, instance, waited),
         metadata,
       },
@@ -237,8 +237,8 @@ export async function list(
   try {
     const { type } = await environment.send(envelope, { timeoutMs: sendTimeoutMs, signal })
     const isListed = type === 'accepted'
-    const place = isListed ? '' : `it is not listed, because ${refusedMax} commands are: `
-    log.warn(fields, `${text}; ${place}glyn-node processes refused ${name}`)
+    const note = isListed ? '' : `it is not listed, because ${refusedMax} commands are: `
+    log.warn(fields, `${text}; ${note}glyn-node processes refused ${name}`)
     return isListed
   } catch (error) {
     // The list's leader runs an earlier release, which has no such list.

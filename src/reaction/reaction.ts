@@ -71,7 +71,7 @@ export interface PerformContext {
   /** The attempt number, starting at 1. */
   readonly attempt: number
   /** True if an operator wants the row parked after its next failure. */
-  readonly isUrged?: boolean
+  readonly isParkRequested?: boolean
   /** The number of the last restore before the event. See `restores.ts`. */
   readonly restore: number | undefined
   /** True for a backfilled event, which arrives after later ones. */

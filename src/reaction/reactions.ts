@@ -184,7 +184,7 @@ export function createReactions(init: ReactionsInit): Reactions {
         environment.log.error({ reaction: key }, message)
         misnamed.set(key, { message, stack: null, time: new Date(clock.wallTime()).toISOString() })
       },
-      onConsumerNews: consumers.news,
+      onConsumerNews: consumers.notify,
     })
     led.set(partition, created)
     if (commitIndex > firstIndex && !isHeld) created.committed(commitIndex)
@@ -192,7 +192,7 @@ export function createReactions(init: ReactionsInit): Reactions {
 
   function notifyCommitted(partition: number, { commitIndex }: Leadership): void {
     led.get(partition)?.committed(commitIndex)
-    consumers.news()
+    consumers.notify()
   }
 
   /**

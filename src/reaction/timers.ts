@@ -69,8 +69,8 @@ interface OfProcess {
   /** Timers for dates have separate queues. See `caughtUpAt`. */
   readonly isDated: boolean
   /** The process has received everything that was stored at this moment. */
-  toldBy: Instant | undefined
-  isAsking: boolean
+  caughtUpAt: Instant | undefined
+  isCatchingUp: boolean
   readonly byWallTime: PriorityQueue<Waiting>
   readonly byDelay: PriorityQueue<Waiting>
   /** The number of timers that have not fired. */
@@ -144,7 +144,7 @@ export function createTimers(init: {
       const mustCatchUp = queues.isDated && environment.whenTold !== undefined
       if (!mustCatchUp) waitMs = Math.min(waitMs, fireBoth(queues, now))
       else {
-        if (queues.toldBy !== undefined) fireBoth(queues, queues.toldBy)
+        if (queues.caughtUpAt !== undefined) fireBoth(queues, queues.caughtUpAt)
         const leftMs = leftOf(queues, now)
         if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
         else if (!isFull) void awaitCatchUp(queues, now)
@@ -167,16 +167,16 @@ export function createTimers(init: {
 
   /** Waits until the process has caught up, because an event that it has not received yet may cancel a due timer. */
   async function awaitCatchUp(queues: OfProcess, now: Instant): Promise<void> {
-    if (queues.isAsking) return
-    queues.isAsking = true
+    if (queues.isCatchingUp) return
+    queues.isCatchingUp = true
     try {
       await environment.whenTold?.(queues.process, signal)
-      queues.toldBy = now
-      queues.isAsking = false
+      queues.caughtUpAt = now
+      queues.isCatchingUp = false
       failing.delete(`${queues.process} dated`)
       checkWithin(0)
     } catch (error) {
-      queues.isAsking = false
+      queues.isCatchingUp = false
       if (signal.aborted) return
       const why = error instanceof Error ? error.message : String(error)
       const text = `process/${queues.process}: timers are due, and wait until it is known that it was told of all events: ${why}`
@@ -276,7 +276,7 @@ export function createTimers(init: {
     let found = processes.get(key)
     if (found === undefined) {
       found = {
-        ...{ process, isDated, toldBy: undefined, isAsking: false },
+        ...{ process, isDated, caughtUpAt: undefined, isCatchingUp: false },
         byWallTime: queueBy(({ timer }) => timer.dueMs),
         byDelay: queueBy(({ delayedUntilMs }) => delayedUntilMs),
         waiting: 0,
