@@ -119,7 +119,7 @@ function* checkpoints(timers: number, lastIndex: number): Generator<FilledEvent>
 /** Without them, the start would be the first one after an upgrade, which writes them. */
 function notesOfFilter(reaction: string): Readonly<Record<string, number>> {
   const reads = { filter, backfill: [] }
-  return findMissed({ reaction, reads, positions: {}, place: 0, renamed: new Map() }).notes
+  return findMissed({ reaction, reads, positions: {}, position: 0, renamed: new Map() }).notes
 }
 
 /** Their instances of the process are in the partition. */
