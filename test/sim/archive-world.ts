@@ -23,5 +23,6 @@ export function archiveWorld(seed: number): SimulateOptions {
     forgets: dice.chance(0.15),
     ordered: dice.chance(0.15),
     restores: dice.chance(0.3),
+    ends: dice.chance(0.15),
   }
 }

@@ -164,7 +164,7 @@ async function removeKeepers(init: ArchivePhasesInit): Promise<void> {
   const { nodes, offloads } = init.offloading
   if (!nodes().some(offloads)) return
   for (const keeper of nodes().filter(node => node.role === 'full' && !offloads(node))) {
-    init.story.tell(`${keeper.peerId}, which keeps all events, is told to leave`)
+    init.story.tell(`the operator removes ${keeper.peerId}, which keeps all events`)
     await retryUntilDone(init, { what: `${keeper.peerId} leaves` }, async () => {
       if (!keeper.isGone) await keeper.call(({ api }) => api.leave())
       return keeper.isGone ? null : 'it is still a member'
