@@ -95,7 +95,7 @@ export async function fillHistory(
 /** What a new node has written by itself, by partition. All of it leaves the tail. */
 async function readBeginnings(path: string): Promise<ReadonlyMap<number, readonly Entry[]>> {
   const writer = openSqliteWriter(path)
-  while (writer.foldOn(1));
+  while (writer.foldStep(1));
   writer.close()
   const store = await openSqliteStore({ path })
   const found = store

@@ -132,7 +132,7 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     const settings = [[levelSetting, String(blocksLevel)]] as const
     writer.commit({ writes: [], snapshots: [], settings })
     const before = cpuMs()
-    while (writer.packOn()) writer.wal.checkpoint()
+    while (writer.packStep()) writer.wal.checkpoint()
     const packMs = cpuMs() - before
     writer.close()
     const blocks = await look(home, name)

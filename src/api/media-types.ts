@@ -8,7 +8,7 @@ export const octets = 'application/octet-stream'
 export const eventStream = 'text/event-stream'
 
 /** The heartbeat interval. It is shorter than the idle timeouts of servers, clients and proxies. */
-export const signOfLifeMs = 15_000
+export const streamHeartbeatMs = 15_000
 
 /** The headers of a streamed response. nginx buffers the stream unless `x-accel-buffering` disables that. */
 export const streamHeaders = (type: string): Readonly<Record<string, string>> => ({

@@ -2,7 +2,7 @@
 import { formatDuration } from '../core/format.ts'
 import type { NodeStatus, ProblemDetails } from './node-api.ts'
 
-export interface ProblemWords {
+export interface FormattedProblem {
   /** `critical` sorts first. `passing` needs no action. */
   readonly weight: ProblemDetails['severity'] | 'passing'
   /** The affected nodes. Empty if all are affected or the description names them. */
@@ -12,12 +12,12 @@ export interface ProblemWords {
   readonly todo: string | null
 }
 
-const order: readonly ProblemWords['weight'][] = ['critical', 'warning', 'info', 'passing']
+const order: readonly FormattedProblem['weight'][] = ['critical', 'warning', 'info', 'passing']
 /** A more recent problem is shown without a duration. */
 const shownDurationMsMin = 60_000
 
 /** Returns the problems, most severe first. Earlier releases report only strings. */
-export function problemWords(status: NodeStatus, nowMs: number): readonly ProblemWords[] {
+export function problemWords(status: NodeStatus, nowMs: number): readonly FormattedProblem[] {
   const details = status.problemDetails as NodeStatus['problemDetails'] | undefined
   if (details === undefined)
     return status.problems.map(what => ({ weight: 'warning', who: [], what, todo: null }))

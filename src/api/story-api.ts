@@ -121,7 +121,7 @@ const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 export const askedAgain = 'its process is asked again'
 
 /** Summarises the latest event and what is pending. `clock` formats a time for the reader. */
-export function storyWords(story: Story, clock: (time: string) => string): readonly string[] {
+export function summarizeStory(story: Story, clock: (time: string) => string): readonly string[] {
   const { boxes, lanes, about } = story
   const own = boxes.filter(
     ({ lane, kind }) => kind !== 'step' && (about.kind !== 'aggregate' || lanes[lane]?.name === about.id),

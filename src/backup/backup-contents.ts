@@ -140,7 +140,9 @@ export function removalWarnings({ removedLater }: Pick<BackupHeader, 'removedLat
 }
 
 /** Returns a warning if the backup does not end at a restore point. */
-export const missingPoint = ({ restorePoint }: Pick<BackupHeader, 'restorePoint'>): readonly string[] =>
+export const restorePointWarnings = ({
+  restorePoint,
+}: Pick<BackupHeader, 'restorePoint'>): readonly string[] =>
   restorePoint?.isMade === true
     ? []
     : [

@@ -19,7 +19,7 @@ export interface Frame {
   /** The complete frame, including its length and checksum. */
   readonly bytes: Buffer
   /** Whether the checksum matches. */
-  readonly isGood: boolean
+  readonly isChecksumValid: boolean
 }
 
 /** The maximum frame size, which fits the largest entry and a page of entries. */
@@ -37,7 +37,7 @@ export function encodeFrame(kind: FrameKind, body: Uint8Array): Buffer {
   return frame
 }
 
-export type Cut = {
+export type FramingError = {
   readonly type: 'magic' | 'cut' | 'length'
   /** The offset at which the data stops being valid. */
   readonly offset: number
@@ -52,7 +52,7 @@ export async function* readFrames(
     magic = backupMagic,
     bytesMax = frameBytesMax,
   }: { readonly magic?: Buffer; readonly bytesMax?: number } = {},
-): AsyncGenerator<Frame, Cut | null> {
+): AsyncGenerator<Frame, FramingError | null> {
   let rest: Buffer = Buffer.alloc(0)
   let offset = 0
   let hasReadMagic = false
@@ -86,6 +86,6 @@ function toFrame(bytes: Buffer, offset: number): Frame {
   const end = bytes.length - checksumBytes
   const number = bytes[lengthBytes]
   const kind = (Object.keys(frameKinds) as FrameKind[]).find(name => frameKinds[name] === number) ?? null
-  const isGood = crc32(bytes.subarray(lengthBytes, end)) === bytes.readUInt32BE(end)
-  return { kind, body: bytes.subarray(lengthBytes + 1, end), offset, bytes, isGood }
+  const isChecksumValid = crc32(bytes.subarray(lengthBytes, end)) === bytes.readUInt32BE(end)
+  return { kind, body: bytes.subarray(lengthBytes + 1, end), offset, bytes, isChecksumValid }
 }

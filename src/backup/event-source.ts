@@ -61,7 +61,7 @@ export async function runningSource(
 }
 
 /** Measures the progress from a position token to the heads, in log entries. */
-export function wayOf(
+export function createProgressMeter(
   heads: Positions,
   from: string,
 ): { readonly total: number; done(positions: Positions): number } {

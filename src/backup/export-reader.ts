@@ -4,13 +4,13 @@ import { otherKindOf } from '../api/decode-text.ts'
 import { GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
-import { eventIdOf, isBefore, type PartPlace, parseEventId, partIn } from '../core/record.ts'
+import { eventIdOf, isBefore, type PartPosition, parseEventId, partIn } from '../core/record.ts'
 import { parseToken } from '../core/token.ts'
 import { createContentHash } from './content-hash.ts'
 import type { ControlName, ExportFormat, Fields } from './export-format.ts'
 import { formatOfFirstLine } from './export-formats.ts'
 import { type ExportHeader, parseHeader } from './export-header.ts'
-import { type ExportProgress, lineSum, newProgress, sealedControl } from './export-writer.ts'
+import { type ExportProgress, hashedControlLine, lineChecksum, newProgress } from './export-writer.ts'
 
 export type ExportPart =
   | { readonly type: 'header'; readonly header: ExportHeader; readonly format: ExportFormat }
@@ -67,7 +67,7 @@ export async function* readExport(
     const { sha256, ...fields } = attempt(at, () => lines.parseControl(line.text))
     const before = progress.sha256.copy()
     for (const { bytes } of block) before.update(bytes)
-    if (typeof sha256 === 'string' && line.text === sealedControl(lines, kind, { fields, before }))
+    if (typeof sha256 === 'string' && line.text === hashedControlLine(lines, kind, { fields, before }))
       return fields
     throw damaged(...findFirstDamagedLine(fields, at))
   }
@@ -80,10 +80,13 @@ export async function* readExport(
       return [at, notAsWritten]
     // A damaged earlier control line looks like an event line of this block.
     const ahead = block.length - count
-    if (ahead > 0 && block.slice(ahead).every(({ text }, index) => sums.startsWith(lineSum(text), index * 8)))
+    if (
+      ahead > 0 &&
+      block.slice(ahead).every(({ text }, index) => sums.startsWith(lineChecksum(text), index * 8))
+    )
       return line === at ? [at - count - 1, notAsWritten] : [at - count, 'a line before it is missing']
     for (const [index, { text }] of block.entries())
-      if (!sums.startsWith(lineSum(text), index * 8) || index >= count)
+      if (!sums.startsWith(lineChecksum(text), index * 8) || index >= count)
         return [progress.lines + index + 1, notAsWritten]
     if (count > block.length) return [at, `${count - block.length} lines before it are missing`]
     if (line !== at) return [at, `it was line ${String(line)}: lines before it are missing or too many`]
@@ -287,7 +290,7 @@ function whyNotNext(last: EventEnvelope, event: EventEnvelope, isUpcast: boolean
   return null
 }
 
-const partPositionOf = ({ id, sequence }: EventEnvelope): PartPlace => parseEventId(id) ?? { sequence }
+const partPositionOf = ({ id, sequence }: EventEnvelope): PartPosition => parseEventId(id) ?? { sequence }
 
 function checkEvent(event: EventEnvelope): void {
   if (typeof event !== 'object' || event === null) throw new Error('it is no event')

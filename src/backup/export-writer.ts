@@ -49,13 +49,13 @@ export const newProgress = (from: Positions): ExportProgress => ({
 })
 
 /** Returns the CRC-32 of a line as eight hex digits. */
-export const lineSum = (line: string): string => crc32(line).toString(16).padStart(8, '0')
+export const lineChecksum = (line: string): string => crc32(line).toString(16).padStart(8, '0')
 
 /**
  * Formats a control line with a `sha256` field. The hash covers all preceding bytes and the JSON of the line's other
  * fields, so it also protects the line itself.
  */
-export function sealedControl(
+export function hashedControlLine(
   format: ExportFormat,
   name: ControlName,
   { fields, before }: { readonly fields: Fields; readonly before: Hash },
@@ -89,7 +89,7 @@ export function createExportWriter(format: ExportFormat, progress: ExportProgres
       block: sums.length,
       lines: sums.join(''),
     }
-    const text = note(sealedControl(format, name, { fields, before: progress.sha256 }))
+    const text = note(hashedControlLine(format, name, { fields, before: progress.sha256 }))
     sums = []
     bytesOfBlock = 0
     return text
@@ -98,7 +98,7 @@ export function createExportWriter(format: ExportFormat, progress: ExportProgres
   return {
     progress,
     begin: fields =>
-      note(sealedControl(format, 'export', { fields: { line: 1, ...fields }, before: progress.sha256 })),
+      note(hashedControlLine(format, 'export', { fields: { line: 1, ...fields }, before: progress.sha256 })),
     add(event) {
       const { position } = event
       const isNext = last?.partition !== position.partition || last.index !== position.index
@@ -110,7 +110,7 @@ export function createExportWriter(format: ExportFormat, progress: ExportProgres
       progress.content.add(event)
       progress.positions.set(position.partition, position.index)
       const line = format.event(event)
-      sums.push(lineSum(line))
+      sums.push(lineChecksum(line))
       return before + note(line)
     },
     end: () => control('end'),

@@ -42,7 +42,7 @@ const gapSequenceMax = 2 ** 40
  * Builds the tombstone that removes all events of an aggregate. Returns null if the aggregate has no events or is
  * already deleted.
  */
-export function removedPayload(
+export function tombstonePayload(
   store: Pick<LocalStore, 'readAggregate'>,
   aggregate: AggregateKey,
   {

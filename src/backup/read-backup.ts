@@ -17,7 +17,7 @@ import {
   backupVersion,
   type Gap,
 } from './backup-contents.ts'
-import { backupMagic, type Cut, type Frame, readFrames } from './backup-frames.ts'
+import { backupMagic, type Frame, type FramingError, readFrames } from './backup-frames.ts'
 import { createContentHash } from './content-hash.ts'
 import { createLostRanges } from './lost-ranges.ts'
 
@@ -183,7 +183,7 @@ export async function* readBackup(
 
   function take(frame: Frame): BackupPart {
     if (isEnded) throw damaged(frame.offset, 'it follows the end of the backup')
-    if (!frame.isGood)
+    if (!frame.isChecksumValid)
       throw damaged(frame.offset, 'its checksum is another', header === null ? {} : findFault(frame))
     if (frame.kind === 'error') throw fromErrorBody(parse<ErrorBody>(frame))
     if (header === null && frame.kind === 'header') return takeHeader(frame)
@@ -209,7 +209,7 @@ export async function* readBackup(
   }
 }
 
-const reasons: Readonly<Record<Cut['type'], string>> = {
+const reasons: Readonly<Record<FramingError['type'], string>> = {
   magic: 'it does not begin as a backup of glyn-node',
   cut: 'the backup is cut off there',
   length: 'it is no frame: its length is damaged',

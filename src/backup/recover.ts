@@ -7,7 +7,7 @@ import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { replicaId } from '../core/replica-id.ts'
-import { nothingHeard } from '../partition/older-copy.ts'
+import { witnessResetSettings } from '../partition/older-copy.ts'
 import { type DataDirectory, openDataDirectory } from '../platform/data-directory.ts'
 import { foldController } from '../platform/fold-controller.ts'
 import { recoveredHistoryRow } from '../platform/node-settings.ts'
@@ -52,7 +52,7 @@ export async function recover(
     await store.write({
       partitions,
       snapshots: [],
-      settings: { ...recoveredHistoryRow(plan.clusterId, now), ...nothingHeard(store) },
+      settings: { ...recoveredHistoryRow(plan.clusterId, now), ...witnessResetSettings(store) },
     })
   }
 }

@@ -9,7 +9,7 @@ import { type ClusterNode, type ClusterState, replicaIdOfNode } from '../cluster
 import { GlynError } from '../core/errors.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf, replicaId } from '../core/replica-id.ts'
-import { isOlderCopy } from '../partition/older-copy.ts'
+import { isStaleDirectory } from '../partition/older-copy.ts'
 import { foldController } from '../platform/fold-controller.ts'
 import { readClusterSettings } from '../platform/node-settings.ts'
 import { emptyConfiguration } from '../raft/configuration.ts'
@@ -85,7 +85,7 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const lost = [...state.nodes.values()]
     .filter(node => node.state !== 'removed' && !here.has(node.peerId))
     .map(({ peerId, name }) => ({ peerId, name }))
-  const olderCopies = survivors.filter(one => survivors.some(other => isOlderCopy(one, other)))
+  const olderCopies = survivors.filter(one => survivors.some(other => isStaleDirectory(one, other)))
   const groups = planGroups(state, partitions, { replicas, survivors, olderCopies })
   checkMembers(state, survivors)
   const named = ({ peerId, path }: Survivor) => ({ peerId, name: nameOf(state, peerId), path })

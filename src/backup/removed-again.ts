@@ -7,7 +7,7 @@ import type { LocalStore } from '../store/store.ts'
 const removalsPerPage = 50
 
 /** Applies the removals that the restored log records, so that they hold from the node's first start. */
-export async function removeAgain(
+export async function reapplyRemovals(
   store: Pick<LocalStore, 'readPartition' | 'readAggregate' | 'removeEvents' | 'eventKinds'>,
   ends: ReadonlyMap<number, number>,
 ): Promise<void> {

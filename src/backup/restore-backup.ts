@@ -27,10 +27,10 @@ import type { BackupHeader, BackupSummary } from './backup-contents.ts'
 import { checkUndeleted } from './check-undeleted.ts'
 import { createGapFiller } from './fill-gaps.ts'
 import type { KeyAudit } from './keys/key-audit.ts'
-import { chainEntries, removedPayload, restoredPayload } from './own-entries.ts'
+import { chainEntries, restoredPayload, tombstonePayload } from './own-entries.ts'
 import type { AffectedAggregate, LossPlan } from './plan-loss.ts'
 import { readBackup } from './read-backup.ts'
-import { removeAgain } from './removed-again.ts'
+import { reapplyRemovals } from './removed-again.ts'
 
 /** The number of bytes of entries per transaction. */
 const writeBytes = 4 * 1024 * 1024
@@ -201,7 +201,7 @@ export async function fillStore(
       }
       const deletions = (summary.removedLater?.aggregates ?? []).flatMap(aggregate => {
         const location = locate(aggregate)
-        const payload = removedPayload(store, aggregate, { ...location, timeMs })
+        const payload = tombstonePayload(store, aggregate, { ...location, timeMs })
         return payload === null ? [] : [{ aggregate, partition: location.partition, payload }]
       })
       const deletionsIn = Map.groupBy(deletions, ({ partition }) => partition)
@@ -220,7 +220,7 @@ export async function fillStore(
           ...(summary.lostRanges === undefined ? {} : { [levelSetting]: String(levelForLosses) }),
         },
       })
-      await removeAgain(
+      await reapplyRemovals(
         store,
         new Map(partitions.map(({ partition, entries }) => [partition, entries.at(-1)?.index ?? 0])),
       )

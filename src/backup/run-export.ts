@@ -10,7 +10,7 @@ import type { Positions } from '../core/position.ts'
 import { formatToken, orderOf, parseToken } from '../core/token.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import { syncDirectory } from '../store/sync-directory.ts'
-import { type EventSource, wayOf } from './event-source.ts'
+import { createProgressMeter, type EventSource } from './event-source.ts'
 import type { ExportFormat, ExportFormatName } from './export-format.ts'
 import { createExportFormat } from './export-formats.ts'
 import { differenceOf, type ExportHeader, exportVersion } from './export-header.ts'
@@ -144,7 +144,7 @@ async function write(
   const progress = found?.progress ?? newProgress(parseToken(header.from))
   const resumedAfter = progress.events
   const writer = createExportWriter(format, progress)
-  const meter = wayOf(source.heads, header.from)
+  const meter = createProgressMeter(source.heads, header.from)
   const reportProgress = (): void =>
     onProgress?.({ events: progress.events, done: meter.done(progress.positions), total: meter.total })
   let text = found === null ? writer.begin({ ...header }) : ''

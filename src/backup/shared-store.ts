@@ -14,7 +14,7 @@ import type { ImportTarget } from './run-import.ts'
 
 const pageEvents = 1000
 
-export interface SharedPlace {
+export interface BoundSharedStore {
   readonly store: SharedStore
   readonly binding: StoreBinding
 }
@@ -24,7 +24,10 @@ export interface SharedPlace {
  * to the node defaults for a new store. Throws INVALID_ARGUMENT for any other kind of URL, CLUSTER_MISMATCH for a
  * different binding, and the store's errors.
  */
-export async function openSharedPlace(url: string, wanted: Partial<StoreBinding>): Promise<SharedPlace> {
+export async function openBoundSharedStore(
+  url: string,
+  wanted: Partial<StoreBinding>,
+): Promise<BoundSharedStore> {
   if (!/^postgres(ql)?:\/\//.test(url))
     throw new GlynError(
       'INVALID_ARGUMENT',
@@ -46,7 +49,7 @@ export async function openSharedPlace(url: string, wanted: Partial<StoreBinding>
   }
 }
 
-async function open(url: string, binding: StoreBinding): Promise<SharedPlace> {
+async function open(url: string, binding: StoreBinding): Promise<BoundSharedStore> {
   // An export may read from a standby, which keeps load off the primary.
   const readable = url.includes('target_session_attrs=')
     ? url
@@ -61,7 +64,7 @@ async function open(url: string, binding: StoreBinding): Promise<SharedPlace> {
   }
 }
 
-export async function sharedSource({ store, binding }: SharedPlace): Promise<EventSource> {
+export async function sharedSource({ store, binding }: BoundSharedStore): Promise<EventSource> {
   const heads = await store.heads()
   return {
     history: store.location,
@@ -90,7 +93,7 @@ export async function sharedSource({ store, binding }: SharedPlace): Promise<Eve
   }
 }
 
-export const sharedTarget = ({ store, binding }: SharedPlace): ImportTarget => ({
+export const sharedTarget = ({ store, binding }: BoundSharedStore): ImportTarget => ({
   async append(inputs, { signal } = {}) {
     const appends = inputs.map((one, index) => ({
       ...checkAppend(one, `append ${index + 1}`),

@@ -7,7 +7,7 @@ import { type StoredEvent, toStoredEvents } from '../core/record.ts'
 import { replicaId } from '../core/replica-id.ts'
 import { isSystemType } from '../core/system-types.ts'
 import { parseToken } from '../core/token.ts'
-import { givenUpIn } from '../partition/given-up-logs.ts'
+import { droppedPartitionsIn } from '../partition/given-up-logs.ts'
 import { peerIdSetting } from '../platform/data-directory.ts'
 import { readClusterSettings } from '../platform/node-settings.ts'
 import { refuseHalfRestored } from '../platform/restoring.ts'
@@ -46,7 +46,7 @@ export function openStoppedSource(directory: string): EventSource & { close(): v
       throw new GlynError('ENTITY_NOT_FOUND', `${directory} belongs to no cluster yet: it has no events`)
     const replicas = new Map(store.recover().map(recovered => [recovered.partition, recovered]))
     const partitions = Array.from({ length: settings.partitions }, (_, index) => index + 1)
-    const givenUp = givenUpIn(store)
+    const givenUp = droppedPartitionsIn(store)
     const missing = partitions.filter(
       partition => (replicas.get(partition)?.lastIndex ?? 0) === 0 || givenUp.includes(partition),
     )

@@ -31,13 +31,13 @@ export async function* writeBackup(init: {
   /**
    * The location of the shared store, if the events are not on the nodes. A backup then fails with INVALID_ARGUMENT.
    */
-  readonly elsewhere?: string | null
+  readonly sharedStoreLocation?: string | null
   /** Called after the positions are known, because the entries may depend on a newer setting. */
   readonly settings: () => ClusterSettings
   readonly timeMs: number
   readonly signal: AbortSignal
 }): AsyncGenerator<Uint8Array, void, undefined> {
-  const { copy, restorePoints, signal, elsewhere: sharedStoreLocation = null } = init
+  const { copy, restorePoints, signal, sharedStoreLocation = null } = init
   if (sharedStoreLocation !== null) {
     throw new GlynError(
       'INVALID_ARGUMENT',

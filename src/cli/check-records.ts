@@ -4,7 +4,7 @@ import type { ImportCommand } from '../backup/import-batch.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import { eventIssues } from '../core/schema-issues.ts'
-import { misfitInWords, misfitOf } from '../core/upcast.ts'
+import { describeMisfit, misfitOf } from '../core/upcast.ts'
 
 /**
  * Throws INVALID_ARGUMENT for an invalid record. An undefined type passes unless it looks like a typo, because a
@@ -30,7 +30,7 @@ export function checkRecord(
     }
     const { events: known, eventSchemas = {} } = definition
     if (misfitOf(definition, { type, version }) !== null)
-      refuse(`${aggregate.type}: ${misfitInWords(definition, { type, version })}${meant(type, known ?? [])}`)
+      refuse(`${aggregate.type}: ${describeMisfit(definition, { type, version })}${meant(type, known ?? [])}`)
     const hint = Object.hasOwn(eventSchemas, type) ? '' : meant(type, Object.keys(eventSchemas))
     if (known === undefined && hint !== '') refuse(`${aggregate.type} has no schema for ${type}${hint}`)
     const issues = eventIssues(definition, { type, version, data })

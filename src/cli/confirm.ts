@@ -10,7 +10,7 @@ export interface Irrevocable {
 }
 
 /** Throws INVALID_ARGUMENT if there is no terminal to prompt on. */
-export function refuseUnasked({ stdin, stderr }: Io, { what }: Irrevocable): void {
+export function requireTerminal({ stdin, stderr }: Io, { what }: Irrevocable): void {
   if (stdin.isTTY === true && stderr.isTTY === true) return
   throw new GlynError(
     'INVALID_ARGUMENT',
@@ -20,7 +20,7 @@ export function refuseUnasked({ stdin, stderr }: Io, { what }: Irrevocable): voi
 
 /** Throws INVALID_ARGUMENT if there is no terminal, or if the answer is not `word`. */
 export async function confirm(io: Io, word: string, text: string, action: Irrevocable): Promise<void> {
-  refuseUnasked(io, action)
+  requireTerminal(io, action)
   const paint = createPaint(io, io.stderr)
   const lines = createInterface({ input: io.stdin, output: io.stderr })
   try {

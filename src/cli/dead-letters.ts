@@ -34,7 +34,7 @@ interface CommandHelp {
   readonly examples: string
 }
 
-export interface DeadLetterWords {
+export interface DeadLetterCommandSpec {
   readonly owner: keyof typeof deadLetterOwners
   /** The name of the list subcommand. */
   readonly listed: 'parked' | 'refused'
@@ -75,7 +75,7 @@ const listedMax = 10_000
 export const addDeadLetterCommands = (
   parent: Command,
   context: CommandContext,
-  spec: DeadLetterWords,
+  spec: DeadLetterCommandSpec,
 ): Command =>
   parent
     .addCommand(createListCommand(context, spec))
@@ -85,7 +85,7 @@ export const addDeadLetterCommands = (
 /** Maps not-found errors to the name that the user typed, so that the message can suggest existing names. */
 const typedName = (name: string) => ({ UNKNOWN_QUERY: name, ENTITY_NOT_FOUND: name })
 
-function createListCommand({ io, setExitCode }: CommandContext, spec: DeadLetterWords): Command {
+function createListCommand({ io, setExitCode }: CommandContext, spec: DeadLetterCommandSpec): Command {
   const { owner, listed, list, toJson, isBareJson, hasStacks } = spec
   const { waiting } = deadLetterOwners[owner]
   const lettersOf = (client: ControlClient): DeadLetters => deadLetterOwners[owner].deadLetters(client)
@@ -188,7 +188,7 @@ const countBy = <Item>(items: readonly Item[], nameOf: (item: Item) => string): 
 
 function createHandleCommand(
   context: CommandContext,
-  spec: DeadLetterWords,
+  spec: DeadLetterCommandSpec,
   action: 'retry' | 'drop',
 ): Command {
   const { io } = context
@@ -245,7 +245,7 @@ function choose(
 
 async function confirm(
   io: Io,
-  { listed, dropsUnasked }: DeadLetterWords,
+  { listed, dropsUnasked }: DeadLetterCommandSpec,
   what: string,
   isJson: boolean,
 ): Promise<void> {

@@ -2,9 +2,9 @@
 import {
   type BackupHeader,
   type LostRange,
-  missingPoint,
   nameOf,
   removalWarnings,
+  restorePointWarnings,
 } from '../backup/backup-contents.ts'
 import { describeRange } from '../backup/lost-ranges.ts'
 import type { RestoreSummary } from '../backup/restore-backup.ts'
@@ -55,7 +55,7 @@ function oldPointWarnings({ takenAt, requested }: BackupHeader): readonly string
 /** The warnings that follow from the header alone. */
 export const headerWarnings = (header: BackupHeader): readonly string[] => [
   ...oldPointWarnings(header),
-  ...missingPoint(header),
+  ...restorePointWarnings(header),
   ...removalWarnings(header),
 ]
 

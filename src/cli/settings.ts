@@ -221,7 +221,7 @@ export interface LoadedSettings<Name extends SettingName> {
   /** The folder with glyn.yaml, aggregates/, queries/, handlers/ and processes/; null when there is none and none was named. */
   readonly configDirectory: string | null
   /** The settings that were set explicitly. The others have their defaults. */
-  readonly given: readonly Name[]
+  readonly explicit: readonly Name[]
   /** Warnings about values that may not mean what the user intended. */
   readonly notes: readonly string[]
   /** GLYN_* variables that are not settings. */
@@ -240,12 +240,12 @@ export function loadSettings<const Name extends SettingName>(
   const configDirectory = findConfigDirectory(sources, complaints)
   const file = readGlynYaml(configDirectory, { fileSettings, complaints })
   const values: Record<string, unknown> = {}
-  const given: Name[] = []
+  const explicit: Name[] = []
   const notes: string[] = []
   for (const key of keys) {
     const setting: Setting = settings[key]
     const { value, source } = findValue(key, setting, { ...sources, file })
-    if (value !== undefined) given.push(key)
+    if (value !== undefined) explicit.push(key)
     const doubt = typeof value === 'string' ? doubtOf(setting, value, sources) : undefined
     const result = setting.schema.safeParse(value)
     if (doubt?.isRefused === true) {
@@ -270,7 +270,7 @@ export function loadSettings<const Name extends SettingName>(
   return {
     settings: values as Settings<Name>,
     configDirectory,
-    given,
+    explicit,
     notes,
     unknownVariables: stray.unknown,
   }

@@ -1,6 +1,6 @@
 // Implements `--store postgres://…`, which reads or writes a shared store directly, without a node.
 import type { Command } from 'commander'
-import type { SharedPlace } from '../backup/shared-store.ts'
+import type { BoundSharedStore } from '../backup/shared-store.ts'
 import { GlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
 import { parseCount } from './parse-arguments.ts'
@@ -18,9 +18,9 @@ export const addStoreOptions = (command: Command): Command =>
     .option('--partitions <n>', 'with --store, when it is new: the partitions of the cluster (default: 32)')
 
 /** Returns false if the flags name no store. Throws INVALID_ARGUMENT for conflicting flags. */
-export async function withSharedPlace(
+export async function withDirectStore(
   flags: StoreFlags,
-  call: (opened: SharedPlace) => Promise<void>,
+  call: (opened: BoundSharedStore) => Promise<void>,
 ): Promise<boolean> {
   const { store, scope, partitions } = flags
   if (store === undefined) {
@@ -29,8 +29,8 @@ export async function withSharedPlace(
   }
   if (flags.dataDir !== undefined || flags.url !== undefined)
     throw new GlynError('INVALID_ARGUMENT', '--store stands alone: it goes with neither --data-dir nor --url')
-  const { openSharedPlace } = await import('../backup/shared-store.ts')
-  const opened = await openSharedPlace(store, {
+  const { openBoundSharedStore } = await import('../backup/shared-store.ts')
+  const opened = await openBoundSharedStore(store, {
     ...(scope === undefined ? {} : { scope }),
     ...(partitions === undefined
       ? {}

@@ -1,7 +1,7 @@
 // The client side of POST /v1/batch. Many commands are in flight, and responses are matched by key. Each request is
 // small and is sent completely before its responses are awaited, because a proxy may buffer whole requests.
 import type { BatchRequest } from '../api/command-request.ts'
-import { inOrder, ndjson, signOfLifeMs } from '../api/media-types.ts'
+import { inOrder, ndjson, streamHeartbeatMs } from '../api/media-types.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
 import type { Cancel } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
@@ -9,7 +9,7 @@ import type { Outcome } from '../core/outcome.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { bodyBytesMax, type HttpCalls, inBodies } from './http-calls.ts'
 
-const silenceMsMax = 2 * signOfLifeMs
+const silenceMsMax = 2 * streamHeartbeatMs
 /** A server sends the response headers at once, even if the outcomes take long. */
 const beginMsMax = 5000
 /** A server responds within the command's deadline. This allows extra time for the network. */

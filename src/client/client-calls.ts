@@ -12,7 +12,7 @@ import { InvariantError } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { EventBatch, EventEnvelope } from '../core/event.ts'
-import { formatOpen, parsePlace } from '../core/event-cursor.ts'
+import { formatOpen, parseCursor } from '../core/event-cursor.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import { type Log, silentLog } from '../core/log.ts'
@@ -266,7 +266,7 @@ function isCutAfter({ events }: EventBatch, offset: number): boolean {
  * read a cursor between parts.
  */
 function cursorAfter({ position: { partition } }: EventEnvelope, cursor: string): string {
-  const { token, open } = parsePlace(cursor)
+  const { token, open } = parseCursor(cursor)
   const entry = open.get(partition)
   if (entry === undefined || entry.parts === 0) return cursor
   const whole = { ...entry, seen: entry.seen + 1, parts: 0 }
@@ -275,6 +275,6 @@ function cursorAfter({ position: { partition } }: EventEnvelope, cursor: string)
 
 /** Unpacks the token, because clients of 0.1.0 cannot read packed tokens. */
 function toListed(cursor: string): string {
-  const { token } = parsePlace(cursor)
+  const { token } = parseCursor(cursor)
   return `${formatToken(parseToken(token))}${orderOf(token)}${cursor.slice(token.length)}`
 }

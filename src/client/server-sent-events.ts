@@ -1,5 +1,5 @@
 // The event stream over HTTP: https://html.spec.whatwg.org/multipage/server-sent-events.html#parsing-an-event-stream
-import { eventStream, signOfLifeMs } from '../api/media-types.ts'
+import { eventStream, streamHeartbeatMs } from '../api/media-types.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
 import { checkConfirmed, streamParameters, toSent } from '../api/subscribe-options.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
@@ -43,7 +43,7 @@ export function createHttpSource(calls: HttpCalls, options: SubscribeOptions): S
         method: 'GET',
         path: `/v1/events?${parameters}`,
         headers: { accept: eventStream },
-        silenceMsMax: 2 * signOfLifeMs,
+        silenceMsMax: 2 * streamHeartbeatMs,
         beginMsMax,
         signal,
       } as const

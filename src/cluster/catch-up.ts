@@ -6,7 +6,7 @@ import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { pause, sharingNext } from '../time/waiting.ts'
 import { checkMember } from './cluster-state.ts'
-import { type ControllerLog, isPassing } from './controller-log.ts'
+import { type ControllerLog, isTransientClusterError } from './controller-log.ts'
 
 const method = 'controller.through'
 const retryMs = 20
@@ -22,19 +22,19 @@ export type CatchUp = (options: { readonly timeoutMs: number }) => Promise<void>
 export function createCatchUp(init: {
   readonly rpc: Rpc
   readonly clock: Clock
-  readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'leader' | 'leaderInWords' | 'through'>
+  readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'leader' | 'describeLeader' | 'through'>
 }): CatchUp {
   const { rpc, clock, controller } = init
 
   rpc.serve(method, from => {
     checkMember(controller.state(), from)
-    if (!controller.isLeader()) throw new GlynError('NOT_LEADER', controller.leaderInWords())
+    if (!controller.isLeader()) throw new GlynError('NOT_LEADER', controller.describeLeader())
     return encodeJson({ through: controller.through() })
   })
 
   async function askLeader(timeoutMs: number): Promise<number> {
     const leader = controller.leader()
-    if (leader === null) throw new GlynError('NOT_LEADER', controller.leaderInWords())
+    if (leader === null) throw new GlynError('NOT_LEADER', controller.describeLeader())
     const answer = await rpc.request(leader, method, new Uint8Array(), { timeoutMs })
     return decodeJson<{ readonly through: number }>(answer).through
   }
@@ -49,7 +49,7 @@ export function createCatchUp(init: {
         through ??= await askLeader(deadline - clock.now())
       } catch (error) {
         if (hasCode(error, 'INVALID_ARGUMENT')) return await pause(clock, olderLeaderMs)
-        if (!isPassing(error)) throw error
+        if (!isTransientClusterError(error)) throw error
         last = error
       }
       if (through !== undefined && controller.through() >= through) return

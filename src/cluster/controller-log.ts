@@ -61,7 +61,7 @@ export interface ControllerLog {
   /** The peer id of the controller's leader. */
   leader(): string | null
   /** Says which node leads the controller, or why none does, for error messages. */
-  leaderInWords(): string
+  describeLeader(): string
   /**
    * Resolves when the command is committed, locally or through the controller's leader.
    *
@@ -278,7 +278,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     through: () => through,
     isLeader,
     leader,
-    leaderInWords: describeLeader,
+    describeLeader,
     submit,
     isAhead,
     requireLevel,
@@ -289,5 +289,5 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
 }
 
 /** Whether the failure is transient, so that a retry may succeed. */
-export const isPassing = (error: unknown): boolean =>
+export const isTransientClusterError = (error: unknown): boolean =>
   hasCode(error, 'NOT_LEADER', 'UNAVAILABLE', 'TIMEOUT', 'PEER_UNREACHABLE', 'OUTCOME_UNKNOWN', 'OVERLOADED')

@@ -17,7 +17,7 @@ export interface CopyLimits {
 export const copyLimits: CopyLimits = { groupsMax: 8, entriesMax: 10_000 }
 
 export interface Copying {
-  hasRoom(id: ReplicaId, status: RaftStatus): boolean
+  hasCapacity(id: ReplicaId, status: RaftStatus): boolean
   /** Records that a replica has started to copy. */
   add(id: ReplicaId, status: RaftStatus): void
   /** The number of entries that this replica's node lacks, including groups that have not started to copy. */
@@ -51,7 +51,7 @@ export function copyingOf(
     }
   }
   return {
-    hasRoom(id, { lastIndex }) {
+    hasCapacity(id, { lastIndex }) {
       const { groups: count, entries } = receiverOf(id)
       return count < limits.groupsMax || entries + lastIndex <= limits.entriesMax
     },

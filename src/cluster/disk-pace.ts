@@ -8,8 +8,8 @@ export interface PaceLimits {
    * The window has `samplesMax` samples, one per `sampleIntervalMs`. The disk is slow if `slowSamplesMax` of them had a
    * slow sync.
    */
-  readonly looksMax: number
-  readonly slowLooksMax: number
+  readonly samplesMax: number
+  readonly slowSamplesMax: number
   /** The disk counts as healthy again after this long without a slow sync. */
   readonly goodMsMin: number
   /** The recovery time doubles with each relapse within `forgivenMs`, up to this limit. */
@@ -17,12 +17,12 @@ export interface PaceLimits {
   readonly forgivenMs: number
 }
 
-export const lookMs = 250
+export const sampleIntervalMs = 250
 
 /** The disk is slow if its syncs were slow for 6 of the last 30 seconds. */
 export const paceLimits: PaceLimits = {
-  looksMax: 120,
-  slowLooksMax: 24,
+  samplesMax: 120,
+  slowSamplesMax: 24,
   goodMsMin: 60_000,
   goodMsMax: 30 * 60_000,
   forgivenMs: 60 * 60_000,
@@ -37,7 +37,7 @@ export interface SlowDisk {
 
 export interface DiskPace {
   /** Must be called every `sampleIntervalMs`. */
-  look(times: SyncTimes): void
+  sample(times: SyncTimes): void
   /** Returns null if the disk is healthy. */
   slow(): SlowDisk | null
 }
@@ -60,16 +60,16 @@ export function createDiskPace(now: () => number, limits: PaceLimits = paceLimit
   }
 
   return {
-    look(times) {
+    sample(times) {
       const atMs = now()
       // After a pause of the process, the current sync appears to have lasted for the whole pause.
-      const isLate = atMs - lastSampleMs > 4 * lookMs
+      const isLate = atMs - lastSampleMs > 4 * sampleIntervalMs
       lastSampleMs = atMs
       const slowNow = slowSyncsOf(times)
       const isSlow = slowNow > slowSyncs || (!isLate && times.underWayMs > slowSyncMs)
       slowSyncs = slowNow
       samples.push({ isSlow, slowMs: times.slowMs, slowSyncs })
-      if (samples.length > limits.looksMax) samples.shift()
+      if (samples.length > limits.samplesMax) samples.shift()
       if (isSlow) lastSlowMs = atMs
       const first = samples[0] ?? { slowMs: 0, slowSyncs: 0 }
       const ended = slowSyncs - first.slowSyncs
@@ -77,7 +77,7 @@ export function createDiskPace(now: () => number, limits: PaceLimits = paceLimit
       // Keep the last slow duration during fast samples, because that is what the warning reports.
       if (isSlow) syncMs = Math.max(meanMs, isLate ? 0 : times.underWayMs)
       if (slowSinceMs === null) {
-        if (samples.filter(sample => sample.isSlow).length >= limits.slowLooksMax) begin(atMs)
+        if (samples.filter(sample => sample.isSlow).length >= limits.slowSamplesMax) begin(atMs)
       } else if (atMs - lastSlowMs >= goodMs) {
         slowSinceMs = null
         goodSinceMs = atMs

@@ -27,14 +27,14 @@ interface WaitingReport extends WaitingNode, WantedCluster {
 
 export interface Gathering {
   /** Queries all connected peers, and advances the formation protocol. */
-  look(finder: Pick<Finder, 'peers' | 'hasTriedAll'>): Promise<{
+  poll(finder: Pick<Finder, 'peers' | 'hasTriedAll'>): Promise<{
     /** Whether this node must form the cluster now. */
     readonly isFounder: boolean
     /** Members of a cluster that this node may join. */
     readonly members: readonly string[]
   }>
   /** Describes which nodes are present and which are missing, for progress messages. */
-  inWords(): string
+  describe(): string
 }
 
 export interface Gatherings {
@@ -124,7 +124,7 @@ export function createGatherings(init: {
       }
 
       return {
-        async look(finder) {
+        async poll(finder) {
           const named = finder.peers()
           const members: { readonly peerId: string; readonly cluster: ClusterDescription }[] = []
           const silent: string[] = []
@@ -150,7 +150,7 @@ export function createGatherings(init: {
           const open = members.filter(({ peerId, cluster }) => mayJoin(peerId, cluster))
           return { isFounder, members: open.map(({ peerId }) => peerId) }
         },
-        inWords() {
+        describe() {
           const to = record.promise?.to
           if (to !== undefined && to !== mesh.peerId && !mesh.isConnected(to)) {
             const name = reports.get(to)?.node.name ?? 'a node'

@@ -7,7 +7,7 @@ import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { pause, withDeadline } from '../time/waiting.ts'
 import type { ClusterDescription, ClusterNode, WantedCluster } from './cluster-state.ts'
-import { isPassing } from './controller-log.ts'
+import { isTransientClusterError } from './controller-log.ts'
 import { createFinder } from './finder.ts'
 import type { FormingOptions, Gatherings } from './gathering.ts'
 
@@ -99,7 +99,7 @@ export function createJoin(init: {
       for (;;) {
         signal.throwIfAborted()
         wake = new AbortController()
-        const { isFounder, members } = (await gathering?.look(finder)) ?? {
+        const { isFounder, members } = (await gathering?.poll(finder)) ?? {
           isFounder: false,
           members: finder.peers(),
         }
@@ -110,12 +110,12 @@ export function createJoin(init: {
             return await askToJoin(peerId, wanted, signal)
           } catch (error) {
             signal.throwIfAborted()
-            if (!isPassing(error)) throw error
+            if (!isTransientClusterError(error)) throw error
             refusals.push(error instanceof Error ? error.message : String(error))
           }
         }
         const reasons = (refusals.length > 0 ? refusals : finder.obstacles()).slice(0, reasonsMax).join('; ')
-        const state = refusals.length > 0 ? undefined : gathering?.inWords()
+        const state = refusals.length > 0 ? undefined : gathering?.describe()
         if (state !== undefined) report(reasons === '' ? state : `${state}; ${reasons}`, state)
         else if (reasons !== '') report(`still joining: ${reasons}`)
         await pause(clock, joinRetryMs, wake.signal)

@@ -17,7 +17,7 @@ const unknownPeersMax = 1000
 
 export interface KnownPeers {
   /** Records a peer's own description, whose addresses are newer than the log's. Unknown peers are ignored. */
-  hear(node: ClusterNode): void
+  record(node: ClusterNode): void
   /** Records the nodes that a member listed, before this node's copy of the log has arrived. */
   learn(nodes: readonly ClusterNode[]): void
   /** Trusts a peer that the operator configured. */
@@ -80,7 +80,7 @@ export function createKnownPeers(init: {
   }
 
   return {
-    hear(node) {
+    record(node) {
       if (!isKnown(node.peerId)) return
       reported.set(node.peerId, node)
       init.onChange()

@@ -50,7 +50,7 @@ export interface MemberContacts {
   /** Call this when a peer has become reachable or unreachable from this node. */
   changed(peerId: string): void
   /** The other members that recently reported reaching this member. */
-  hearersOf(peerId: string): readonly string[]
+  reachedBy(peerId: string): readonly string[]
   /** Whether this node reaches the member, or another one recently reported that it does. */
   isThere(peerId: string): boolean
   /** The broken links between working members, according to the reports. */
@@ -212,7 +212,7 @@ export function createMemberContacts(init: {
       cancel()
     },
     changed,
-    hearersOf: peerId => reachedBy.get(peerId) ?? [],
+    reachedBy: peerId => reachedBy.get(peerId) ?? [],
     isThere,
     lostLinks: () => links,
     lastingLossesOf(peerId) {

@@ -7,7 +7,7 @@ import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterDescription, ClusterNode, ClusterSettings } from './cluster-state.ts'
-import { type ControllerLog, isPassing } from './controller-log.ts'
+import { type ControllerLog, isTransientClusterError } from './controller-log.ts'
 import { createFinder, type Finder } from './finder.ts'
 import { createGatherings } from './gathering.ts'
 import { createJoin, type Join, type JoinRequest, joinAttemptMs, joinMethod } from './joining.ts'
@@ -63,7 +63,7 @@ export interface Membership {
   /** Records this node in the controller's log. Throws UNAVAILABLE. */
   putSelf(): Promise<void>
   /** The level that a member reported when it last connected. Undefined if it has reported none to this node. */
-  heardLevel(peerId: string): number | undefined
+  reportedLevel(peerId: string): number | undefined
   /** Asks a member for the level that its current release understands. Returns null if it does not answer in time. */
   askLevel(peerId: string, options: { readonly timeoutMs: number }): Promise<number | null>
   /** Records the nodes that a joining node received, before its copy of the log has arrived. */
@@ -80,7 +80,7 @@ export interface Membership {
   /** Whether this member has said goodbye and is still connected. */
   isStopping(peerId: string): boolean
   /** The shutdown reason that this member reported. Null if it reported none, or has come back. */
-  lastWordsOf(peerId: string): string | null
+  shutdownReasonOf(peerId: string): string | null
   /**
    * The error with which this node refuses commands because it formed a second cluster by mistake. Null if it accepts
    * them.
@@ -105,8 +105,8 @@ export function createMembership(init: MembershipInit): Membership {
     log,
     controller,
     clusterId: () => init.settings()?.clusterId,
-    onTold: () => syncGate(),
-    onToldSo: from => {
+    onNotified: () => syncGate(),
+    onSelfRemoved: from => {
       if (known.maySpeak(from)) becomeRemoved()
     },
   })
@@ -160,7 +160,7 @@ export function createMembership(init: MembershipInit): Membership {
   function syncMembers(): void {
     mesh.setMembers(known.addresses())
     syncGate()
-    removed.tellConnected()
+    removed.notifyConnected()
   }
 
   /** Updates this node's record in the log if it has changed, as its addresses may after a restart. */
@@ -222,12 +222,12 @@ export function createMembership(init: MembershipInit): Membership {
       const { clusterId, node } = await sayHello(peerId, settings, { timeoutMs: helloTimeoutMs, replaced })
       if (clusterId !== settings.clusterId)
         throw otherCluster({ clusterId: settings.clusterId, peerId: mesh.peerId }, { clusterId, peerId })
-      known.hear(node)
-      outdated.hear({ ...node, peerId })
+      known.record(node)
+      outdated.record({ ...node, peerId })
     } catch (error) {
       if (hasCode(error, 'MEMBER_REMOVED') && known.maySpeak(peerId)) becomeRemoved()
       else if (hasCode(error, 'STORE_FORMAT') && known.maySpeak(peerId)) init.onOutdated(error)
-      else if (isPassing(error)) {
+      else if (isTransientClusterError(error)) {
         log.debug({ peer: peerId, error: String(error) }, 'cluster: a hello went unanswered')
         return false
       } else log.error({ peer: peerId, error: String(error) }, 'cluster: a peer refused us')
@@ -265,7 +265,7 @@ export function createMembership(init: MembershipInit): Membership {
     if (!controller.isLeader()) {
       const leader = controller.leader()
       const addresses = leader === null ? [] : (controller.state().nodes.get(leader)?.addresses ?? [])
-      throw new GlynError('NOT_LEADER', controller.leaderInWords(), {
+      throw new GlynError('NOT_LEADER', controller.describeLeader(), {
         details: { leader, addresses },
       })
     }
@@ -299,10 +299,10 @@ export function createMembership(init: MembershipInit): Membership {
     const settings = init.settings()
     if (settings === undefined) throw new GlynError('UNAVAILABLE', 'this node is joining a cluster itself')
     if (clusterId !== settings.clusterId)
-      throw otherClusters.heard({ clusterId, node: { ...node, peerId: from }, replaced })
+      throw otherClusters.onHello({ clusterId, node: { ...node, peerId: from }, replaced })
     if (controller.state().nodes.get(from)?.state === 'removed') throw removedError(from, settings.clusterId)
-    known.hear({ ...node, peerId: from })
-    outdated.hear({ ...node, peerId: from })
+    known.record({ ...node, peerId: from })
+    outdated.record({ ...node, peerId: from })
     outdated.check({ ...node, peerId: from })
     return encodeJson({
       clusterId: settings.clusterId,
@@ -355,7 +355,7 @@ export function createMembership(init: MembershipInit): Membership {
         stopping.delete(peerId)
         if (connected) shutdownReasons.delete(peerId)
         if (!connected) return
-        removed.tellConnected()
+        removed.notifyConnected()
         if (controller.state().nodes.has(peerId)) void hello(peerId)
       })
       sync()
@@ -365,7 +365,7 @@ export function createMembership(init: MembershipInit): Membership {
     },
     putSelf: () =>
       controller.submit({ type: 'put-node', node: init.self() }, { timeoutMs: putSelfTimeoutMs }),
-    heardLevel: peerId => outdated.heard(peerId),
+    reportedLevel: peerId => outdated.reportedLevel(peerId),
     async askLevel(peerId, options) {
       const answer = await askMember(peerId, options)
       return answer === null ? null : levelOf(answer.node)
@@ -390,7 +390,7 @@ export function createMembership(init: MembershipInit): Membership {
       }
     },
     isStopping: peerId => stopping.has(peerId),
-    lastWordsOf: peerId => shutdownReasons.get(peerId) ?? null,
+    shutdownReasonOf: peerId => shutdownReasons.get(peerId) ?? null,
     refusal: () => otherClusters.refusal(),
     keepCluster: () => otherClusters.keep(),
     undialable,

@@ -23,7 +23,7 @@ export interface WaitingStep {
   readonly entriesLeft: number
 }
 
-export interface StandingMove extends Pick<WaitingStep, 'step' | 'waitsFor'> {
+export interface StalledMove extends Pick<WaitingStep, 'step' | 'waitsFor'> {
   readonly partition: number
   /** The node of the replica that the step concerns. */
   readonly peerId: string
@@ -35,7 +35,7 @@ export interface MoveWatch {
   /** Call this when the partition has made a step, has reached its placement, or is no longer led here. */
   forget(partition: number): void
   /** Returns the moves that have been stalled for at least a minute, longest first. */
-  standing(): readonly StandingMove[]
+  stalled(): readonly StalledMove[]
 }
 
 export function createMoveWatch({ clock }: { readonly clock: Pick<Clock, 'now'> }): MoveWatch {
@@ -49,7 +49,7 @@ export function createMoveWatch({ clock }: { readonly clock: Pick<Clock, 'now'> 
       else waiting.set(partition, { ...next, since: clock.now() })
     },
     forget: partition => void waiting.delete(partition),
-    standing: () =>
+    stalled: () =>
       [...waiting]
         .map(([partition, { step, id, waitsFor, since }]) => {
           return { partition, step, peerId: peerIdOf(id), waitsFor, standsMs: clock.now() - since }

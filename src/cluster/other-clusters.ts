@@ -27,7 +27,7 @@ export interface OtherClusters {
   start(): void
   stop(): void
   /** Handles a hello from a node of another cluster, and returns the error to answer with. */
-  heard(other: {
+  onHello(other: {
     readonly clusterId: string
     readonly node: ClusterNode
     readonly replaced?: Replaced | undefined
@@ -109,7 +109,7 @@ export function createOtherClusters(init: {
       stop()
       for (const finder of finders.values()) finder.stop()
     },
-    heard({ clusterId: theirs, node, replaced }) {
+    onHello({ clusterId: theirs, node, replaced }) {
       const { clusterId: ours = '', topic } = init.settings() ?? {}
       if (replaced !== undefined && state().nodes.size === 0 && init.hasFormedAlone())
         return new GlynError(

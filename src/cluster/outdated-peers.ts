@@ -14,12 +14,12 @@ const readmitAfterMs = 5000
 
 export interface OutdatedPeers {
   /** Records the level from a peer's hello, or from its answer to one. */
-  hear(node: ClusterNode): void
+  record(node: ClusterNode): void
   /** Throws STORE_FORMAT, with advice, for a node whose release cannot read what this cluster writes. */
   check(node: ClusterNode): void
   has(peerId: string): boolean
   /** The level that a member reported last. Undefined if it has reported none to this node. */
-  heard(peerId: string): number | undefined
+  reportedLevel(peerId: string): number | undefined
   mayConnect(peerId: string): boolean
 }
 
@@ -59,7 +59,7 @@ export function createOutdatedPeers(init: {
   })
 
   return {
-    hear(node) {
+    record(node) {
       if (!controller.state().nodes.has(node.peerId)) return
       understood.set(node.peerId, levelOf(node))
       if (has(node.peerId)) shutOutSoon(node.peerId)
@@ -71,7 +71,7 @@ export function createOutdatedPeers(init: {
       throw releaseTooOld(`node ${node.name} (${node.peerId})`, { level, understood: levelOf(node) })
     },
     has,
-    heard: peerId => understood.get(peerId),
+    reportedLevel: peerId => understood.get(peerId),
     mayConnect,
   }
 }

@@ -29,7 +29,7 @@ export function createLevelRaiser(init: {
   readonly log: Log
   readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'submit'>
   /** The level that a member reported when it last connected. Undefined if it has reported none to this node. */
-  readonly heard: (peerId: string) => number | undefined
+  readonly reportedLevel: (peerId: string) => number | undefined
   /** Asks a member for the level of its current release. Returns null if it does not answer. */
   readonly ask: (peerId: string) => Promise<number | null>
 }): LevelRaiser {
@@ -56,7 +56,7 @@ export function createLevelRaiser(init: {
 
   async function correctRecordedLevels(): Promise<void> {
     for (const node of members(controller.state())) {
-      const level = node.peerId === self ? release.understood : init.heard(node.peerId)
+      const level = node.peerId === self ? release.understood : init.reportedLevel(node.peerId)
       if (level !== undefined && level !== levelOf(node))
         await controller.submit(
           { type: 'put-node', node: { ...node, level } },

@@ -9,7 +9,7 @@ import { pause } from '../time/waiting.ts'
 import { type ClusterState, members, replicaIdOfNode } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
 import { type CopyLimits, copyingOf, copyLimits } from './copying.ts'
-import { createMoveWatch, type StandingMove, type WaitingStep } from './move-watch.ts'
+import { createMoveWatch, type StalledMove, type WaitingStep } from './move-watch.ts'
 import { type NextChange, nextChange } from './next-change.ts'
 import { controllerPlacement, placementChanges } from './wanted-placement.ts'
 import { createWarmingUpPeers } from './warming-up-peers.ts'
@@ -87,7 +87,7 @@ export interface Reconciler {
    */
   handOver(options: { readonly timeoutMs: number }): Promise<{ readonly led: number; readonly left: number }>
   /** Returns the moves of groups led here that have made no progress for a minute, longest first. */
-  standing(): readonly StandingMove[]
+  stalled(): readonly StalledMove[]
   stop(): void
 }
 
@@ -206,7 +206,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       const isNew = change.type === 'add-learner'
       // The controller is exempt from the copy limits, because a node cannot start without its log.
       const needsCapacity = isNew && partition !== controllerPartition
-      if (needsCapacity && !copying.hasRoom(change.id, status)) return 'room'
+      if (needsCapacity && !copying.hasCapacity(change.id, status)) return 'room'
       if (!isNew && init.mayChange?.(partition, votersAfter(status.configuration.voters, change)) === false)
         return 'keys'
       if (raft.changeConfiguration(change).type === 'refused') return 'commit'
@@ -326,8 +326,8 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       }
       return { led, left }
     },
-    standing: () =>
-      moves.standing().filter(({ partition }) => init.leaderOf(partition)?.leader === peerIdOf(init.self)),
+    stalled: () =>
+      moves.stalled().filter(({ partition }) => init.leaderOf(partition)?.leader === peerIdOf(init.self)),
     stop: () => cancel(),
   }
 }

@@ -17,7 +17,7 @@ export interface RemovedPeers {
   /** False for a removed node that was notified recently. */
   mayConnect(peerId: string): boolean
   /** Notifies the connected removed nodes that were not notified recently. */
-  tellConnected(): void
+  notifyConnected(): void
 }
 
 export function createRemovedPeers(init: {
@@ -28,9 +28,9 @@ export function createRemovedPeers(init: {
   readonly controller: Pick<ControllerLog, 'state'>
   readonly clusterId: () => string | undefined
   /** Called after a node was notified. `mayConnect` is now false for it, and it must be disconnected. */
-  readonly onTold: () => void
+  readonly onNotified: () => void
   /** Called when a peer of this cluster says that this node was removed. */
-  readonly onToldSo: (from: string) => void
+  readonly onSelfRemoved: (from: string) => void
 }): RemovedPeers {
   const { mesh, rpc, clock, log, controller } = init
   const notifiedAt = new Map<string, number>()
@@ -52,19 +52,19 @@ export function createRemovedPeers(init: {
       .finally(() => {
         notifying.delete(peerId)
         notifiedAt.set(peerId, clock.now())
-        init.onTold()
+        init.onNotified()
       })
   }
 
   rpc.serve(removedMethod, (from, body) => {
     const { clusterId } = decodeJson<{ readonly clusterId?: string }>(body)
-    if (clusterId !== undefined && clusterId === init.clusterId()) init.onToldSo(from)
+    if (clusterId !== undefined && clusterId === init.clusterId()) init.onSelfRemoved(from)
     return new Uint8Array()
   })
 
   return {
     mayConnect,
-    tellConnected() {
+    notifyConnected() {
       for (const peerId of mesh.connectedPeers()) {
         if (isRemoved(peerId) && !notifying.has(peerId) && !wasNotified(peerId)) notify(peerId)
       }

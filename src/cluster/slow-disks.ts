@@ -6,7 +6,7 @@ import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
-import { createDiskPace, lookMs, type PaceLimits, type SlowDisk } from './disk-pace.ts'
+import { createDiskPace, type PaceLimits, type SlowDisk, sampleIntervalMs } from './disk-pace.ts'
 
 const slowDiskMethod = 'cluster.slowDisk'
 const announceIntervalMs = 5000
@@ -66,7 +66,7 @@ export function createSlowDisks(init: {
     const times = store.syncs?.()
     if (times === undefined) return
     const before = pace.slow()
-    pace.look(times)
+    pace.sample(times)
     const slow = pace.slow()
     for (const [peerId, atMs] of announcedAt)
       if (clock.now() - atMs >= forgetMs) {
@@ -124,7 +124,7 @@ export function createSlowDisks(init: {
   return {
     start() {
       cancels.push(
-        repeat(clock, lookMs, sample),
+        repeat(clock, sampleIntervalMs, sample),
         repeat(clock, announceIntervalMs, announce),
         repeat(clock, probeIntervalMs, () => void probeDisk()),
       )

@@ -1,7 +1,7 @@
 // Defines aggregates: a type name, an initial state, `handle` to decide commands and `apply` to fold events into the
 // state.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { checkEventSchemas, checkSynchronous, inWords } from './check-definition.ts'
+import { checkEventSchemas, checkSynchronous, describeValue } from './check-definition.ts'
 import type { Command, CommandContext } from './command.ts'
 import { GlynError } from './errors.ts'
 import type { DomainEvent } from './event.ts'
@@ -310,7 +310,10 @@ export function defineAggregate(definition: AnyAggregate): AnyAggregate {
 /** Throws INVALID_ARGUMENT unless `value` has the form of an aggregate. */
 export function checkAggregate(value: unknown): asserts value is AnyAggregate {
   const complain = (field: string, found: unknown, allowed: string): never => {
-    throw new GlynError('INVALID_ARGUMENT', `aggregate: ${field} is ${inWords(found)}; allowed: ${allowed}`)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `aggregate: ${field} is ${describeValue(found)}; allowed: ${allowed}`,
+    )
   }
   if (typeof value !== 'object' || value === null) return complain('the definition', value, 'an object')
   const { type, handle, apply, snapshotEvery, grouped, commands, subject, forgotten, claims, claimsOnce } =
@@ -346,7 +349,7 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
   if (snapshotEvery !== undefined && !(Number.isInteger(snapshotEvery) && (snapshotEvery as number) > 0)) {
     throw new GlynError(
       'NON_POSITIVE_ARGUMENT',
-      `aggregate ${String(type)}: snapshotEvery is ${inWords(snapshotEvery)}; allowed: a positive integer`,
+      `aggregate ${String(type)}: snapshotEvery is ${describeValue(snapshotEvery)}; allowed: a positive integer`,
     )
   }
   if (grouped !== undefined && typeof grouped !== 'boolean') complain('grouped', grouped, 'true or false')

@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { showValue } from './format.ts'
 
 /** Describes a field's value for an error message. */
-export const inWords = (found: unknown): string =>
+export const describeValue = (found: unknown): string =>
   found === undefined
     ? 'missing'
     : typeof found === 'function'

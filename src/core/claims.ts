@@ -51,7 +51,7 @@ function listedClaims({ type, claims }: Claiming, state: unknown, aggregateId: s
   }
   let found: unknown
   try {
-    found = onLoan(claims).look(state, '', own => claims(own, aggregateId))
+    found = onLoan(claims).read(state, '', own => claims(own, aggregateId))
   } catch (cause) {
     return fail(`threw: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
   }

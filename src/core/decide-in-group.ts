@@ -88,7 +88,7 @@ export function decideInGroup(
 
   const readOnlyGroup: AggregateGroup = {
     state: (target, otherId) =>
-      access.look(
+      access.read(
         isAddressed(target, otherId) ? addressed.state : take(target, otherId).state,
         '',
         own => own,

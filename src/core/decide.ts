@@ -10,7 +10,7 @@ import { limits } from './limits.ts'
 import { copyState } from './own-state.ts'
 import type { RecordedEvent } from './record.ts'
 import { carriedIn, differenceOf } from './retention.ts'
-import { eventIssues, schemaIssues, validateAtOnce } from './schema-issues.ts'
+import { eventIssues, schemaIssues, validateSync } from './schema-issues.ts'
 import { isLikeSealed, sealedField } from './sealed-data.ts'
 import { onLoan, type StateAccess } from './state-access.ts'
 import {
@@ -21,13 +21,13 @@ import {
   removedEventType,
 } from './system-types.ts'
 import {
-  atOnce,
   currentTypes,
   currentVersion,
+  errorLocationOf,
   type Misfit,
   messageOf,
   misfitOf,
-  placeOf,
+  requireSyncResult,
   upcastEvent,
 } from './upcast.ts'
 
@@ -62,7 +62,7 @@ export function decide(
   access: StateAccess = onLoan(aggregate),
 ): Decided {
   const checked = checkCommand(aggregate, command)
-  const decision = access.look(state, command.type, own => callHandle(aggregate, own, checked, context))
+  const decision = access.read(state, command.type, own => callHandle(aggregate, own, checked, context))
   if (isRejection(decision)) return { type: 'rejected', rejection: decision }
   const domainEvents = (Array.isArray(decision) ? decision : [decision]) as readonly unknown[]
   if (domainEvents.length > limits.eventsPerCommandMax) {
@@ -136,7 +136,7 @@ export function applyEvent(aggregate: AnyAggregate, state: unknown, event: Requi
     } catch (cause) {
       throw failedAt(call, cause)
     }
-    atOnce(next, call, 'apply-failed')
+    requireSyncResult(next, call, 'apply-failed')
   }
   return next
 }
@@ -152,13 +152,13 @@ function applyForgotten(aggregate: AnyAggregate, state: unknown, { type }: Forgo
     } catch (cause) {
       throw failedAt(call, cause)
     }
-    atOnce(next, call, 'apply-failed')
+    requireSyncResult(next, call, 'apply-failed')
   }
   return next
 }
 
 function failedAt(call: string, cause: unknown): GlynError {
-  const text = `${call} threw: ${messageOf(cause)}${placeOf(cause)}`
+  const text = `${call} threw: ${messageOf(cause)}${errorLocationOf(cause)}`
   const details = { misfit: 'apply-failed' satisfies Misfit }
   return new GlynError('AGGREGATE_FAILED', text, { cause, details })
 }
@@ -178,7 +178,7 @@ function checkCommand(aggregate: AnyAggregate, command: Command): Command {
   const schema = schemas[command.type]
   if (schema === undefined) return command
   const validate = (data: unknown) =>
-    validateAtOnce(schema, data, `${aggregate.type}: the schema of ${command.type}`)
+    validateSync(schema, data, `${aggregate.type}: the schema of ${command.type}`)
   let result = validate(command.data)
   // Omitted data defaults to `{}`, as over HTTP, unless the schema accepts undefined.
   if (result.issues !== undefined && command.data === undefined) result = validate({})
@@ -198,7 +198,7 @@ function callHandle(
   try {
     return aggregate.handle(state, command, context) as unknown
   } catch (cause) {
-    const text = `${aggregate.type}: handle(${command.type}) threw: ${messageOf(cause)}${placeOf(cause)}`
+    const text = `${aggregate.type}: handle(${command.type}) threw: ${messageOf(cause)}${errorLocationOf(cause)}`
     throw new GlynError('AGGREGATE_FAILED', text, { cause })
   }
 }

@@ -19,7 +19,7 @@ export interface EventCursor {
 }
 
 /** A position within a log entry. */
-export interface PlaceInEntry {
+export interface PositionInEntry {
   readonly index: number
   /** The number of events delivered. */
   readonly seen: number
@@ -28,12 +28,12 @@ export interface PlaceInEntry {
 }
 
 /** A partly delivered entry. `met` counts the events that were read again since the stream resumed. */
-interface OpenEntry extends PlaceInEntry {
+interface OpenEntry extends PositionInEntry {
   readonly met: number
 }
 
 /** Formats the suffix of a cursor: `+partition:index:seen`, or `+partition:index:seen.parts` within a split event. */
-export const formatOpen = (open: ReadonlyMap<number, PlaceInEntry>): string =>
+export const formatOpen = (open: ReadonlyMap<number, PositionInEntry>): string =>
   [...open]
     .map(
       ([partition, { index, seen, parts }]) =>
@@ -53,7 +53,7 @@ export function createEventCursor(
   text: string,
   { isPast = false }: { readonly isPast?: boolean } = {},
 ): EventCursor {
-  const cursor = parsePlace(text)
+  const cursor = parseCursor(text)
   const { token } = cursor
   const whole = createMovingToken(parseToken(token), { isPacked: false })
   const open = new Map<number, OpenEntry>()
@@ -91,16 +91,16 @@ export function createEventCursor(
 }
 
 /** Parses a cursor into the token of whole entries and the partly delivered entries, by partition. */
-export function parsePlace(text: string): {
+export function parseCursor(text: string): {
   readonly token: string
-  readonly open: ReadonlyMap<number, PlaceInEntry>
+  readonly open: ReadonlyMap<number, PositionInEntry>
 } {
   const [token = '', ...rest] = text.split('+')
   const entries = rest.map(part => parseOpenEntry(part, text))
   return { token, open: new Map(entries.map(({ partition, ...entry }) => [partition, entry])) }
 }
 
-function parseOpenEntry(text: string, cursor: string): PlaceInEntry & { readonly partition: number } {
+function parseOpenEntry(text: string, cursor: string): PositionInEntry & { readonly partition: number } {
   const match = /^(\d{1,6}):(\d{1,15}):(\d{1,6})(?:\.(\d{1,6}))?$/.exec(text)
   if (match !== null) {
     const [partition = 0, index = 0, seen = 0, parts = 0] = match.slice(1).map(number => Number(number ?? 0))

@@ -3,7 +3,7 @@
 import { GlynError, isGlynError } from './errors.ts'
 
 /** A range of committed entries of one partition whose events this node has offloaded. */
-export interface ElsewhereBlock {
+export interface OffloadedBlock {
   /** The block's number in this store. */
   readonly number: number
   readonly partition: number
@@ -18,11 +18,11 @@ export interface ElsewhereBlock {
 }
 
 /** Callers see UNAVAILABLE unless a layer above fetches the missing blocks. */
-export class HistoryElsewhere extends GlynError {
+export class HistoryOffloaded extends GlynError {
   /** Never empty. The block that was read comes first, followed by those that the reader will need next. */
-  readonly blocks: readonly ElsewhereBlock[]
+  readonly blocks: readonly OffloadedBlock[]
 
-  constructor(blocks: readonly ElsewhereBlock[], archive: string | undefined) {
+  constructor(blocks: readonly OffloadedBlock[], archive: string | undefined) {
     const [first] = blocks
     const location = archive === undefined ? 'the archive' : `the archive ${archive}`
     super(

@@ -48,13 +48,13 @@ export interface StoredEvent {
 }
 
 /** Identifies an event within an aggregate, and optionally one of its parts. */
-export interface PartPlace {
+export interface PartPosition {
   readonly sequence: number
   readonly part?: number
 }
 
 /** Identifies an event. If `part` is omitted, it refers to all current parts. */
-export interface EventPlace extends PartPlace {
+export interface EventLocator extends PartPosition {
   readonly aggregate: AggregateKey
 }
 
@@ -68,7 +68,7 @@ export const eventIdOf = ({
   `${aggregateType}/${aggregateId}/${sequence}${part === 1 ? '' : `#${part}`}`
 
 /** Returns null for a malformed id. An aggregate id may contain slashes. */
-export function parseEventId(id: string): EventPlace | null {
+export function parseEventId(id: string): EventLocator | null {
   const match = /^([^/]+)\/(.+)\/(\d{1,15})(?:#(\d{1,6}))?$/s.exec(id)
   if (match === null) return null
   const [, type = '', aggregateId = '', sequence = '', part] = match
@@ -77,15 +77,15 @@ export function parseEventId(id: string): EventPlace | null {
 }
 
 /** Compares two events of one aggregate. An event that is not split counts as part 1. */
-export const isBefore = (one: PartPlace, other: PartPlace): boolean =>
+export const isBefore = (one: PartPosition, other: PartPosition): boolean =>
   one.sequence < other.sequence || (one.sequence === other.sequence && (one.part ?? 1) < (other.part ?? 1))
 
 /** Returns `part` as an object to spread, which is empty if the event is not split. */
-export const partIn = ({ part }: { readonly part?: number | undefined }): Pick<PartPlace, 'part'> =>
+export const partIn = ({ part }: { readonly part?: number | undefined }): Pick<PartPosition, 'part'> =>
   part === undefined ? {} : { part }
 
 /** Returns the next part or event. The next part may not exist, in which case the next event follows. */
-export const placeAfter = ({ sequence, part }: PartPlace): PartPlace =>
+export const nextPartPosition = ({ sequence, part }: PartPosition): PartPosition =>
   part === undefined ? { sequence: sequence + 1 } : { sequence, part: part + 1 }
 
 /** The rows of a record that was committed at (partition, index). */

@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import { GlynError } from './errors.ts'
-import { currentVersion, messageOf, placeOf } from './upcast.ts'
+import { currentVersion, errorLocationOf, messageOf } from './upcast.ts'
 
 export interface SchemaIssues {
   readonly issues: readonly { readonly path: string; readonly message: string }[]
@@ -12,7 +12,7 @@ export interface SchemaIssues {
 }
 
 /** Throws AGGREGATE_FAILED if the schema is asynchronous or throws. `what` names the schema in the message. */
-export function validateAtOnce(
+export function validateSync(
   schema: StandardSchemaV1,
   data: unknown,
   what: string,
@@ -24,7 +24,7 @@ export function validateAtOnce(
   try {
     result = schema['~standard'].validate(data)
   } catch (cause) {
-    return fail(`threw: ${messageOf(cause)}${placeOf(cause)}`, cause)
+    return fail(`threw: ${messageOf(cause)}${errorLocationOf(cause)}`, cause)
   }
   if (isPromise(result)) return fail(explainPromise(schema, data))
   if (typeof result !== 'object' || result === null) return fail(`returned ${String(result)}`)
@@ -36,7 +36,8 @@ function explainPromise(schema: StandardSchemaV1, data: unknown): string {
   try {
     ;(schema as { parse?: (data: unknown) => unknown }).parse?.(data)
   } catch (cause) {
-    if (!messageOf(cause).includes('synchronous parse')) return `threw: ${messageOf(cause)}${placeOf(cause)}`
+    if (!messageOf(cause).includes('synchronous parse'))
+      return `threw: ${messageOf(cause)}${errorLocationOf(cause)}`
   }
   return 'is asynchronous'
 }
@@ -63,6 +64,6 @@ export function eventIssues(
   if (!Object.hasOwn(eventSchemas, type) || version !== currentVersion(aggregate, type)) return null
   const schema = eventSchemas[type]
   if (schema === undefined) return null
-  const { issues } = validateAtOnce(schema, data, `${aggregate.type}: the schema of ${type}`)
+  const { issues } = validateSync(schema, data, `${aggregate.type}: the schema of ${type}`)
   return issues === undefined ? null : schemaIssues(issues).text
 }

@@ -8,7 +8,7 @@ const beatMs = 100
 /** Requests in the OS buffers are read within this time after the process resumes. */
 const backlogMs = 100
 
-export interface Standstill {
+export interface StallDetector {
   /** Throws TIMEOUT if a request that is read now may have waited longer than its timeout. */
   refuseLate(timeoutMs: number): void
   stop(): void
@@ -18,7 +18,7 @@ export interface Standstill {
  * Starts the detector. It assumes that a request waited for the whole stall, because the arrival time is unknown.
  * `onBeat` receives the event loop's lag ten times a second.
  */
-export function watchStandstill(clock: Clock, onBeat?: (lateMs: number) => void): Standstill {
+export function startStallDetector(clock: Clock, onBeat?: (lateMs: number) => void): StallDetector {
   let runningAtMs = clock.now()
   let endedAtMs = Number.NEGATIVE_INFINITY
   let lastedMs = 0

@@ -5,14 +5,14 @@ import { copyState } from './own-state.ts'
 /** `name` is the command or event type. Code that enumerates a large state for one type is expected to do so again. */
 export interface StateAccess {
   /** Calls `handle`. The result shares nothing with the state. */
-  look<Result>(state: unknown, name: string, handle: (state: unknown) => Result): Result
+  read<Result>(state: unknown, name: string, handle: (state: unknown) => Result): Result
   /** Calls `apply` and returns the next state. `isOwn` means that `state` is not shared. */
   change(state: unknown, name: string, apply: (state: unknown) => unknown, isOwn?: boolean): unknown
 }
 
 /** Passes the code a copy made by `own`. */
 export const accessTo = (own: typeof copyState): StateAccess => ({
-  look: (state, _, handle) => handle(own(state, true)),
+  read: (state, _, handle) => handle(own(state, true)),
   change: (state, _, apply, isOwn = false) => apply(own(state, !isOwn)),
 })
 
@@ -27,7 +27,7 @@ export function onLoan(code: object): StateAccess {
   if (access === undefined) {
     const [handlePaths, applyPaths] = [new Set<string>(), new Set<string>()]
     access = {
-      look: (state, name, handle) =>
+      read: (state, name, handle) =>
         lend(state, handle, { name, enumeratedPaths: handlePaths, isKept: false }) as never,
       change: (state, name, apply) => lend(state, apply, { name, enumeratedPaths: applyPaths, isKept: true }),
     }

@@ -82,12 +82,12 @@ export function upcastEvent(
     try {
       data = step(data)
     } catch (cause) {
-      throw new GlynError('AGGREGATE_FAILED', `${call} threw: ${messageOf(cause)}${placeOf(cause)}`, {
+      throw new GlynError('AGGREGATE_FAILED', `${call} threw: ${messageOf(cause)}${errorLocationOf(cause)}`, {
         cause,
         details: { misfit: 'upcast-failed' satisfies Misfit },
       })
     }
-    atOnce(data, call, 'upcast-failed')
+    requireSyncResult(data, call, 'upcast-failed')
     version += 1
   }
   if (replacement === undefined) return [{ type: event.type, version, data }]
@@ -117,9 +117,9 @@ function partsOf(
   try {
     if (split !== undefined) parts = split(data)
   } catch (cause) {
-    fail(`threw: ${messageOf(cause)}${placeOf(cause)}`, cause)
+    fail(`threw: ${messageOf(cause)}${errorLocationOf(cause)}`, cause)
   }
-  atOnce(parts, call, 'upcast-failed')
+  requireSyncResult(parts, call, 'upcast-failed')
   if (!Array.isArray(parts))
     return fail(`returned ${showValue(parts, 80)}; allowed: a list of { type, data }, [] for nothing`)
   if (parts.length > limits.eventsPerCommandMax)
@@ -157,7 +157,7 @@ export function upcastRow(aggregate: AnyAggregate, row: StoredEvent): readonly S
 }
 
 /** Describes a mismatch, for example `CustomerDepositedCash v3, and the aggregate knows versions 1 to 2`. */
-export function misfitInWords(
+export function describeMisfit(
   aggregate: AnyAggregate,
   event: { readonly type: string; readonly version: number },
 ): string {
@@ -172,7 +172,7 @@ export function misfitInWords(
  * Throws AGGREGATE_FAILED for a promise. It would be mistaken for a state or data without fields, which would defeat
  * the business rules.
  */
-export function atOnce(result: unknown, call: string, misfit: Misfit): unknown {
+export function requireSyncResult(result: unknown, call: string, misfit: Misfit): unknown {
   if (!isPromise(result)) return result
   throw new GlynError('AGGREGATE_FAILED', `${call} returned a promise; allowed: the result, at once`, {
     details: { misfit },
@@ -215,7 +215,7 @@ function stepsOf(aggregate: AnyAggregate, eventType: string): readonly Upcast[] 
 const isList = (chain: UpcastChain): chain is readonly Upcast[] => Array.isArray(chain)
 
 function misfitError(aggregate: AnyAggregate, event: Required<DomainEvent>, misfit: Misfit): GlynError {
-  const text = `${aggregate.type}: the history has ${misfitInWords(aggregate, event)}`
+  const text = `${aggregate.type}: the history has ${describeMisfit(aggregate, event)}`
   return new GlynError('AGGREGATE_FAILED', text, { details: { misfit } })
 }
 
@@ -225,7 +225,7 @@ export const messageOf = (cause: unknown): string => (cause instanceof Error ? c
  * Returns the source location of an error in user code, such as ` (counter.ts:12)`, if the stack has one. For an error
  * inside a package, this is the call site.
  */
-export function placeOf(cause: unknown): string {
+export function errorLocationOf(cause: unknown): string {
   const stack = cause instanceof Error ? (cause.stack ?? '') : ''
   const frame = stack
     .split('\n')

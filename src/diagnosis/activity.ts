@@ -93,7 +93,7 @@ export function addSteps(steps: readonly ActivityStep[], now: number): Omit<Clus
     errors[code] = (errors[code] ?? 0) + count
   const quantile = (fraction: number): readonly (number | null)[] =>
     all.map(each =>
-      durationOf(
+      durationQuantile(
         each.flatMap(({ durations }) => durations),
         fraction,
       ),
@@ -111,7 +111,7 @@ export function addSteps(steps: readonly ActivityStep[], now: number): Omit<Clus
 }
 
 /** Estimates a quantile of the durations, assuming an even distribution within each bucket. */
-export function durationOf(durations: ActivityStep['durations'], fraction: number): number | null {
+export function durationQuantile(durations: ActivityStep['durations'], fraction: number): number | null {
   let rest = durations.reduce((sum, { count }) => sum + count, 0) * fraction
   for (const { minMs, maxMs, count } of durations.toSorted((a, b) => a.minMs - b.minMs)) {
     // The last bucket has no upper bound, so its lower bound is used.

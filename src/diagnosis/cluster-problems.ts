@@ -7,11 +7,11 @@ import { hasCode } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
-import type { ProblemsTold } from './node-status.ts'
-import type { LastingProblem } from './problem-watch.ts'
+import type { HealthReport } from './node-status.ts'
+import type { TrackedProblem } from './problem-watch.ts'
 import { textOf } from './promise.ts'
-import { watchedPromises } from './promises.ts'
-import type { Running, Silent } from './status-sources.ts'
+import { healthChecks } from './promises.ts'
+import type { MemberWorkload, UnresponsiveMember } from './status-sources.ts'
 
 const method = 'node.problems'
 const answerMsMax = 1000
@@ -19,12 +19,12 @@ const answerMsMax = 1000
 const pollIntervalMsMin = 1000
 /** Reports older than this are stale. */
 const reportAgeMsMax = 60_000
-const noReports: Others = { told: [], silent: [] }
+const noReports: MemberReports = { reports: [], silent: [] }
 /** Members at this cluster level or above serve the RPC method. */
 const levelForProblems = 4
 
 /** A problem as it is sent between members. Members of other releases may have other health checks. */
-export interface ToldProblem {
+export interface ReportedProblem {
   readonly promise: string
   readonly kind: ProblemKind
   readonly severity: ProblemDetails['severity']
@@ -37,33 +37,33 @@ export interface ToldProblem {
 }
 
 /** The report of one member. */
-export interface Told extends Running {
-  readonly problems: readonly ToldProblem[]
+export interface MemberReport extends MemberWorkload {
+  readonly problems: readonly ReportedProblem[]
 }
 
-type Answer = Pick<Told, 'problems' | 'runs' | 'archive'>
+type Answer = Pick<MemberReport, 'problems' | 'runs' | 'archive'>
 
-export interface ClusterProblem extends ToldProblem {
+export interface ClusterProblem extends ReportedProblem {
   /** The line that `status` prints. */
   readonly text: string
   /** The affected nodes. Empty for a cluster-wide problem. */
-  readonly nodes: readonly Pick<Told, 'peerId' | 'name'>[]
+  readonly nodes: readonly Pick<MemberReport, 'peerId' | 'name'>[]
 }
 
-export interface Others {
-  readonly told: readonly Told[]
+export interface MemberReports {
+  readonly reports: readonly MemberReport[]
   /** Members that did not respond, and may therefore have unreported problems. */
-  readonly silent: readonly Silent[]
+  readonly silent: readonly UnresponsiveMember[]
 }
 
-export interface AskOthers {
-  ask(): Promise<Others>
+export interface MemberPoller {
+  ask(): Promise<MemberReports>
   /** Returns the latest reports, unless they are stale. */
-  last(): Others
+  last(): MemberReports
 }
 
 /** Polls all reachable members. Unreachable members are reported by another health check. */
-export function createOthers(init: {
+export function createMemberPoller(init: {
   readonly self: string
   readonly rpc: Rpc
   readonly clock: Clock
@@ -73,14 +73,17 @@ export function createOthers(init: {
   readonly isThere: (peerId: string) => boolean
   readonly levelOf: (peerId: string) => number
   /** Returns this node's own report. */
-  readonly here: () => { readonly problems: readonly LastingProblem[] } & Pick<Running, 'runs' | 'archive'>
-}): AskOthers {
+  readonly here: () => { readonly problems: readonly TrackedProblem[] } & Pick<
+    MemberWorkload,
+    'runs' | 'archive'
+  >
+}): MemberPoller {
   const { self, rpc, clock, log } = init
   let answer: { readonly atMs: number; readonly bytes: Uint8Array } = {
     atMs: Number.NEGATIVE_INFINITY,
     bytes: new Uint8Array(),
   }
-  let asked: { readonly atMs: number; readonly others: Promise<Others> } | undefined
+  let asked: { readonly atMs: number; readonly others: Promise<MemberReports> } | undefined
 
   rpc.serve(method, from => {
     checkMember(init.state(), from)
@@ -92,7 +95,7 @@ export function createOthers(init: {
     return answer.bytes
   })
 
-  async function ask(peerId: string, name: string): Promise<Told | Silent> {
+  async function ask(peerId: string, name: string): Promise<MemberReport | UnresponsiveMember> {
     try {
       const body = await rpc.request(peerId, method, new Uint8Array(), { timeoutMs: answerMsMax })
       return { peerId, name, ...decodeJson<Answer>(body) }
@@ -105,17 +108,17 @@ export function createOthers(init: {
     }
   }
 
-  async function askAll(): Promise<Others> {
+  async function askAll(): Promise<MemberReports> {
     const others = members(init.state()).filter(({ peerId }) => peerId !== self && init.isThere(peerId))
     const answers = await Promise.all(others.map(({ peerId, name }) => ask(peerId, name)))
     return {
-      told: answers.filter(one => 'problems' in one),
+      reports: answers.filter(one => 'problems' in one),
       // A member that disconnected during the poll counts as unreachable, not as unresponsive.
       silent: answers.filter(one => 'why' in one).filter(({ peerId }) => init.isThere(peerId)),
     }
   }
 
-  let last: { readonly atMs: number; readonly others: Others } | undefined
+  let last: { readonly atMs: number; readonly others: MemberReports } | undefined
   return {
     ask() {
       const atMs = clock.now()
@@ -132,20 +135,20 @@ export function createOthers(init: {
   }
 }
 
-function toReported({ promise, id, what, because, todo, tone, sinceMs }: LastingProblem): ToldProblem {
+function toReported({ promise, id, what, because, todo, tone, sinceMs }: TrackedProblem): ReportedProblem {
   const { name, kind, severity } = promise
   return { promise: name, kind, severity, id, what, because, todo, tone, sinceMs }
 }
 
 /** Merges identical problems of several nodes into one, and sorts the result in the order of `healthChecks`. */
-export function tellOnce(
-  own: { readonly peerId: string; readonly name: string; readonly problems: readonly LastingProblem[] },
-  others: readonly Told[],
+export function mergeProblems(
+  own: { readonly peerId: string; readonly name: string; readonly problems: readonly TrackedProblem[] },
+  others: readonly MemberReport[],
 ): readonly ClusterProblem[] {
   const found = new Map<string, ClusterProblem>()
   const add = (
-    problem: ToldProblem,
-    { peerId, name }: Pick<Told, 'peerId' | 'name'>,
+    problem: ReportedProblem,
+    { peerId, name }: Pick<MemberReport, 'peerId' | 'name'>,
     isClusterWide = false,
   ): void => {
     const key = `${problem.promise} ${problem.id}`
@@ -157,7 +160,7 @@ export function tellOnce(
       sinceMs: Math.min(problem.sinceMs, known?.sinceMs ?? problem.sinceMs),
     })
   }
-  for (const problem of own.problems) add(toReported(problem), own, problem.promise.about === 'cluster')
+  for (const problem of own.problems) add(toReported(problem), own, problem.promise.scope === 'cluster')
   for (const one of others) for (const problem of one.problems) add(withNodeName(one, problem), one)
   return [...found.values()]
     .map(problem => ({ ...problem, text: textFor(own.peerId, problem) }))
@@ -165,7 +168,7 @@ export function tellOnce(
 }
 
 /** Converts problems to the fields of `status`. */
-export function toStatus(all: readonly ClusterProblem[]): ProblemsTold {
+export function toStatus(all: readonly ClusterProblem[]): HealthReport {
   const problems = all.filter(({ tone }) => tone !== 'note')
   return {
     problems: problems.map(({ text }) => text),
@@ -180,7 +183,7 @@ export function toStatus(all: readonly ClusterProblem[]): ProblemsTold {
       isPassing: tone === 'passing',
     })),
     notes: all.filter(({ tone }) => tone === 'note').map(({ text }) => text),
-    promises: watchedPromises.map(({ name, holds, severity }) => ({
+    promises: healthChecks.map(({ name, holds, severity }) => ({
       ...{ name, holds, severity },
       lost: all.filter(({ promise, tone }) => promise === name && tone === undefined).length,
     })),
@@ -188,13 +191,13 @@ export function toStatus(all: readonly ClusterProblem[]): ProblemsTold {
 }
 
 /** Returns the index in `healthChecks`. Checks that only another release knows sort last. */
-function checkIndexOf({ promise }: ToldProblem): number {
-  const index = watchedPromises.findIndex(({ name }) => name === promise)
-  return index === -1 ? watchedPromises.length : index
+function checkIndexOf({ promise }: ReportedProblem): number {
+  const index = healthChecks.findIndex(({ name }) => name === promise)
+  return index === -1 ? healthChecks.length : index
 }
 
 /** Replaces "this node" with the member's name, because the text is shown on another node. */
-const withNodeName = ({ name }: Told, { what, ...problem }: ToldProblem): ToldProblem => ({
+const withNodeName = ({ name }: MemberReport, { what, ...problem }: ReportedProblem): ReportedProblem => ({
   ...problem,
   what: what.replaceAll('this node', `node ${name}`),
 })

@@ -6,7 +6,7 @@ import { type Dirent, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DiskStatus } from '../api/node-api.ts'
 import type { Clock } from '../core/clock.ts'
-import { HistoryElsewhere } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-elsewhere.ts'
 import { reserveName } from '../platform/disk-reserve.ts'
 import { diskOf } from '../platform/disk-space.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -96,7 +96,7 @@ export function sharePerDay(init: {
         return events[0]?.timeMs ?? Number.POSITIVE_INFINITY
       } catch (error) {
         // Offloaded events count as old.
-        if (error instanceof HistoryElsewhere) return 0
+        if (error instanceof HistoryOffloaded) return 0
         throw error
       }
     }

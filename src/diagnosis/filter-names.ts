@@ -14,7 +14,7 @@ export interface FilterReader {
   readonly filter: EventFilter
 }
 
-export interface OddNames extends Pick<FilterReader, 'kind' | 'name'> {
+export interface FilterNameIssues extends Pick<FilterReader, 'kind' | 'name'> {
   /** Names that match no known type, each with the most similar known name. */
   readonly unknown: readonly { readonly name: string; readonly nearest: string | null }[]
   /** Event types that have been renamed, split or dropped, each with its current names. */
@@ -25,13 +25,13 @@ export interface OddNames extends Pick<FilterReader, 'kind' | 'name'> {
  * Returns the readers whose filters contain unknown or outdated names. `kinds` lists the event kinds in the history,
  * and is null if this node cannot list them. It is called only for names that no aggregate defines.
  */
-export function oddNames(
+export function findFilterNameIssues(
   readers: readonly FilterReader[],
   known: {
     readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
     readonly kinds: (() => readonly EventKind[]) | null
   },
-): readonly OddNames[] {
+): readonly FilterNameIssues[] {
   const definitions = [...known.aggregates.values()].map(({ definition }) => definition)
   // Without aggregates, there is no list of valid names. The node only appends external events or only runs queries.
   if (definitions.length === 0) return []
@@ -45,7 +45,7 @@ export function oddNames(
   const isAggregate = (type: string): boolean =>
     isDefined(type) || known.kinds === null || kinds().some(({ aggregateType }) => aggregateType === type)
 
-  function unknownEvents({ aggregateTypes, eventTypes = [] }: EventFilter): OddNames['unknown'] {
+  function unknownEvents({ aggregateTypes, eventTypes = [] }: EventFilter): FilterNameIssues['unknown'] {
     // Only the history could confirm these names, and this node cannot list it.
     if (known.kinds === null && aggregateTypes?.every(isDefined) !== true) return []
     const isSelected = (type: string): boolean => aggregateTypes?.includes(type) ?? true
@@ -85,5 +85,7 @@ export function oddNames(
   })
 }
 
-const withNearest = (names: readonly string[], others: () => readonly string[]): OddNames['unknown'] =>
-  names.map(name => ({ name, nearest: findNearest(name, others()) }))
+const withNearest = (
+  names: readonly string[],
+  others: () => readonly string[],
+): FilterNameIssues['unknown'] => names.map(name => ({ name, nearest: findNearest(name, others()) }))

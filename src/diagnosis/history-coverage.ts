@@ -3,10 +3,10 @@
 
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey } from '../core/command.ts'
-import { HistoryElsewhere } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-elsewhere.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { isSystemType } from '../core/system-types.ts'
-import { type Misfit, misfitInWords, misfitOf } from '../core/upcast.ts'
+import { describeMisfit, type Misfit, misfitOf } from '../core/upcast.ts'
 import type { EventKind, LocalStore } from '../store/store.ts'
 
 /** An event kind that no loaded aggregate can read. */
@@ -54,7 +54,7 @@ export function coverageProblems(kinds: readonly UncoveredKind[], aggregates: De
       const definition = aggregates.get(kind.aggregateType)?.definition
       if (kind.misfit === 'unknown-aggregate' || definition === undefined) return []
       return [
-        `${kind.aggregateType}: the history has ${formatEventCount(kind.events)} ${misfitInWords(definition, { type: kind.eventType, version: kind.version })}${placeInWords(kind)}. ` +
+        `${kind.aggregateType}: the history has ${formatEventCount(kind.events)} ${describeMisfit(definition, { type: kind.eventType, version: kind.version })}${describeFirstOccurrence(kind)}. ` +
           `Their aggregates are quarantined when they are met; ${remedy(kind)}, and start the node again`,
       ]
     }),
@@ -66,7 +66,7 @@ const remedy = ({ misfit, aggregateType, eventType }: UncoveredKind): string =>
     ? `the file of ${aggregateType} is older than its history: bring the newer one`
     : `add the event to the file of ${aggregateType}, or say there what it is called now, upcast: { ${eventType}: { to: '…' } }`
 
-export const placeInWords = ({ first }: UncoveredKind): string =>
+export const describeFirstOccurrence = ({ first }: UncoveredKind): string =>
   first === null
     ? ''
     : ` (first: ${first.aggregate.type}/${first.aggregate.id}, sequence ${first.sequence}, partition ${first.partition}, index ${first.index})`
@@ -86,7 +86,7 @@ function firstOf(store: HistoryReader, kind: EventKind): UncoveredKind['first'] 
     ;({ events } = store.readPartition(partition, { afterIndex: index - 1, throughIndex: index, limit: 1 }))
   } catch (error) {
     // The event serves only as an example, so it is not fetched from the archive.
-    if (error instanceof HistoryElsewhere) return null
+    if (error instanceof HistoryOffloaded) return null
     throw error
   }
   const row = events.find(each => isOfKind(kind, each))

@@ -33,10 +33,10 @@ export const memberStatuses = memoize((sources: StatusSources): readonly MemberS
     const { peerId, name, state, role, addresses, zone = null, isMissing = false } = node
     const { isConnected, sinceMs } = sources.contacts.of(peerId)
     const unreachableSince = isConnected ? null : new Date(sinceMs).toISOString()
-    const lastWords = isConnected ? null : sources.lastWordsOf(peerId)
+    const lastWords = isConnected ? null : sources.shutdownReasonOf(peerId)
     const seen = { reachable: isConnected, unreachableSince, lastWords }
     // The level in the log may be too high, because the first release does not correct it after a downgrade.
-    const level = sources.heardLevel(peerId) ?? levelOf(node)
+    const level = sources.announcedLevel(peerId) ?? levelOf(node)
     const clockOffsetMs = sources.clockOffsetOf(peerId)
     const leads = led.get(peerId) ?? 0
     const noContactWith = sources.lostLinks.flatMap(link =>
@@ -148,7 +148,7 @@ function archiveOf({ running, self }: StatusSources): NodeStatus['archive'] {
 }
 
 /** The fields of `status` that come from health checks. See `cluster-problems.ts`. */
-export type ProblemsTold = Pick<
+export type HealthReport = Pick<
   NodeStatus,
   'problems' | 'problemKinds' | 'problemDetails' | 'notes' | 'promises'
 >
@@ -156,7 +156,7 @@ export type ProblemsTold = Pick<
 export function nodeStatus(
   sources: StatusSources,
   node: NodeStatus['node'],
-  health: ProblemsTold,
+  health: HealthReport,
   isBrief: boolean,
 ): NodeStatus {
   const settings = sources.state.settings

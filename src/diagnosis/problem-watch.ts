@@ -2,20 +2,20 @@
 // call, so that a problem has a start time and can be reported once its grace period is over.
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { repeat } from '../time/waiting.ts'
 import { problemsOf } from './problems.ts'
 import { type Problem, textOf } from './promise.ts'
-import { lookMs } from './promises.ts'
+import { healthCheckIntervalMs } from './promises.ts'
 import type { StatusSources } from './status-sources.ts'
 
 export interface ProblemWatch {
   /** Returns the current problems. `isClusterWide` means that the sources include the data for cluster-wide checks. */
-  look(sources: StatusSources, options?: { readonly isWhole?: boolean }): readonly LastingProblem[]
+  check(sources: StatusSources, options?: { readonly isClusterWide?: boolean }): readonly TrackedProblem[]
   stop(): void
 }
 
-export interface LastingProblem extends Problem {
+export interface TrackedProblem extends Problem {
   /** Wall-clock time. */
   readonly sinceMs: number
 }
@@ -36,8 +36,8 @@ export function createProblemWatch(init: {
   /** Start times, keyed by health check name and finding id. */
   let startTimes: ReadonlyMap<string, StartTime> = new Map()
 
-  const check: ProblemWatch['look'] = (sources, { isWhole: isClusterWide = false } = {}) => {
-    const found = problemsOf(sources).filter(({ promise }) => isClusterWide || promise.about !== 'cluster')
+  const check: ProblemWatch['check'] = (sources, { isClusterWide = false } = {}) => {
+    const found = problemsOf(sources).filter(({ promise }) => isClusterWide || promise.scope !== 'cluster')
     const now = { atMs: clock.now(), wallMs: clock.wallTime() }
     const before = startTimes
     const next = new Map<string, StartTime>()
@@ -46,28 +46,30 @@ export function createProblemWatch(init: {
       for (const [key, start] of before) if (key.startsWith(clusterWidePrefix)) next.set(key, start)
     const problems = found.flatMap(problem => {
       const { promise, id, tone } = problem
-      const key = `${promise.about === 'cluster' ? clusterWidePrefix : ''}${promise.name} ${id}`
+      const key = `${promise.scope === 'cluster' ? clusterWidePrefix : ''}${promise.name} ${id}`
       const start = before.get(key) ?? now
       next.set(key, start)
       const sinceMs = problem.sinceMs ?? start.wallMs
-      const isReported = tone !== undefined || now.atMs - start.atMs >= (promise.patienceMs ?? 0)
+      const isReported = tone !== undefined || now.atMs - start.atMs >= (promise.gracePeriodMs ?? 0)
       if (isReported) return [{ ...problem, sinceMs }]
-      return promise.meanwhile === undefined ? [] : [{ ...asPassing(problem, promise.meanwhile), sinceMs }]
+      return promise.gracePeriodAdvice === undefined
+        ? []
+        : [{ ...asPassing(problem, promise.gracePeriodAdvice), sinceMs }]
     })
     startTimes = next
     return problems
   }
 
-  const stop = repeat(clock, lookMs, () => {
+  const stop = repeat(clock, healthCheckIntervalMs, () => {
     try {
       check(init.sources())
     } catch (error) {
       // A failed check, such as a transient disk error, must not crash the node.
       const text = `status: this node could not look at itself: ${String(error)}`
-      seldom(log, clock, text).warn({}, text)
+      throttledLog(log, clock, text).warn({}, text)
     }
   })
-  return { look: check, stop }
+  return { check, stop }
 }
 
 const clusterWidePrefix = '*'

@@ -1,13 +1,13 @@
 // Runs all health checks and returns their findings. The result is empty if the node sees no problem.
 
 import { type Problem, textOf } from './promise.ts'
-import { watchedPromises } from './promises.ts'
+import { healthChecks } from './promises.ts'
 import type { StatusSources } from './status-sources.ts'
 
 /** If `only` is set, runs just the partition checks, for that partition. */
 export function problemsOf(sources: StatusSources, only?: number): Problem[] {
   const asked = only === undefined ? sources : { ...sources, only }
-  return watchedPromises
-    .filter(({ about }) => only === undefined || about === 'partition')
+  return healthChecks
+    .filter(({ scope }) => only === undefined || scope === 'partition')
     .flatMap(promise => promise.find(asked).map(finding => ({ ...finding, promise, text: textOf(finding) })))
 }

@@ -36,37 +36,37 @@ interface Guarantee {
 }
 
 /** A guarantee that running nodes monitor. */
-export interface WatchedPromise extends Guarantee {
+export interface HealthCheck extends Guarantee {
   readonly kind: ProblemKind
   /** The severity of an alert. `critical` justifies paging an operator at night. */
   readonly severity: 'critical' | 'warning' | 'info'
   /** The maximum time until a node that can observe a violation reports it. */
-  readonly toldWithinMs: number
+  readonly reportedWithinMs: number
   /** Shorter violations are not reported, because they may resolve automatically. Defaults to 0. */
-  readonly patienceMs?: number
+  readonly gracePeriodMs?: number
   /**
    * If set, a violation is reported as transient during the grace period, with this advice. If omitted, nothing is
    * reported until that period ends.
    */
-  readonly meanwhile?: string
+  readonly gracePeriodAdvice?: string
   /**
    * The scope of the check. `explain` also runs `partition` checks, with `only` set in the sources. One node evaluates
    * a `cluster` check for all members.
    */
-  readonly about?: 'partition' | 'cluster'
+  readonly scope?: 'partition' | 'cluster'
   /** Returns the violations that this node can see. It runs every few seconds, so it must be pure and cheap. */
   readonly find: (sources: StatusSources) => readonly Finding[]
 }
 
 /** A guarantee that only tests can verify, because a running node cannot detect a violation. */
-export interface TestedPromise extends Guarantee {
+export interface TestedGuarantee extends Guarantee {
   /** The test files that would fail. */
   readonly tests: readonly string[]
 }
 
 /** A finding, with the health check that produced it. */
 export interface Problem extends Finding {
-  readonly promise: WatchedPromise
+  readonly promise: HealthCheck
   /** The line that `status` prints. */
   readonly text: string
 }

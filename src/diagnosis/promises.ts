@@ -1,65 +1,70 @@
 // The table of all documented guarantees and their health checks. `status`, the dashboard, `explain`, metrics and
 // alerts read it, and the simulator and the chaos tests consult it after each fault. A new check needs only a function
 // that finds violations, and a test case that triggers it.
-import type { TestedPromise, WatchedPromise } from './promise.ts'
-import { ofArchive, ofArchiveChecks, ofOtherArchives } from './watchers/archive.ts'
-import { ofBackups } from './watchers/backups.ts'
+import type { HealthCheck, TestedGuarantee } from './promise.ts'
+import { checkArchiveLag, checkArchiveLocations, checkArchiveRestorable } from './watchers/archive.ts'
+import { checkBackupAge } from './watchers/backups.ts'
 import {
-  ofCauses,
-  ofClaims,
-  ofConsumers,
-  ofDefinitions,
-  ofFiles,
-  ofFilters,
-  ofHistory,
-  ofQuarantine,
-  ofQueries,
-  ofReactions,
-  ofRefusedCommands,
-  ofTimers,
+  checkCausalOrder,
+  checkConfigFiles,
+  checkConsumerHealth,
+  checkDuplicateClaims,
+  checkFilterNames,
+  checkHistoryReadable,
+  checkQuarantinedAggregates,
+  checkQueryHealth,
+  checkReactionHealth,
+  checkRefusedCommands,
+  checkSameDefinitions,
+  checkStuckTimers,
 } from './watchers/code.ts'
-import { ofFullCopies } from './watchers/full-copy.ts'
-import { ofKeyCopy, ofOtherKeyLocations } from './watchers/key-copies.ts'
+import { checkFullCopies } from './watchers/full-copy.ts'
+import { checkKeyCopyHealth, checkKeyLocations } from './watchers/key-copies.ts'
 import {
-  ofAddresses,
-  ofCertificate,
-  ofClocks,
-  ofLeaving,
-  ofLostLinks,
-  ofMissingMembers,
-  ofReleases,
-  ofSilence,
-  ofThisNode,
+  checkCertificateExpiry,
+  checkClockSkew,
+  checkLeavingMembers,
+  checkMemberAddresses,
+  checkMemberLinks,
+  checkMemberReleases,
+  checkThisNode,
+  checkUnreachableMembers,
+  checkUnresponsiveMembers,
 } from './watchers/nodes.ts'
-import { ofOldEvents } from './watchers/old-events.ts'
+import { checkOffloadedEvents } from './watchers/old-events.ts'
 import {
-  ofCopies,
-  ofElections,
-  ofLostMajorities,
-  ofMoves,
-  ofReplicasBehind,
-  ofStandingMoves,
+  checkPartitionLeaders,
+  checkPartitionQuorums,
+  checkPendingMoves,
+  checkReplicaCount,
+  checkReplicaLag,
+  checkStalledMoves,
 } from './watchers/partitions.ts'
-import { ofHeldUp, ofNeedingQueries } from './watchers/retention.ts'
-import { ofDiskSpace, ofDiskSpeed, ofOwnStore, ofSharedStore } from './watchers/stores.ts'
+import { checkBlockedRemovals, checkRetentionBlockingQueries } from './watchers/retention.ts'
+import {
+  checkDiskSpace,
+  checkDiskSpeed,
+  checkLocalStoreHealth,
+  checkSharedStoreHealth,
+} from './watchers/stores.ts'
 
 /** The interval at which a node runs its health checks, even without a `status` call. */
-export const lookMs = 5000
+export const healthCheckIntervalMs = 5000
 /** The interval at which one node runs the cluster-wide checks. */
-export const clusterLookMs = 30_000
+export const clusterCheckIntervalMs = 30_000
 /** The maximum time to detect a broken connection. */
 const disconnectDetectionMs = 10_000
 
 /** The health checks, in the order in which their problems are reported. */
-export const watchedPromises: readonly WatchedPromise[] = [
+export const healthChecks: readonly HealthCheck[] = [
   {
     name: 'own-store',
     holds: 'What a node has confirmed rests in its folder, which nobody else holds up or takes away',
     promisedIn: ['G1', 'stores.md'],
     kind: 'disk',
     severity: 'critical',
-    toldWithinMs: lookMs,
-    find: ofOwnStore,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkLocalStoreHealth,
   },
   {
     name: 'node',
@@ -67,8 +72,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['production.md', 'library.md'],
     kind: 'node',
     severity: 'critical',
-    toldWithinMs: disconnectDetectionMs + lookMs,
-    find: ofThisNode,
+    reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+    find: checkThisNode,
   },
   {
     name: 'disk-space',
@@ -76,8 +81,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['G1', 'production.md'],
     kind: 'disk',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofDiskSpace,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkDiskSpace,
   },
   {
     name: 'disk-speed',
@@ -85,8 +90,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['G1', 'performance.md'],
     kind: 'disk',
     severity: 'warning',
-    toldWithinMs: 30_000 + lookMs,
-    find: ofDiskSpeed,
+    reportedWithinMs: 30_000 + healthCheckIntervalMs,
+    find: checkDiskSpeed,
   },
   {
     name: 'shared-store',
@@ -94,8 +99,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['G1', 'stores.md', 'custom-store.md'],
     kind: 'store',
     severity: 'critical',
-    toldWithinMs: lookMs,
-    find: ofSharedStore,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkSharedStoreHealth,
   },
   {
     name: 'commands',
@@ -103,9 +108,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['README.md', 'cli.md', 'http.md'],
     kind: 'partition',
     severity: 'critical',
-    toldWithinMs: disconnectDetectionMs + lookMs,
-    about: 'partition',
-    find: sources => [...ofLostMajorities(sources), ...ofElections(sources)],
+    reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+    scope: 'partition',
+    find: sources => [...checkPartitionQuorums(sources), ...checkPartitionLeaders(sources)],
   },
   {
     name: 'members',
@@ -113,11 +118,11 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['production.md', 'operations.md'],
     kind: 'member',
     severity: 'warning',
-    toldWithinMs: disconnectDetectionMs + lookMs,
-    about: 'partition',
+    reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+    scope: 'partition',
     find: sources => [
-      ...ofMissingMembers(sources),
-      ...(sources.only === undefined ? ofLeaving(sources) : []),
+      ...checkUnreachableMembers(sources),
+      ...(sources.only === undefined ? checkLeavingMembers(sources) : []),
     ],
   },
   {
@@ -126,8 +131,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['production.md'],
     kind: 'member',
     severity: 'warning',
-    toldWithinMs: 60_000,
-    find: ofAddresses,
+    reportedWithinMs: 60_000,
+    find: checkMemberAddresses,
   },
   {
     name: 'answers',
@@ -135,9 +140,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['monitoring.md'],
     kind: 'member',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    about: 'cluster',
-    find: ofSilence,
+    reportedWithinMs: healthCheckIntervalMs,
+    scope: 'cluster',
+    find: checkUnresponsiveMembers,
   },
   {
     name: 'links',
@@ -145,9 +150,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['production.md', 'operations.md'],
     kind: 'member',
     severity: 'warning',
-    toldWithinMs: disconnectDetectionMs + lookMs,
-    about: 'partition',
-    find: ofLostLinks,
+    reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+    scope: 'partition',
+    find: checkMemberLinks,
   },
   {
     name: 'clocks',
@@ -156,8 +161,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['operations.md'],
     kind: 'clock',
     severity: 'warning',
-    toldWithinMs: 60_000,
-    find: ofClocks,
+    reportedWithinMs: 60_000,
+    find: checkClockSkew,
   },
   {
     name: 'certificate',
@@ -165,8 +170,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['http.md'],
     kind: 'node',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofCertificate,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkCertificateExpiry,
   },
   {
     name: 'releases',
@@ -174,8 +179,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['ARCHITECTURE.md', 'operations.md'],
     kind: 'upgrade',
     severity: 'critical',
-    toldWithinMs: lookMs,
-    find: ofReleases,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkMemberReleases,
   },
   {
     name: 'copies',
@@ -183,8 +188,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['G1', 'production.md'],
     kind: 'replica',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofCopies,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkReplicaCount,
   },
   {
     name: 'placement',
@@ -193,9 +198,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     kind: 'replica',
     severity: 'warning',
     // A move may take hours. This limit applies to the time without progress.
-    toldWithinMs: 60_000 + lookMs,
-    about: 'partition',
-    find: sources => [...ofStandingMoves(sources), ...ofMoves(sources)],
+    reportedWithinMs: 60_000 + healthCheckIntervalMs,
+    scope: 'partition',
+    find: sources => [...checkStalledMoves(sources), ...checkPendingMoves(sources)],
   },
   {
     name: 'replicas',
@@ -203,9 +208,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['G1', 'operations.md'],
     kind: 'replica',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    about: 'partition',
-    find: ofReplicasBehind,
+    reportedWithinMs: healthCheckIntervalMs,
+    scope: 'partition',
+    find: checkReplicaLag,
   },
   {
     name: 'queries',
@@ -213,8 +218,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['G4', 'G6', 'queries.md', 'pubsub.md'],
     kind: 'query',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofQueries,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkQueryHealth,
   },
   {
     name: 'reactions',
@@ -222,8 +227,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['reactions.md'],
     kind: 'reaction',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofReactions,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkReactionHealth,
   },
   {
     name: 'causes',
@@ -231,8 +236,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['queries.md'],
     kind: 'reaction',
     severity: 'warning',
-    toldWithinMs: 2000 + lookMs,
-    find: ofCauses,
+    reportedWithinMs: 2000 + healthCheckIntervalMs,
+    find: checkCausalOrder,
   },
   {
     name: 'timers',
@@ -240,8 +245,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['reactions.md'],
     kind: 'reaction',
     severity: 'warning',
-    toldWithinMs: 30_000 + lookMs,
-    find: ofTimers,
+    reportedWithinMs: 30_000 + healthCheckIntervalMs,
+    find: checkStuckTimers,
   },
   {
     name: 'definitions',
@@ -250,9 +255,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     kind: 'reaction',
     severity: 'warning',
     // The controller's leader polls the other members at this interval.
-    toldWithinMs: clusterLookMs + lookMs,
-    about: 'cluster',
-    find: ofDefinitions,
+    reportedWithinMs: clusterCheckIntervalMs + healthCheckIntervalMs,
+    scope: 'cluster',
+    find: checkSameDefinitions,
   },
   {
     name: 'process-commands',
@@ -260,9 +265,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['reactions.md'],
     kind: 'reaction',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    about: 'cluster',
-    find: ofRefusedCommands,
+    reportedWithinMs: healthCheckIntervalMs,
+    scope: 'cluster',
+    find: checkRefusedCommands,
   },
   {
     name: 'consumers',
@@ -270,9 +275,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['consumers.md'],
     kind: 'consumer',
     severity: 'warning',
-    toldWithinMs: 300_000 + lookMs,
-    about: 'cluster',
-    find: ofConsumers,
+    reportedWithinMs: 300_000 + healthCheckIntervalMs,
+    scope: 'cluster',
+    find: checkConsumerHealth,
   },
   {
     name: 'filters',
@@ -280,8 +285,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['queries.md', 'reactions.md', 'consumers.md'],
     kind: 'plugin',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofFilters,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkFilterNames,
   },
   {
     name: 'claimed-once',
@@ -289,8 +294,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['unique.md'],
     kind: 'plugin',
     severity: 'critical',
-    toldWithinMs: lookMs,
-    find: ofClaims,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkDuplicateClaims,
   },
   {
     name: 'backups',
@@ -298,9 +303,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['moving.md'],
     kind: 'backup',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    about: 'cluster',
-    find: ofBackups,
+    reportedWithinMs: healthCheckIntervalMs,
+    scope: 'cluster',
+    find: checkBackupAge,
   },
   {
     name: 'archive',
@@ -308,10 +313,10 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['key-copies.md', 'object-storage.md', 'archive.md'],
     kind: 'backup',
     severity: 'warning',
-    patienceMs: 60_000,
-    meanwhile: 'it is tried again all the time',
-    toldWithinMs: 130_000,
-    find: sources => [...ofArchive(sources), ...ofKeyCopy(sources)],
+    gracePeriodMs: 60_000,
+    gracePeriodAdvice: 'it is tried again all the time',
+    reportedWithinMs: 130_000,
+    find: sources => [...checkArchiveLag(sources), ...checkKeyCopyHealth(sources)],
   },
   {
     name: 'archive-restorable',
@@ -320,8 +325,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     kind: 'backup',
     severity: 'warning',
     // The first and the newest object are read every minute, and the others are listed every hour.
-    toldWithinMs: 3_600_000 + lookMs,
-    find: ofArchiveChecks,
+    reportedWithinMs: 3_600_000 + healthCheckIntervalMs,
+    find: checkArchiveRestorable,
   },
   {
     name: 'same-archive',
@@ -330,9 +335,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     kind: 'backup',
     severity: 'warning',
     // Each member checks the archive every ten minutes.
-    toldWithinMs: 600_000 + clusterLookMs,
-    about: 'cluster',
-    find: sources => [...ofOtherArchives(sources), ...ofOtherKeyLocations(sources)],
+    reportedWithinMs: 600_000 + clusterCheckIntervalMs,
+    scope: 'cluster',
+    find: sources => [...checkArchiveLocations(sources), ...checkKeyLocations(sources)],
   },
   {
     name: 'old-events',
@@ -340,9 +345,9 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['archive-repair.md', 'operations.md'],
     kind: 'backup',
     severity: 'warning',
-    toldWithinMs: clusterLookMs,
-    about: 'cluster',
-    find: ofOldEvents,
+    reportedWithinMs: clusterCheckIntervalMs,
+    scope: 'cluster',
+    find: checkOffloadedEvents,
   },
   {
     name: 'full-copy',
@@ -351,8 +356,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['operations.md'],
     kind: 'replica',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofFullCopies,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkFullCopies,
   },
   {
     name: 'aggregates',
@@ -360,8 +365,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['G2', 'history.md'],
     kind: 'aggregate',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofQuarantine,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkQuarantinedAggregates,
   },
   {
     name: 'history',
@@ -369,8 +374,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['history.md'],
     kind: 'history',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofHistory,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkHistoryReadable,
   },
   {
     name: 'ends-allowed',
@@ -378,8 +383,8 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['history.md'],
     kind: 'plugin',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofNeedingQueries,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkRetentionBlockingQueries,
   },
   {
     name: 'ends',
@@ -387,10 +392,10 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['history.md'],
     kind: 'history',
     severity: 'info',
-    patienceMs: 600_000,
-    meanwhile: 'it is tried again all the time',
-    toldWithinMs: 660_000 + lookMs,
-    find: ofHeldUp,
+    gracePeriodMs: 600_000,
+    gracePeriodAdvice: 'it is tried again all the time',
+    reportedWithinMs: 660_000 + healthCheckIntervalMs,
+    find: checkBlockedRemovals,
   },
   {
     name: 'files',
@@ -398,13 +403,13 @@ export const watchedPromises: readonly WatchedPromise[] = [
     promisedIn: ['README.md'],
     kind: 'plugin',
     severity: 'warning',
-    toldWithinMs: lookMs,
-    find: ofFiles,
+    reportedWithinMs: healthCheckIntervalMs,
+    find: checkConfigFiles,
   },
 ]
 
 /** The guarantees that a running node cannot monitor, each with the tests that verify it. */
-export const testedPromises: readonly TestedPromise[] = [
+export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'one-history',
     holds: 'Sequences of an aggregate are 1..n without gaps, and commands are linearizable',

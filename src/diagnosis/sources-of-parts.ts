@@ -14,9 +14,9 @@ export type PartSources = Omit<
       | 'commands'
       | 'historyProblems'
       | 'pluginProblems'
-      | 'oddNames'
+      | 'filterNameIssues'
     )
-  | ('consumers' | 'silent' | 'running' | 'certificateEndsMs' | 'hasKeys')
+  | ('consumers' | 'silent' | 'running' | 'certificateExpiresMs' | 'hasKeys')
 >
 
 export function sourcesOfParts(
@@ -40,17 +40,17 @@ export function sourcesOfParts(
     table: parts.table,
     statusOf: partition => engine.status(partition),
     contacts: parts.contacts,
-    lastWordsOf: peerId => membership.lastWordsOf(peerId),
-    heardLevel: peerId => membership.heardLevel(peerId),
+    shutdownReasonOf: peerId => membership.shutdownReasonOf(peerId),
+    announcedLevel: peerId => membership.reportedLevel(peerId),
     missingOf: partition => parts.missingOf(partition),
-    standing: parts.reconciler.standing(),
+    stalledMoves: parts.reconciler.stalled(),
     slowDisk: slowDiskOf(parts, clock),
     failure: parts.failure(),
     refusal: membership.refusal(),
     clockOffsetOf: peerId => membership.clockOffsetOf(peerId),
     undialable: { here: membership.undialable.here(), there: membership.undialable.there() },
     lostLinks: parts.memberContacts.lostLinks(),
-    noContact: parts.noContact(),
+    noContact: parts.isolationWarning(),
     heads: parts.feed.heads(),
     truncations: parts.dataPartitions().flatMap(id => parts.sharedFeed?.log.truncationOf(id) ?? []),
     reactions: reactions.status().map(reaction => ({
@@ -59,7 +59,7 @@ export function sourcesOfParts(
     })),
     unordered: parts.order?.unordered() ?? null,
     stuckTimers: reactions.stuckTimers(),
-    twiceHeld: parts.twiceHeld(),
+    duplicateClaims: parts.duplicateClaims(),
     quarantined: parts.quarantine.status(),
     leaderships: engine.leaderships(),
   }

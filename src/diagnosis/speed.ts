@@ -5,7 +5,7 @@ import { askMembers, type MembersInit } from '../cluster/ask-members.ts'
 import type { Clock } from '../core/clock.ts'
 import { durationsMs, noTiming, type Timing, type Timings } from '../core/timings.ts'
 import { repeat } from '../time/waiting.ts'
-import { durationOf } from './activity.ts'
+import { durationQuantile } from './activity.ts'
 import type { Traffic } from './flow.ts'
 
 const stepMs = 60_000
@@ -126,8 +126,8 @@ export function addSpeeds(found: readonly OwnSpeed[]): readonly SpeedItem[] {
         count: durations.reduce((all, { count }) => all + count, 0),
         rejected: sum(({ rejected }) => rejected),
         failed: sum(({ failed }) => failed),
-        p50Ms: durationOf(durations, 0.5) ?? 0,
-        p99Ms: durationOf(durations, 0.99) ?? 0,
+        p50Ms: durationQuantile(durations, 0.5) ?? 0,
+        p99Ms: durationQuantile(durations, 0.99) ?? 0,
       },
     ]
   })

@@ -17,25 +17,31 @@ import { packageVersion } from '../platform/version.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 import type { NodeQueries } from '../runtime/node-queries.ts'
 import type { NodeParts } from '../runtime/parts/node-parts.ts'
-import type { HeldUp } from '../runtime/removal/sweeper.ts'
+import type { BlockedRemoval } from '../runtime/removal/sweeper.ts'
 import type { StoreGate } from '../runtime/store-gate.ts'
 import { repeat } from '../time/waiting.ts'
 import type { CallCounts } from './call-counts.ts'
-import { type ClusterProblem, createOthers, type Others, tellOnce, toStatus } from './cluster-problems.ts'
+import {
+  type ClusterProblem,
+  createMemberPoller,
+  type MemberReports,
+  mergeProblems,
+  toStatus,
+} from './cluster-problems.ts'
 import { createDiskWatch, savedBytes } from './disk.ts'
 import { createExplainer } from './explain.ts'
-import { type FilterReader, oddNames } from './filter-names.ts'
+import { type FilterReader, findFilterNameIssues } from './filter-names.ts'
 import { memberStatuses, nodeStatus, partitionStatuses } from './node-status.ts'
 import { placementStatus } from './placement-status.ts'
 import { createProblemWatch } from './problem-watch.ts'
 import { problemsOf } from './problems.ts'
 import { textOf } from './promise.ts'
-import { clusterLookMs } from './promises.ts'
+import { clusterCheckIntervalMs } from './promises.ts'
 import { sourcesOfParts } from './sources-of-parts.ts'
 import type { StatusSources } from './status-sources.ts'
 import { systemStats } from './system-stats.ts'
-import { ofFilters } from './watchers/code.ts'
-import { needingQueries, ofNeedingQueries } from './watchers/retention.ts'
+import { checkFilterNames } from './watchers/code.ts'
+import { checkRetentionBlockingQueries, findRetentionBlockingQueries } from './watchers/retention.ts'
 
 /** Leaders that do not report the progress of consumers within this time are listed in the result. */
 const consumersTimeoutMs = 1000
@@ -49,7 +55,7 @@ const loggedFiltersMax = 1000
 interface RemoteData {
   readonly refused?: ReadonlyMap<string, number | null>
   readonly consumers?: readonly ConsumerStatus[]
-  readonly others?: Others
+  readonly others?: MemberReports
 }
 
 interface HealthResult {
@@ -87,7 +93,7 @@ export function createStatusApi(init: {
   readonly historyProblems: readonly string[]
   /** Problems with the files that were loaded at startup. */
   readonly pluginProblems: readonly string[]
-  readonly heldUp: () => readonly HeldUp[]
+  readonly heldUp: () => readonly BlockedRemoval[]
   /** Returns null if this node has no archive. */
   readonly archive: () => ArchiveState | null
   /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
@@ -143,7 +149,7 @@ export function createStatusApi(init: {
   ]
 
   function offloadsOf(peerId: string): boolean | undefined {
-    const archive = others.last().told.find(report => report.peerId === peerId)?.archive
+    const archive = others.last().reports.find(report => report.peerId === peerId)?.archive
     return archive === undefined ? undefined : archive?.left !== undefined
   }
 
@@ -154,7 +160,7 @@ export function createStatusApi(init: {
     silent: others?.silent ?? [],
     running: [
       { peerId: mesh.peerId, name: init.name, runs: runs(), archive: init.archive() },
-      ...(others?.told ?? []),
+      ...(others?.reports ?? []),
     ],
     offloadedPartitions: parts
       .dataPartitions()
@@ -166,14 +172,16 @@ export function createStatusApi(init: {
     diskProblems: store.problems().map(({ text }) => text),
     queries: queries.status(),
     commands: commands(),
-    certificateEndsMs: init.certificateEnds()?.getTime() ?? null,
+    certificateExpiresMs: init.certificateEnds()?.getTime() ?? null,
     historyProblems: init.historyProblems,
-    oddNames: oddNames(readers(consumers), {
+    filterNameIssues: findFilterNameIssues(readers(consumers), {
       aggregates: init.aggregates,
       kinds: gate === undefined ? () => store.eventKinds() : null,
     }),
-    needingQueries: needingQueries(queries.host.reads(), init.aggregates, () => store.eventKinds()),
-    heldUp: init.heldUp(),
+    retentionBlockingQueries: findRetentionBlockingQueries(queries.host.reads(), init.aggregates, () =>
+      store.eventKinds(),
+    ),
+    blockedRemovals: init.heldUp(),
     pluginProblems: [...init.pluginProblems, ...queries.problems()],
   })
 
@@ -203,7 +211,7 @@ export function createStatusApi(init: {
   const loggedFilters = new Set<string>()
   /** Logs filter problems too, because a developer who edits a file watches the log rather than `status`. */
   const logFilterProblems = (seen: StatusSources): void => {
-    for (const finding of [...ofFilters(seen), ...ofNeedingQueries(seen)]) {
+    for (const finding of [...checkFilterNames(seen), ...checkRetentionBlockingQueries(seen)]) {
       const text = textOf(finding)
       if (loggedFilters.has(text) || loggedFilters.size >= loggedFiltersMax) continue
       loggedFilters.add(text)
@@ -232,11 +240,12 @@ export function createStatusApi(init: {
     // During a rolling rename, members run the same reaction under both names, so the original name identifies it.
     return all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
   }
-  const others = createOthers({
+  const others = createMemberPoller({
     ...{ self: mesh.peerId, rpc, clock, log, state: parts.state },
     isThere: parts.memberContacts.isThere,
-    levelOf: peerId => parts.membership.heardLevel(peerId) ?? levelOf(parts.state().nodes.get(peerId) ?? {}),
-    here: () => ({ problems: watch.look(sources()), runs: runs(), archive: init.archive() }),
+    levelOf: peerId =>
+      parts.membership.reportedLevel(peerId) ?? levelOf(parts.state().nodes.get(peerId) ?? {}),
+    here: () => ({ problems: watch.check(sources()), runs: runs(), archive: init.archive() }),
   })
   const askForCluster = async (): Promise<RemoteData> => {
     const [refused, consumers] = await Promise.all([
@@ -254,10 +263,10 @@ export function createStatusApi(init: {
       own ? others.last() : others.ask(),
     ])
     const seen = sources({ ...asked, others: reports })
-    const problems = watch.look(seen, { isWhole: true })
-    return { seen, problems: tellOnce({ ...identity, problems }, own ? [] : reports.told) }
+    const problems = watch.check(seen, { isClusterWide: true })
+    return { seen, problems: mergeProblems({ ...identity, problems }, own ? [] : reports.reports) }
   }
-  const stop = repeat(clock, clusterLookMs, async () => {
+  const stop = repeat(clock, clusterCheckIntervalMs, async () => {
     // The controller's leader runs the cluster-wide checks periodically, so that its metrics show problems that only a
     // comparison of members reveals.
     if (!parts.controller.isLeader()) return

@@ -5,7 +5,7 @@ import type { ConsumerStatus } from '../api/consumers-api.ts'
 import type { MemberStatus, NodeStatus } from '../api/node-api.ts'
 import type { ClusterState } from '../cluster/cluster-state.ts'
 import type { LostLink } from '../cluster/member-contacts.ts'
-import type { StandingMove } from '../cluster/move-watch.ts'
+import type { StalledMove } from '../cluster/move-watch.ts'
 import type { QuarantineStatus } from '../partition/quarantine.ts'
 import type { QueryReads } from '../query/define-query.ts'
 import type { QueryStatus } from '../query/query.ts'
@@ -13,26 +13,26 @@ import type { RaftStatus } from '../raft/raft.ts'
 import type { ReactionStatus } from '../reaction/reaction-status.ts'
 import type { StuckTimers } from '../reaction/timers.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { TwiceHeld } from '../runtime/parts/claim-rules.ts'
+import type { DuplicateClaims } from '../runtime/parts/claim-rules.ts'
 import type { Contacts } from '../runtime/parts/contacts.ts'
 import type { Unordered } from '../runtime/parts/cut-waits.ts'
 import type { MissingReplicas } from '../runtime/parts/missing-replicas.ts'
-import type { HeldUp } from '../runtime/removal/sweeper.ts'
+import type { BlockedRemoval } from '../runtime/removal/sweeper.ts'
 import type { Truncation } from '../store/shared-log.ts'
-import type { OddNames } from './filter-names.ts'
+import type { FilterNameIssues } from './filter-names.ts'
 
 /**
  * A connected member that did not report its problems. `older` means that its release lacks the RPC method, and
  * `starting` that it does not serve the method yet.
  */
-export interface Silent {
+export interface UnresponsiveMember {
   readonly peerId: string
   readonly name: string
   readonly why: 'silent' | 'older' | 'starting'
 }
 
 /** The handlers, process managers and archive of a member, which should be the same on all members. */
-export interface Running {
+export interface MemberWorkload {
   readonly peerId: string
   readonly name: string
   /** Names such as `handler mails` or `process savings`. Null unless all of them have loaded. */
@@ -45,7 +45,7 @@ export interface Running {
  * A query that reads aggregate types with `ends` or `carry`, and does not declare that it tolerates the removal of
  * their events.
  */
-export interface NeedingQuery extends Pick<QueryReads, 'form'> {
+export interface RetentionBlockingQuery extends Pick<QueryReads, 'form'> {
   readonly name: string
   readonly types: readonly string[]
   /** Whether some of these events may have been removed before the query was added. */
@@ -63,15 +63,15 @@ export interface StatusSources {
   readonly statusOf: (partition: number) => RaftStatus | undefined
   readonly contacts: Contacts
   /** Returns the shutdown reason that a member announced, or null if it announced none. */
-  readonly lastWordsOf: (peerId: string) => string | null
+  readonly shutdownReasonOf: (peerId: string) => string | null
   /** The time until the cluster level rises. Omitted if it was not requested. */
   readonly levelLeftMs?: number | null
   /**
    * Returns the level that a member announced when it last connected, or undefined if this node has not received one.
    */
-  readonly heardLevel: (peerId: string) => number | undefined
+  readonly announcedLevel: (peerId: string) => number | undefined
   /** This node and the members that were polled. */
-  readonly running: readonly Running[]
+  readonly running: readonly MemberWorkload[]
   /** The partitions whose events this node has offloaded to the archive. Defaults to none. */
   readonly offloadedPartitions?: readonly number[]
   /** Whether another member offloads old events, as it last reported. Undefined if it has not reported recently. */
@@ -79,11 +79,11 @@ export interface StatusSources {
   /** Whether some data is encrypted with keys that are stored only on the nodes. */
   readonly hasKeys: boolean
   /** The members that did not respond to the request for their problems. */
-  readonly silent: readonly Silent[]
+  readonly silent: readonly UnresponsiveMember[]
   /** Returns the voters that this node cannot reach, or null if there are none. */
   readonly missingOf: (partition: number) => MissingReplicas | null
   /** Stalled replica moves in the partitions that this node leads. */
-  readonly standing: readonly StandingMove[]
+  readonly stalledMoves: readonly StalledMove[]
   readonly disk: NodeStatus['disk']
   /**
    * Set while this node's disk syncs are too slow. `sinceMs` is wall-clock time, and `syncMs` is the approximate
@@ -120,20 +120,20 @@ export interface StatusSources {
   readonly stuckTimers: readonly StuckTimers[]
   readonly consumers: readonly ConsumerStatus[]
   /** Unique values that two aggregates have claimed, by type. */
-  readonly twiceHeld: readonly TwiceHeld[]
+  readonly duplicateClaims: readonly DuplicateClaims[]
   /** Aggregates that this node failed to load. */
   readonly quarantined: QuarantineStatus
   readonly commands: NodeStatus['commands']
   readonly leaderships: number
   /** The expiry time of this node's TLS certificate, or null without TLS. */
-  readonly certificateEndsMs: number | null
+  readonly certificateExpiresMs: number | null
   /** Stored event kinds that no loaded aggregate can read, one line each. */
   readonly historyProblems: readonly string[]
-  readonly oddNames: readonly OddNames[]
+  readonly filterNameIssues: readonly FilterNameIssues[]
   /** The queries on this node that block retention. Defaults to none. */
-  readonly needingQueries?: readonly NeedingQuery[]
+  readonly retentionBlockingQueries?: readonly RetentionBlockingQuery[]
   /** Blocked removals of events in the partitions that this node leads. Defaults to none. */
-  readonly heldUp?: readonly HeldUp[]
+  readonly blockedRemovals?: readonly BlockedRemoval[]
   /** Files of the config directory that failed to load, one line each. */
   readonly pluginProblems: readonly string[]
 }

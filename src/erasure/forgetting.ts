@@ -9,7 +9,7 @@ import { referenceOf } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import { pause } from '../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
-import type { ToldLog, Tombstones } from './tombstones.ts'
+import type { TombstoneProgress, Tombstones } from './tombstones.ts'
 
 const forgetMethod = 'subject.forget'
 const statusMethod = 'subject.status'
@@ -104,7 +104,7 @@ export interface Forgetting {
 
 interface Answer extends Pick<MemberMemory, 'state' | 'keys' | 'untold'> {
   /** Members before 0.4.0 omit this. */
-  readonly logs?: readonly ToldLog[]
+  readonly logs?: readonly TombstoneProgress[]
 }
 
 type MemberResponse = MemberMemory & Answer
@@ -118,7 +118,7 @@ function countMissingTombstones(responses: readonly MemberResponse[]): readonly 
   const written = new Map<number, number>()
   for (const { partition, told: tombstones } of responses.flatMap(({ logs = [] }) => logs))
     written.set(partition, Math.max(tombstones, written.get(partition) ?? 0))
-  const lacking = (sum: number, { partition, keys }: ToldLog): number =>
+  const lacking = (sum: number, { partition, keys }: TombstoneProgress): number =>
     sum + Math.max(0, keys - (written.get(partition) ?? 0))
   return responses.map(({ logs = [], ...member }) =>
     isIdle ? { ...member, untold: logs.reduce(lacking, 0) } : member,

@@ -15,7 +15,7 @@ const retryDelayMs = 1000
 const lanesMax = 8
 
 /** A subject's destroyed keys in one partition. `told` counts those that this node knows to have a tombstone. */
-export interface ToldLog {
+export interface TombstoneProgress {
   readonly partition: number
   readonly keys: number
   readonly told: number
@@ -28,7 +28,7 @@ export interface Tombstones {
    * Returns a subject's progress. `untold` counts destroyed keys without a tombstone in the aggregates that this node
    * leads.
    */
-  progress(subject: string): { readonly untold: number; readonly logs: readonly ToldLog[] }
+  progress(subject: string): { readonly untold: number; readonly logs: readonly TombstoneProgress[] }
   stop(): void
 }
 
@@ -73,7 +73,7 @@ export function createTombstones(init: {
   /** Returns false if work remains. */
   async function run(): Promise<boolean> {
     isWoken = false
-    const waiting = store.untold().filter(isMine)
+    const waiting = store.unrecorded().filter(isMine)
     let isDone = true
     const lane = async (): Promise<void> => {
       for (let key = waiting.pop(); key !== undefined && !isStopped; key = waiting.pop()) {
@@ -88,7 +88,7 @@ export function createTombstones(init: {
   async function writeTombstone({ id, aggregate, subject }: SubjectKey): Promise<boolean> {
     if (subject === lost) {
       // A lost key is not an erasure, and read models may hold the only remaining copy of the data.
-      await store.markTold([id])
+      await store.markRecorded([id])
       return true
     }
     const data: Forgotten = { type: null, key: id }
@@ -100,7 +100,7 @@ export function createTombstones(init: {
         commandId: `${forgetIdPrefix}${id}`,
         metadata: {},
       })
-      await store.markTold([id])
+      await store.markRecorded([id])
       return true
     } catch (error) {
       if (hasCode(error, 'SHUTTING_DOWN')) return true
@@ -115,7 +115,7 @@ export function createTombstones(init: {
   return {
     wake,
     progress(subject) {
-      const untold = new Set(store.untold().map(({ id }) => id))
+      const untold = new Set(store.unrecorded().map(({ id }) => id))
       const destroyed = store.keysOf(subject).filter(({ key }) => key === null)
       const logs = [...Map.groupBy(destroyed, ({ aggregate }) => init.partitionOf(aggregate))].map(
         ([partition, keys]) => ({

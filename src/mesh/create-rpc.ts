@@ -2,7 +2,7 @@
 import type { Cancel } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import { silentLog } from '../core/log.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import type { RequestOptions, Rpc, RpcHandler, RpcInit } from './rpc.ts'
 import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest, type RpcFrame } from './rpc-frame.ts'
 
@@ -120,7 +120,10 @@ export function createRpc(init: RpcInit): Rpc {
     const refusal = new GlynError('OVERLOADED', 'too much waits to be sent back')
     const isRefusalSent = mesh.send(to, 'rpc', encodeFailure(id, failureText(refusal)))
     const text = 'rpc: an answer was dropped, its queue is full'
-    seldom(log, clock, `${to}: ${text}`).warn({ peerId: to, bytes: frame.length, told: isRefusalSent }, text)
+    throttledLog(log, clock, `${to}: ${text}`).warn(
+      { peerId: to, bytes: frame.length, told: isRefusalSent },
+      text,
+    )
   }
   const answerBody = (
     to: string,
@@ -165,7 +168,7 @@ export function createRpc(init: RpcInit): Rpc {
   }
   const answerError = (to: string, id: number, method: string, error: unknown): void => {
     if (!isGlynError(error))
-      seldom(log, clock, `${method}: ${String(error)}`).error(
+      throttledLog(log, clock, `${method}: ${String(error)}`).error(
         { err: error, method, peerId: to },
         'rpc: a handler threw',
       )
@@ -220,7 +223,7 @@ export function createRpc(init: RpcInit): Rpc {
     try {
       frame = decodeRpcFrame(bytes)
     } catch (error) {
-      seldom(log, clock, `${from}: no rpc frame`).warn(
+      throttledLog(log, clock, `${from}: no rpc frame`).warn(
         { err: error, peerId: from, bytes: bytes.length },
         'rpc: a frame cannot be read and is dropped',
       )

@@ -25,7 +25,7 @@ const echoTimeoutMs = 5000
 /** An {@link Rpc} that relays requests around broken links. Its methods can also be called through a relay. */
 export interface Detours extends Rpc {
   /** Whether the peer is connected and has not left its last request unanswered. */
-  isHeard(peerId: string): boolean
+  isResponsive(peerId: string): boolean
 }
 
 /** The header of a relayed request. `from` is the original caller, and is set by the relay. */
@@ -53,7 +53,7 @@ export function createDetours(init: {
   const suspected = new Set<string>()
   let isClosed = false
 
-  const isHeard = (peerId: string): boolean => mesh.isConnected(peerId) && !suspected.has(peerId)
+  const isResponsive = (peerId: string): boolean => mesh.isConnected(peerId) && !suspected.has(peerId)
 
   function send(
     peerId: string,
@@ -101,7 +101,7 @@ export function createDetours(init: {
     options: RequestOptions,
   ): Promise<Uint8Array> {
     const deadline = clock.now() + options.timeoutMs
-    const relays = init.ways(peerId).filter(via => via !== peerId && isHeard(via))
+    const relays = init.ways(peerId).filter(via => via !== peerId && isResponsive(via))
     for (const via of relays.slice(0, relaysMax)) {
       const leftMs = deadline - clock.now()
       if (leftMs <= 0) break
@@ -120,7 +120,7 @@ export function createDetours(init: {
   rpc.serve(relayMethod, async (from, bytes) => {
     const { head, body } = decodeRelayed(bytes)
     if (head.to === mesh.peerId) return await answer(from, head, body)
-    if (!isMember(head.to) || !isHeard(head.to))
+    if (!isMember(head.to) || !isResponsive(head.to))
       throw new GlynError(
         'PEER_UNREACHABLE',
         `${head.method}: ${mesh.peerId} does not reach ${head.to} either`,
@@ -146,9 +146,11 @@ export function createDetours(init: {
   }
 
   return {
-    isHeard,
+    isResponsive,
     request: (peerId, method, body, options) =>
-      isHeard(peerId) ? send(peerId, method, body, options) : sendViaRelay(peerId, method, body, options),
+      isResponsive(peerId)
+        ? send(peerId, method, body, options)
+        : sendViaRelay(peerId, method, body, options),
     serve(method, handler) {
       rpc.serve(method, handler)
       handlers.set(method, handler)

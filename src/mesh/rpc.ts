@@ -2,7 +2,7 @@
 import type { Clock } from '../core/clock.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
-import type { Standstill } from '../core/standstill.ts'
+import type { StallDetector } from '../core/standstill.ts'
 import type { Mesh } from './mesh.ts'
 
 export interface RequestOptions {
@@ -54,5 +54,5 @@ export interface RpcInit {
   /** Receives dropped answers, and handler errors that are not a GlynError. Defaults to a silent log. */
   readonly log?: Log
   /** Refuses requests that expired while this process was stalled. If omitted, none are refused. */
-  readonly standstill?: Pick<Standstill, 'refuseLate'>
+  readonly standstill?: Pick<StallDetector, 'refuseLate'>
 }

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { EventEnvelope } from '../core/event.ts'
-import { type EventPlace, parseEventId } from '../core/record.ts'
+import { type EventLocator, parseEventId } from '../core/record.ts'
 import { packToken, parseToken } from '../core/token.ts'
 import { CallError, call, send } from './calls.ts'
 import { AggregateLink, Failure, Section, Time } from './elements.tsx'
@@ -190,7 +190,7 @@ function LatestEvents({ filter }: { readonly filter: Filter }): JSX.Element {
 }
 
 /** Shows the event that the URL names. */
-function OneEvent(props: { readonly event: EventPlace }): JSX.Element {
+function OneEvent(props: { readonly event: EventLocator }): JSX.Element {
   const { aggregate, sequence } = props.event
   const [found, setFound] = useState<EventEnvelope | CallError | null>(null)
   useEffect(() => void loadEvent(props.event).then(setFound, setFound), [])

@@ -10,7 +10,7 @@ import type {
   FailuresOf,
 } from '../api/failures-api.ts'
 import type { EventEnvelope } from '../core/event.ts'
-import { type EventPlace, parseEventId } from '../core/record.ts'
+import { type EventLocator, parseEventId } from '../core/record.ts'
 import { CallError, call, send } from './calls.ts'
 import { AggregateLink, confirm, Time, Failure as Trouble, useDoing } from './elements.tsx'
 import { formatCount, formatJson } from './format.ts'
@@ -189,7 +189,7 @@ function EventOfFailure({ failure }: { readonly failure: Failure }): JSX.Element
 }
 
 /** Throws CallError. */
-export async function loadEvent({ aggregate: { type, id }, sequence }: EventPlace): Promise<EventEnvelope> {
+export async function loadEvent({ aggregate: { type, id }, sequence }: EventLocator): Promise<EventEnvelope> {
   const path = `${encodeURIComponent(type)}/${encodeURIComponent(id)}`
   const response = await send(`v1/aggregates/${path}/events?from=${sequence}&limit=1`)
   const [line = ''] = (await response.text()).split('\n')

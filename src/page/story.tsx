@@ -1,7 +1,7 @@
 // Draws a story with one lane per process and aggregate, and time running downwards. Solid arrows link a command to its
 // result, and dotted ones an event to the process that received it. The view updates live.
 import type { JSX } from 'preact'
-import { askedAgain, type Story, type StoryBox, type StoryLane, storyWords } from '../api/story-api.ts'
+import { askedAgain, type Story, type StoryBox, type StoryLane, summarizeStory } from '../api/story-api.ts'
 import { formatDuration } from '../core/format.ts'
 import { usePolled } from './calls.ts'
 import { Failure, useRectangles } from './elements.tsx'
@@ -36,7 +36,7 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
         </p>
       </div>
       <ul class="words" aria-label="Where it stands">
-        {storyWords(answer, formatTime).map(words => (
+        {summarizeStory(answer, formatTime).map(words => (
           <li key={words}>{words}</li>
         ))}
         {notes.map(note => (

@@ -40,7 +40,7 @@ export interface AggregateActor {
   /** The id of the last decided command, whatever its outcome. */
   lastDecided: string | undefined
   /** The number of calls and proposals that use the actor. It is passivated only at 0. */
-  holders: number
+  refCount: number
   /** Callbacks to run when the last reference is released. */
   readonly onReleased: (() => void)[]
   /** The approximate size of the state, for the cache limit. */
@@ -149,7 +149,7 @@ export function newActor(
     proposedSequence: 0,
     lastProposal: undefined,
     lastDecided: undefined,
-    holders: 0,
+    refCount: 0,
     onReleased: [],
     stateBytes: snapshot?.state.length ?? 256,
     cachedBytes: 0,
@@ -163,13 +163,13 @@ export function newActor(
 }
 
 /** Resets the proposed state to the committed state. No proposal may be pending. */
-export function standStill(actor: AggregateActor): void {
+export function resetProposedState(actor: AggregateActor): void {
   actor.proposedState = actor.committedState
   actor.proposedSequence = actor.committedSequence
 }
 
 /** Applies a stored event to the committed state. */
-export function takeStored(actor: AggregateActor, event: StoredEvent): void {
+export function replayEvent(actor: AggregateActor, event: StoredEvent): void {
   actor.committedState = applyStored(actor.definition, actor.committedState, event)
   actor.committedSequence = event.sequence
   actor.committedIndex = event.index
@@ -188,7 +188,7 @@ export const hasEnded = ({ removedSequence, proposedSequence }: AggregateActor):
   removedSequence > 0 && removedSequence === proposedSequence
 
 /** Advances the committed state to that of a committed proposal. */
-export function takeCommitted(
+export function applyCommittedProposal(
   { actor, record, stateAfter }: Proposal,
   { index, keys }: Extract<ProposalAnswer, { type: 'committed' }>,
 ): void {

@@ -32,7 +32,7 @@ export interface AggregateActors {
   /** Drops one reference. An actor without references moves to the cache. */
   release(leadership: Leadership, actor: AggregateActor): void
   /** Marks the actors as stale, because the leadership ended or the journal lost events. */
-  outdate(leadership: Leadership): void
+  markStale(leadership: Leadership): void
   /** Discards the state of aggregates whose keys were destroyed, so that no decrypted data stays in memory. */
   forgetKeysOf(aggregates: readonly AggregateKey[]): void
   /** Evicts the actor, so that the next command reloads it. Returns false if it is in use. */
@@ -40,7 +40,7 @@ export interface AggregateActors {
   /** Discards the actors of aggregate types whose code was replaced. */
   codeChanged(types: ReadonlySet<string>): void
   /** Evicts all idle actors. */
-  forgetIdle(): void
+  evictIdle(): void
 }
 
 export function createAggregateActors(init: {
@@ -63,7 +63,7 @@ export function createAggregateActors(init: {
 
   /** Makes the actor active and adds references to it. */
   function activate(leadership: Leadership, actor: AggregateActor, references: number): AggregateActor {
-    actor.holders += references
+    actor.refCount += references
     leadership.actors.set(actor.name, actor)
     return actor
   }
@@ -84,7 +84,7 @@ export function createAggregateActors(init: {
     }
     // Nothing is proposed for this aggregate meanwhile, because all callers wait for the same load.
     const loading: Loading = {
-      holders: 1,
+      refCount: 1,
       actor: found.then(
         actor => {
           leadership.loading.delete(name)
@@ -92,7 +92,7 @@ export function createAggregateActors(init: {
           if (invalidations !== invalidationsBefore)
             throw new TryAgain('something was forgotten meanwhile', () => Promise.resolve())
           takeSnapshot(actor)
-          return activate(leadership, actor, loading.holders)
+          return activate(leadership, actor, loading.refCount)
         },
         (error: unknown) => {
           leadership.loading.delete(name)
@@ -109,7 +109,7 @@ export function createAggregateActors(init: {
     const active = leadership.actors.get(name)
     if (active !== undefined) {
       if (active.isStale) return undefined
-      active.holders += 1
+      active.refCount += 1
       return active
     }
     if (leadership.loading.has(name)) return undefined
@@ -133,7 +133,7 @@ export function createAggregateActors(init: {
     if (stale !== undefined) throw untilReleased(stale)
     const loading = leadership.loading.get(name)
     if (loading === undefined) return load(leadership, key, binding)
-    loading.holders += 1
+    loading.refCount += 1
     return loading.actor
   }
 
@@ -142,13 +142,13 @@ export function createAggregateActors(init: {
     new TryAgain(
       `${actor.key.type} ${actor.key.id}: what is under way was decided on what is not so any more`,
       async () => {
-        if (actor.holders > 0) await new Promise<void>(resolve => actor.onReleased.push(resolve))
+        if (actor.refCount > 0) await new Promise<void>(resolve => actor.onReleased.push(resolve))
       },
     )
 
   function release(leadership: Leadership, actor: AggregateActor): void {
-    actor.holders -= 1
-    if (actor.holders > 0) return
+    actor.refCount -= 1
+    if (actor.refCount > 0) return
     const { name } = actor
     leadership.actors.delete(name)
     const bytes = actorBytes(actor)
@@ -183,7 +183,7 @@ export function createAggregateActors(init: {
       return undefined
     },
     release,
-    outdate({ actors, partition }) {
+    markStale({ actors, partition }) {
       quarantine.forgetLosses(partition)
       for (const actor of actors.values()) actor.isStale = true
     },
@@ -212,7 +212,7 @@ export function createAggregateActors(init: {
       for (const { actors } of leaderships.all())
         for (const actor of actors.values()) if (types.has(actor.key.type)) actor.isStale = true
     },
-    forgetIdle() {
+    evictIdle() {
       invalidations += 1
       idle.clear()
     },

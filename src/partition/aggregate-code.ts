@@ -132,7 +132,7 @@ export function stateAfter(
   return next
 }
 
-export interface MisfitPlace {
+export interface MisfitDetails {
   readonly misfit: Misfit
   /** The sequence of the event. */
   readonly sequence: number
@@ -160,15 +160,15 @@ function misfitAt(error: unknown, event: StoredEvent): unknown {
   if (!hasCode(error, 'AGGREGATE_FAILED')) return error
   const { misfit } = error.details as { readonly misfit: Misfit }
   const { sequence, type: eventType, version } = event
-  const details = { misfit, sequence, eventType, version } satisfies MisfitPlace
+  const details = { misfit, sequence, eventType, version } satisfies MisfitDetails
   return new GlynError('AGGREGATE_FAILED', error.message, { cause: error.cause, details })
 }
 
 /** Returns the event that the code could not read, or undefined for any other error. */
-export function placeOfMisfit(error: unknown): MisfitPlace | undefined {
+export function misfitDetailsOf(error: unknown): MisfitDetails | undefined {
   if (!hasCode(error, 'AGGREGATE_FAILED')) return undefined
-  const details = error.details as Partial<MisfitPlace> | undefined
+  const details = error.details as Partial<MisfitDetails> | undefined
   return details?.misfit === undefined || details.sequence === undefined
     ? undefined
-    : (details as MisfitPlace)
+    : (details as MisfitDetails)
 }

@@ -110,7 +110,7 @@ export interface AggregateHost extends AggregateReads {
   /** Returns why this node refused an aggregate's recent commands, newest first. */
   refusalsOf(aggregate: AggregateKey): readonly Refusal[]
   /** See {@link Refusals}. */
-  readonly refusals: Pick<Refusals, 'toKeep' | 'recall'>
+  readonly refusals: Pick<Refusals, 'serialize' | 'recall'>
   /** The timings of commands decided on this node, by aggregate type and command. */
   readonly timings: Timings
   /** Counts events by aggregate type and event type, and commands of process managers by process and aggregate type. */
@@ -133,8 +133,9 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
     /** Only the journal knows the fate of pending proposals, so callers must retry with the same command id. */
     onLost(leadership) {
       const error = unknownOutcome(leadership.partition)
-      actors.outdate(leadership)
-      for (const proposal of [...leadership.underWay.values()]) proposal.settle({ type: 'unknown', error })
+      actors.markStale(leadership)
+      for (const proposal of [...leadership.pendingProposals.values()])
+        proposal.settle({ type: 'unknown', error })
     },
   })
   const calls = createCalls({
@@ -215,15 +216,15 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
     forget: actors.forget,
     codeChanged: actors.codeChanged,
     truncated(partition) {
-      actors.forgetIdle()
+      actors.evictIdle()
       const leadership = leaderships.of(partition)
-      if (leadership !== undefined) actors.outdate(leadership)
+      if (leadership !== undefined) actors.markStale(leadership)
     },
     pendingCount: calls.count,
     pendingOf(partition, aggregate) {
       const leadership = leaderships.of(partition)
       if (leadership === undefined) return { count: 0, oldest: [], reads: 0 }
-      const all = [...leadership.underWay.values()]
+      const all = [...leadership.pendingProposals.values()]
       const name = aggregate === undefined ? undefined : actorName(aggregate)
       const wanted = name === undefined ? all : all.filter(({ actor }) => actor.name === name)
       const oldest = wanted.slice(0, listedMax).map(({ actor, record, index }) => ({

@@ -14,7 +14,7 @@ import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { RaftMessage } from '../raft/message.ts'
-import { readElsewhere } from '../store/read-elsewhere.ts'
+import { readWithFetch } from '../store/read-elsewhere.ts'
 import { decodeBlocks, encodeBlocks } from '../store/sent-blocks.ts'
 import type { LocalStore, SentBlock } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
@@ -37,7 +37,7 @@ const transfersMax = 4
 export interface BlockTransfer {
   /** Must be called before a message is stepped. Returns true if a transfer makes the message unnecessary. */
   replaces(group: RaftGroup, message: RaftMessage): boolean
-  isUnderWay(partition: number): boolean
+  isInProgress(partition: number): boolean
   stop(): void
 }
 
@@ -75,7 +75,7 @@ export function createBlockTransfer(init: {
     const { partition, afterIndex } = decodeJson<BlocksRequest>(body)
     if (readBlocks === undefined) return encodeBlocks({ lastIndex: 0, blocks: [] })
     // The blocks come from the archive if they have been offloaded.
-    const read = readElsewhere(store, () => readBlocks(partition, { afterIndex, bytesMax: chunkBytes }))
+    const read = readWithFetch(store, () => readBlocks(partition, { afterIndex, bytesMax: chunkBytes }))
     return read instanceof Promise ? read.then(encodeBlocks) : encodeBlocks(read)
   })
 
@@ -183,7 +183,7 @@ export function createBlockTransfer(init: {
         })
       return false
     },
-    isUnderWay: partition => transfers.has(partition),
+    isInProgress: partition => transfers.has(partition),
     stop() {
       isStopped = true
     },

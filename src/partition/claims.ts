@@ -53,7 +53,7 @@ export interface ClaimsInit {
 }
 
 /** The claims that a command must reserve before it is answered. */
-export interface Wanted {
+export interface WantedClaims {
   readonly claims: readonly string[]
   /**
    * True if the aggregate already holds the claims, perhaps from before its type declared any. All conflicts are then
@@ -63,8 +63,8 @@ export interface Wanted {
 }
 
 /** The reservations of a pending command. */
-export interface Taking {
-  reserved?: Wanted & {
+export interface ClaimAttempt {
+  reserved?: WantedClaims & {
     /** Under a new leadership the command must reserve again, because this one may be unable to commit. */
     readonly leadership: Leadership
     readonly taken: { readonly claim: string; readonly aggregate: AggregateKey }[]
@@ -79,11 +79,11 @@ export interface Claims {
   check(
     leadership: Leadership,
     actor: AggregateActor,
-    wanted: Wanted,
-    claimAttempt: Taking,
+    wanted: WantedClaims,
+    claimAttempt: ClaimAttempt,
   ): Rejection | undefined
   /** Must be called when the command has finished. */
-  end(claimAttempt: Taking): void
+  end(claimAttempt: ClaimAttempt): void
   /**
    * Whether the aggregate holds the claim, including proposals. Throws {@link TryAgain} while a command may be about to
    * take it.
@@ -136,7 +136,7 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
       isHeld,
       marks: own,
       commandId,
-    }: NonNullable<Taking['reserved']> & { readonly commandId: string },
+    }: NonNullable<ClaimAttempt['reserved']> & { readonly commandId: string },
   ): Promise<AggregateKey | undefined> {
     const register = { type: claimAggregate.type, id: await registerOf(claim) }
     for (let after = 0; ; ) {
@@ -156,7 +156,7 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
   async function reserveAll(
     sending: ClaimsInit,
     key: AggregateKey,
-    reserved: NonNullable<Taking['reserved']>,
+    reserved: NonNullable<ClaimAttempt['reserved']>,
   ): Promise<void> {
     const { leadership, claims, isHeld, taken } = reserved
     if (!isHeld) await sending.ready?.(key.type)
@@ -216,7 +216,7 @@ export const holderOf = (actor: AggregateActor): Holder => ({
   sequence: hasEnded(actor) ? 0 : actor.proposedSequence,
 })
 
-function endAttempt({ reserved }: Taking): void {
+function endAttempt({ reserved }: ClaimAttempt): void {
   if (reserved !== undefined) for (const unmark of reserved.marks.splice(0)) unmark()
 }
 

@@ -29,7 +29,7 @@ import type { Proposals } from './proposals.ts'
 import { openRejection, sealRejection } from './sealed-rejections.ts'
 
 /** The group members that a command has read, by name. They stay in memory until the reply. */
-export type Others = Map<string, AggregateActor>
+export type GroupMembers = Map<string, AggregateActor>
 
 export interface CommandAnswersInit {
   readonly clock: Clock
@@ -56,7 +56,7 @@ interface CommandAnswers {
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    decision: { readonly decided: DecidedOrFailed; readonly others: Others },
+    decision: { readonly decided: DecidedOrFailed; readonly others: GroupMembers },
   ): Promise<Outcome>
 }
 
@@ -70,7 +70,7 @@ export function createCommandAnswers({
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    { decided, others }: { readonly decided: DecidedOrFailed; readonly others: Others },
+    { decided, others }: { readonly decided: DecidedOrFailed; readonly others: GroupMembers },
   ): Promise<Outcome> {
     const { commandId } = envelope
     const sequence = actor.proposedSequence
@@ -195,7 +195,7 @@ export function createCommandAnswers({
 }
 
 /** Returns the actor whose last proposal commits last. That commit covers everything that the decision was based on. */
-function latestOf(actor: AggregateActor, others: Others): AggregateActor {
+function latestOf(actor: AggregateActor, others: GroupMembers): AggregateActor {
   let latest = actor
   for (const other of others.values())
     if ((other.lastProposal?.index ?? 0) > (latest.lastProposal?.index ?? 0)) latest = other

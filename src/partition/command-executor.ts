@@ -33,8 +33,8 @@ import {
   findBindingOrOpaque,
 } from './aggregate-code.ts'
 import type { Calls } from './calls.ts'
-import { type Claims, holderOf, holdsId, type Taking } from './claims.ts'
-import { type CommandAnswersInit, createCommandAnswers, type Others } from './command-answers.ts'
+import { type ClaimAttempt, type Claims, holderOf, holdsId } from './claims.ts'
+import { type CommandAnswersInit, createCommandAnswers, type GroupMembers } from './command-answers.ts'
 import { createGroupCondition } from './group-condition.ts'
 import { NotNext, TryAgain } from './journal.ts'
 import type { Leadership } from './leaderships.ts'
@@ -48,20 +48,26 @@ import {
   rejectedWith,
   retriesKey,
 } from './outcomes.ts'
-import { acceptLoss, type RemoveOrder, refuseEnded, removeEvents, tellForgotten } from './own-decisions.ts'
+import {
+  acceptLoss,
+  type RemoveCommandData,
+  recordForgotten,
+  refuseEnded,
+  removeEvents,
+} from './own-decisions.ts'
 import type { OtherEvents } from './proposals.ts'
 import type { Refusals } from './refusals.ts'
 
 type AcceptedDecision = Extract<DecidedOrFailed, { readonly type: 'accepted' }>
 
 interface DecisionContext {
-  readonly taking: Taking
-  readonly others: Others
+  readonly taking: ClaimAttempt
+  readonly others: GroupMembers
   readonly timeMs: number
 }
 
 /** Shared by all commands of ungrouped types. */
-const noOthers: Others = new Map()
+const noOthers: GroupMembers = new Map()
 
 interface CommandExecutorInit extends CommandAnswersInit {
   readonly log: Log
@@ -91,7 +97,7 @@ export function createCommandExecutor(
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    claimAttempt: Taking,
+    claimAttempt: ClaimAttempt,
     others = noOthers,
   ): Promise<Outcome> {
     const { commandId, behind } = envelope
@@ -106,7 +112,7 @@ export function createCommandExecutor(
     // A new command is decided synchronously from here on, or throws.
     actor.lastDecided = first.length > 0 ? commandId : undefined
     if (first.length > 0) return replayed(leadership, first, envelope)
-    const kept = leadership.journal.keptOf(actor, envelope)
+    const kept = leadership.journal.keptOutcomeOf(actor, envelope)
     if (kept.length > 0) return replayed(leadership, kept, envelope)
     const timeMs = clock.wallTime()
     const decided = decideNow(leadership, actor, envelope, { taking: claimAttempt, others, timeMs })
@@ -132,13 +138,13 @@ export function createCommandExecutor(
     { taking: claimAttempt, others, timeMs }: DecisionContext,
   ): ReturnType<typeof decideOrFail> {
     const { commandId, command } = envelope
-    if (commandId.startsWith(forgetIdPrefix)) return tellForgotten(actor, command.data as Forgotten)
+    if (commandId.startsWith(forgetIdPrefix)) return recordForgotten(actor, command.data as Forgotten)
     const isRemoval = commandId.startsWith(removeIdPrefix)
     if (hasEnded(actor) && !isRemoval && command.type !== claimCommand) return refuseEnded(actor, envelope)
     const refused =
       refuseOtherSequence(actor.proposedSequence, envelope) ?? refuseChangedGroup(leadership, actor, envelope)
     if (refused !== undefined) return refused
-    if (isRemoval) return removeEvents(actor, command.data as RemoveOrder)
+    if (isRemoval) return removeEvents(actor, command.data as RemoveCommandData)
     if (command.type === acceptLossCommand) return acceptLoss(actor)
     if (command.type === claimCommand) return claimHeld(leadership, actor, claimAttempt)
     return decideOrFail(actor.definition, actor.proposedState, envelope, {
@@ -208,9 +214,9 @@ export function createCommandExecutor(
     leadership: Leadership,
     actor: AggregateActor,
     envelope: CommandEnvelope,
-    claimAttempt: Taking,
+    claimAttempt: ClaimAttempt,
   ): Promise<Outcome> {
-    const others: Others = new Map()
+    const others: GroupMembers = new Map()
     try {
       return await executeOn(leadership, actor, envelope, claimAttempt, others)
     } finally {
@@ -219,7 +225,7 @@ export function createCommandExecutor(
   }
 
   /** Returns another group member, or undefined if it is not in memory. Throws if its type is unknown or ungrouped. */
-  function findOther(leadership: Leadership, others: Others, key: AggregateKey): Member | undefined {
+  function findOther(leadership: Leadership, others: GroupMembers, key: AggregateKey): Member | undefined {
     const name = actorName(key)
     let actor = others.get(name)
     if (actor === undefined) {
@@ -243,7 +249,7 @@ export function createCommandExecutor(
       taking: claimAttempt,
       others,
       key,
-    }: { readonly taking: Taking; readonly others: Others; readonly key: AggregateKey },
+    }: { readonly taking: ClaimAttempt; readonly others: GroupMembers; readonly key: AggregateKey },
   ): Promise<Outcome> {
     await recordGrouped(key.type)
     return await actors.use(leadership, key, findBinding(aggregates, key.type), () => {
@@ -264,7 +270,7 @@ export function createCommandExecutor(
     leadership: Leadership,
     envelope: CommandEnvelope,
     changes: readonly OtherChange[],
-    others: Others,
+    others: GroupMembers,
   ): readonly OtherEvents[] {
     return changes.map(({ aggregate, events, state }) => {
       const actor = others.get(actorName(aggregate))
@@ -276,7 +282,7 @@ export function createCommandExecutor(
       const isUsed =
         before.length > 0 ||
         proposals.find(leadership, actor, { commandId: envelope.commandId }) !== undefined ||
-        journal.keptOf(actor, { commandId: envelope.commandId }).length > 0
+        journal.keptOutcomeOf(actor, { commandId: envelope.commandId }).length > 0
       if (!isUsed) return { actor, events: withCarryRemoval(actor, events), stateAfter: state }
       const name = `${aggregate.type}/${aggregate.id}`
       const text = `the command id ${envelope.commandId} was sent to ${name} before, which this command changes, too; send it with an id of its own`
@@ -289,7 +295,7 @@ export function createCommandExecutor(
     leadership: Leadership,
     actor: AggregateActor,
     stateAfter: unknown,
-    claimAttempt: Taking,
+    claimAttempt: ClaimAttempt,
   ): DecidedOrFailed | undefined {
     try {
       const before = holderOf(actor)
@@ -305,7 +311,7 @@ export function createCommandExecutor(
   }
 
   /** Decides a {@link claimCommand}. */
-  function claimHeld(leadership: Leadership, actor: AggregateActor, claimAttempt: Taking): Decided {
+  function claimHeld(leadership: Leadership, actor: AggregateActor, claimAttempt: ClaimAttempt): Decided {
     const { definition, key, proposedState: state } = actor
     if (definition.claims === undefined) {
       const text = `${key.type} has no claims: say in its file what it holds, and start the nodes with it`
@@ -355,7 +361,7 @@ export function createCommandExecutor(
       envelope.command.type === acceptLossCommand
     const find = needsNoCode ? findBindingOrOpaque : findBinding
     find(aggregates, aggregate.type)
-    const claimAttempt: Taking = {}
+    const claimAttempt: ClaimAttempt = {}
     const startedMs = clock.now()
     const time = (end: 'done' | 'rejected' | 'failed'): void => {
       if (isSystemType(aggregate.type)) return

@@ -10,21 +10,21 @@ import type { RaftOutbox } from './raft-transport.ts'
  */
 const delayMsMax = 5
 
-export interface CommitNews {
+export interface CommitIndexNotifier {
   /** Records that some followers do not know the group's commit index. */
-  tellSoon(group: RaftGroup): void
+  notifySoon(group: RaftGroup): void
   /** Adds pending notifications to the outgoing frames. It must be called before they are flushed. */
-  tellAlong(): void
+  piggyback(): void
 }
 
-export function createCommitNews(init: {
+export function createCommitIndexNotifier(init: {
   readonly clock: Clock
   readonly outbox: Pick<RaftOutbox, 'post' | 'receivers'>
   /** Runs consensus code and handles its errors. */
   readonly guard: (action: () => void) => void
   /** Schedules a group that has messages to send. */
   readonly schedule: (group: RaftGroup) => void
-}): CommitNews {
+}): CommitIndexNotifier {
   const { clock, outbox, guard, schedule } = init
   /** The groups with pending notifications and when each began to wait, oldest first. */
   const pending = new Map<RaftGroup, number>()
@@ -51,7 +51,7 @@ export function createCommitNews(init: {
   }
 
   return {
-    tellSoon(group) {
+    notifySoon(group) {
       const now = clock.now()
       if (!pending.has(group)) pending.set(group, now)
       if (isScheduled) return
@@ -59,12 +59,12 @@ export function createCommitNews(init: {
       if (now - notifiedAt < delayMsMax) waitForFrames()
       else clock.soon(() => guard(notifyRemaining))
     },
-    tellAlong() {
+    piggyback() {
       if (pending.size === 0) return
       const receivers = outbox.receivers()
       for (const group of pending.keys()) {
         for (const to of receivers) {
-          const message = group.raft.commitNewsFor(to)
+          const message = group.raft.commitUpdateFor(to)
           if (message === null) continue
           outbox.post(group.partition, [message])
           notifiedAt = clock.now()

@@ -93,7 +93,8 @@ export function createEventAppender(init: {
     if (left !== undefined) return Promise.resolve(duplicateOf(first))
     if (hasEnded(actor)) throw aggregateEnded(append.aggregate)
     const { proposedSequence } = actor
-    if (expectedSequence !== sequenceBefore(actor, append)) return leadership.journal.judge(actor, append)
+    if (expectedSequence !== sequenceBefore(actor, append))
+      return leadership.journal.resolveMismatch(actor, append)
     if (events[0]?.type === removedEventType && !init.mayRemove()) {
       const text = `${append.aggregate.type}/${append.aggregate.id}: ${removedEventType} has to wait until all members run 0.4.0, and the level of the cluster has risen`
       throw new GlynError('UNAVAILABLE', text)

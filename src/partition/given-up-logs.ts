@@ -21,7 +21,7 @@ const writeMsMax = 100
 const pauseMsMin = 50
 const pausesPerWrite = 5
 
-export interface GivenUpLogs {
+export interface DroppedLogs {
   /** Returns where the dropped log ended, or null if this replica never dropped one. */
   formerEndOf(partition: number): LogEnd | null
   /** Whether the log is deleted or being deleted, and so has no Raft group. */
@@ -29,19 +29,19 @@ export interface GivenUpLogs {
   /** Whether a deletion must continue at startup, because the log is empty or its current end is damaged. */
   isUnusable(recovered: RecoveredPartition): boolean
   /** Deletes the log. Resolves when it is gone, or when `reclaim` or `stop` interrupts. Rejects if the store fails. */
-  giveUp(recovered: RecoveredPartition): Promise<void>
+  drop(recovered: RecoveredPartition): Promise<void>
   /**
    * Stops the deletion and returns the remaining log. Returns undefined during a write or while the end is damaged; the
    * caller retries later.
    */
-  takeBack(partition: number): RecoveredPartition | undefined
+  reclaim(partition: number): RecoveredPartition | undefined
   stop(): void
 }
 
-export function createGivenUpLogs(init: {
+export function createDroppedLogs(init: {
   readonly store: Pick<LocalStore, 'log' | 'settings' | 'write'>
   readonly clock: Clock
-}): GivenUpLogs {
+}): DroppedLogs {
   const { store, clock } = init
   const remaining = new Map<number, { recovered: RecoveredPartition; isWriting: boolean }>()
   const formerEnds = readFormerEnds(store.settings())
@@ -57,7 +57,7 @@ export function createGivenUpLogs(init: {
     formerEndOf: partition => formerEnds.get(partition) ?? null,
     has: partition => remaining.has(partition),
     isUnusable,
-    async giveUp(recovered) {
+    async drop(recovered) {
       const { partition } = recovered
       const one = { recovered, isWriting: false }
       remaining.set(partition, one)
@@ -101,7 +101,7 @@ export function createGivenUpLogs(init: {
         await pause(clock, pauseMs)
       }
     },
-    takeBack(partition) {
+    reclaim(partition) {
       const one = remaining.get(partition)
       if (one === undefined || one.isWriting) return undefined
       if (one.recovered.lastIndex > 0 && isUnusable(one.recovered)) return undefined
@@ -118,7 +118,9 @@ export function createGivenUpLogs(init: {
  * Returns the partitions of which the store has only a prefix, because their logs were dropped and not replicated
  * again.
  */
-export function givenUpIn(store: Pick<LocalStore, 'log' | 'recover' | 'settings'>): readonly number[] {
+export function droppedPartitionsIn(
+  store: Pick<LocalStore, 'log' | 'recover' | 'settings'>,
+): readonly number[] {
   const formerEnds = readFormerEnds(store.settings())
   return store
     .recover()

@@ -12,7 +12,7 @@ import { groupOf } from '../core/partition-of.ts'
 import { removedEventType } from '../core/system-types.ts'
 import { checkUnless, indexAfter } from '../core/unless.ts'
 import { currentTypes, misfitOf } from '../core/upcast.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { pause } from '../time/waiting.ts'
 import type { AggregateActor } from './aggregate-actor.ts'
 import { type AggregateBindings, findBinding } from './aggregate-code.ts'
@@ -72,7 +72,7 @@ export function createGroupCondition({
     for (const eventType of eventTypes) {
       if (isKnown(eventType)) continue
       const text = `unless.eventTypes of a command names ${showValue(eventType)}, which ${types.join(', ')} never had: it refuses nothing`
-      seldom(log, clock, text).warn({}, text)
+      throttledLog(log, clock, text).warn({}, text)
     }
   }
 
@@ -80,8 +80,8 @@ export function createGroupCondition({
     if (envelope.unless === undefined) return undefined
     if (definition.grouped !== true) refuseUngrouped(key.type)
     const { unless = envelope.unless } = checkUnless(envelope.unless, key.id)
-    const { partition, journal, underWay } = leadership
-    invariant(journal.look !== undefined, 'a grouped type where a deposed leader can still write')
+    const { partition, journal, pendingProposals } = leadership
+    invariant(journal.scan !== undefined, 'a grouped type where a deposed leader can still write')
     const { eventTypes, aggregateIds } = unless
     const types = typesOf(unless)
     if (eventTypes !== undefined) warnOfUnknownTypes(eventTypes, types)
@@ -98,7 +98,7 @@ export function createGroupCondition({
       isWanted(aggregateType, type)
 
     const afterIndex = indexAfter(unless, partition)
-    const { events, throughIndex, isAll, lastIndex } = journal.look(
+    const { events, throughIndex, isAll, lastIndex } = journal.scan(
       scannedThrough.get(envelope) ?? afterIndex,
       types,
     )
@@ -121,7 +121,7 @@ export function createGroupCondition({
       const why = `partition ${partition} is looked through from ${afterIndex} to ${lastIndex}, and is at ${throughIndex}`
       throw new TryAgain(why, () => pause(clock, 0))
     }
-    for (const { kind, index, record, answer } of underWay.values()) {
+    for (const { kind, index, record, answer } of pendingProposals.values()) {
       const { type: aggregateType, id: aggregateId } = record.aggregate
       if (kind !== 'events' || index <= afterIndex) continue
       if (!record.events.some(({ type }) => counts({ aggregateType, aggregateId, type }))) continue

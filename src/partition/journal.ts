@@ -74,12 +74,12 @@ export interface PartitionJournal {
    */
   appendTogether?(others: readonly Proposal[], last: Proposal): number
   /** Resolves an append that does not match the actor's sequence. It is most likely a conflict or a duplicate. */
-  judge(actor: AggregateActor, append: Append): Promise<AppendResult>
+  resolveMismatch(actor: AggregateActor, append: Append): Promise<AppendResult>
   /**
    * Scans committed events of these types after an index, up to `throughIndex`, which is as far as one turn allows.
    * `isAll` means that the scan reached the commit index. Omitted on a shared store.
    */
-  look?(
+  scan?(
     afterIndex: number,
     aggregateTypes: readonly string[],
   ): {
@@ -95,7 +95,7 @@ export interface PartitionJournal {
    */
   eventsOf(actor: AggregateActor, commandId: string): readonly StoredEvent[] | Promise<readonly StoredEvent[]>
   /** Returns the stored outcome of a command without events, if it must be known before deciding. */
-  keptOf(
+  keptOutcomeOf(
     actor: AggregateActor,
     command: { readonly commandId: string; readonly keepsOutcome?: boolean },
   ): readonly StoredEvent[]

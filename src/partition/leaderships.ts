@@ -16,7 +16,7 @@ export interface Leadership {
   /**
    * The pending proposals in order, by aggregate and command id. A repeated command waits for the first one's proposal.
    */
-  readonly underWay: Map<string, Proposal>
+  readonly pendingProposals: Map<string, Proposal>
   /** The number of unanswered calls. */
   calls: number
   /** Set while the partition is closed for a restore point. See `closed-partition.ts`. */
@@ -26,7 +26,7 @@ export interface Leadership {
 /** An actor that is loading, and the number of callers that wait for it. */
 export interface Loading {
   readonly actor: Promise<AggregateActor>
-  holders: number
+  refCount: number
 }
 
 export interface Leaderships {
@@ -59,7 +59,7 @@ export function createLeaderships(init: {
       journal: journal.lead(partition, term),
       actors: new Map(),
       loading: new Map(),
-      underWay: new Map(),
+      pendingProposals: new Map(),
       calls: 0,
       closed: undefined,
     }

@@ -2,7 +2,7 @@
 // because blocking the thread for an election timeout would cost this node all its leaderships.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
-import { HistoryElsewhere } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-elsewhere.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { isSystemType, removedEventType } from '../core/system-types.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -13,8 +13,8 @@ import {
   keepRetry,
   loadPageEvents,
   newActor,
-  standStill,
-  takeStored,
+  replayEvent,
+  resetProposedState,
 } from './aggregate-actor.ts'
 import { IdFilter } from './command-ids.ts'
 import { TryAgain } from './journal.ts'
@@ -55,7 +55,7 @@ export interface LocalHistory {
   /** Records that this aggregate now has a stored retry. */
   retried(aggregate: AggregateKey): void
   /** Called when this node begins to serve a partition, where earlier leaders may have stored retries. */
-  leads(): void
+  startedServing(): void
 }
 
 /** A load yields after each page, and while archived events are fetched. */
@@ -113,7 +113,7 @@ export function createLocalHistory(init: {
       try {
         return store.readAggregate(key, range)
       } catch (error) {
-        if (!(error instanceof HistoryElsewhere) || store.fetch === undefined) throw error
+        if (!(error instanceof HistoryOffloaded) || store.fetch === undefined) throw error
         yield store.fetch(error.blocks)
       }
     }
@@ -124,7 +124,7 @@ export function createLocalHistory(init: {
     try {
       return read()
     } catch (error) {
-      if (!(error instanceof HistoryElsewhere)) throw error
+      if (!(error instanceof HistoryOffloaded)) throw error
       const { blocks, message } = error
       throw new TryAgain(message, async () => await store.fetch?.(blocks))
     }
@@ -145,12 +145,12 @@ export function createLocalHistory(init: {
     for (;;) {
       const fromSequence = actor.committedSequence + 1
       const page = yield* readPage(key, { partition, fromSequence, throughIndex, limit: loadPageEvents })
-      for (const event of page) takeStored(actor, cipher.open(event))
+      for (const event of page) replayEvent(actor, cipher.open(event))
       if (page.length < loadPageEvents) break
       yield undefined
     }
     if (mayHaveRetries(key)) yield* loadKeptRetries(actor, throughIndex)
-    standStill(actor)
+    resetProposedState(actor)
     return actor
   }
 
@@ -198,7 +198,7 @@ export function createLocalHistory(init: {
       read = store.readAggregate(key, { partition, fromSequence, throughIndex, limit })
     } catch (error) {
       // Looking up each id in the store is cheaper than fetching the archived events.
-      if (error instanceof HistoryElsewhere) return
+      if (error instanceof HistoryOffloaded) return
       throw error
     }
     for (const event of read) commandIds.remember(event.commandId)
@@ -232,7 +232,7 @@ export function createLocalHistory(init: {
       return found.map(cipher.open)
     },
     retried: aggregate => retried.add(retriesKey(aggregate).id),
-    leads() {
+    startedServing() {
       isRetriedRead = false
     },
   }

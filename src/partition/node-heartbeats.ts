@@ -33,7 +33,7 @@ export interface NodeHeartbeats {
   follow(group: RaftGroup): void
   /** Removes a group that this node no longer hosts. */
   forget(group: RaftGroup): void
-  heard(id: ReplicaId, greeting: Greeting | undefined): void
+  received(id: ReplicaId, greeting: Greeting | undefined): void
   /** Must be called once per tick, before the groups tick. */
   tick(): void
 }
@@ -92,7 +92,7 @@ export function createNodeHeartbeats(init: {
   /** Wakes the groups that trust the node, as if their leader had been silent for `silentTicks`. */
   function wake(id: ReplicaId, silentTicks: number): void {
     for (const group of [...(others.get(id)?.groups ?? [])]) {
-      group.raft.unheard(id, silentTicks)
+      group.raft.reportUnreachable(id, silentTicks)
       forget(group)
       init.schedule(group)
     }
@@ -129,7 +129,7 @@ export function createNodeHeartbeats(init: {
     },
     follow,
     forget,
-    heard(id, greeting) {
+    received(id, greeting) {
       const other = others.get(id)
       if (other !== undefined) {
         other.silentTicks = 0

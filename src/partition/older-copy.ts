@@ -38,7 +38,7 @@ const sentCounter = (store: Settings, peerId: string): number =>
     : Number(store.settings().get(sentSetting(peerId)) ?? 0)
 
 /** Whether the witness's disk proves that the other data directory is stale. */
-export const isOlderCopy = (
+export const isStaleDirectory = (
   copy: { readonly peerId: string; readonly store: Settings },
   witness: { readonly peerId: string; readonly store: Settings },
 ): boolean => sentCounter(copy.store, witness.peerId) < receivedCounter(witness.store, copy.peerId)
@@ -47,14 +47,14 @@ export const isOlderCopy = (
  * Returns the settings to delete on the disks that a cluster is recovered from. They become authoritative, even if they
  * are stale.
  */
-export const nothingHeard = (store: Settings): Readonly<Record<string, null>> =>
+export const witnessResetSettings = (store: Settings): Readonly<Record<string, null>> =>
   Object.fromEntries(
     [...store.settings().keys()]
       .filter(name => name === refusedSetting || name.startsWith(receivedSetting('')))
       .map(name => [name, null]),
   )
 
-export interface OlderCopyWatch {
+export interface StaleDirectoryWatch {
   start(): void
   stop(): void
   /** Whether the member has agreed, since it connected, that this disk is current. If not, a request is sent. */
@@ -65,21 +65,21 @@ export interface OlderCopyWatch {
   refuse(reason: string): void
 }
 
-export function createOlderCopyWatch(init: {
+export function createStaleDirectoryWatch(init: {
   readonly mesh: Mesh
   readonly rpc: Rpc
   readonly store: LocalStore
   readonly clock: Clock
   readonly log: Log
   /** How soon after a write the other members are notified. */
-  readonly tellMs: number
+  readonly notifyMs: number
   readonly members: () => readonly string[]
   readonly maySpeak: (peerId: string) => boolean
   /** Whether every partition has a leader other than this member. */
   readonly isLedWithout: (peerId: string) => boolean
   /** STORE_OUTDATED means that this node must exit. Any other error is a store failure. */
   readonly onFailed: (error: unknown) => void
-}): OlderCopyWatch {
+}): StaleDirectoryWatch {
   const { mesh, rpc, store, clock, log } = init
   /** The durable counters that may be sent, by member. */
   const numbers = new Map<string, number>()
@@ -167,7 +167,7 @@ export function createOlderCopyWatch(init: {
         if (!connected) agreed.delete(peerId)
         else if (init.members().includes(peerId)) void ask(peerId)
       })
-      cancel = repeat(clock, init.tellMs, () => {
+      cancel = repeat(clock, init.notifyMs, () => {
         if (!hasWritten) return
         hasWritten = false
         raise([...agreed])

@@ -16,7 +16,7 @@ import type { DecidedOrFailed } from './aggregate-code.ts'
 import { aggregateEnded } from './outcomes.ts'
 
 /** The data of a command that removes events. */
-export interface RemoveOrder {
+export interface RemoveCommandData {
   readonly reason?: 'ended'
   /**
    * Set when an operator deletes an aggregate that has already ended. The deletion then applies at once, and also to
@@ -26,7 +26,10 @@ export interface RemoveOrder {
 }
 
 /** Removes all of the aggregate's events, unless they are already removed. */
-export const removeEvents = (actor: AggregateActor, { reason, isAgain = false }: RemoveOrder): Decided => {
+export const removeEvents = (
+  actor: AggregateActor,
+  { reason, isAgain = false }: RemoveCommandData,
+): Decided => {
   const { definition, proposedSequence: through } = actor
   const isOver = through === 0 || (hasEnded(actor) && !isAgain)
   return {
@@ -49,7 +52,7 @@ export const refuseEnded = (
 }
 
 /** Records an erasure, unless the aggregate has no events. */
-export const tellForgotten = (actor: AggregateActor, forgotten: Forgotten): Decided => ({
+export const recordForgotten = (actor: AggregateActor, forgotten: Forgotten): Decided => ({
   type: 'accepted',
   events:
     actor.proposedSequence === 0 || hasEnded(actor)

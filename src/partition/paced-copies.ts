@@ -3,11 +3,11 @@
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
-import { HistoryElsewhere } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-elsewhere.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { RaftGroup } from './raft-groups.ts'
-import { giveAway } from './raft-ticker.ts'
+import { transferToBestVoter } from './raft-ticker.ts'
 
 /** A chunk costs each of the two nodes a few milliseconds, during which their commands wait. */
 const chunkBytes = 128 * 1024
@@ -69,7 +69,7 @@ export function createPacedCopies(init: {
       if (!receiver.groups.has(group)) continue
       const copy = copies.find(({ to }) => peerIdOf(to) === peerId)
       if (copy === undefined) receiver.groups.delete(group)
-      if (receiver.sent?.group === group && copy?.isUnderWay !== true)
+      if (receiver.sent?.group === group && copy?.isInFlight !== true)
         answered(receiver, copy?.entriesLeft ?? 0)
       if (receiver.groups.size > 0) wait(receiver, 0)
       else forget(peerId, receiver)
@@ -107,7 +107,7 @@ export function createPacedCopies(init: {
     for (const [group, to] of [...groups].sort(controllerFirst)) {
       const copy = group.raft.copies().find(one => one.to === to)
       if (copy === undefined) groups.delete(group)
-      if (copy === undefined || copy.isUnderWay) continue
+      if (copy === undefined || copy.isInFlight) continue
       if (!trySend(group, to, receiver.isFallingBehind ? largeChunkBytes : chunkBytes)) {
         groups.delete(group)
         groups.set(group, to)
@@ -132,9 +132,9 @@ export function createPacedCopies(init: {
       return true
     } catch (error) {
       // The entries are being fetched from the archive.
-      if (error instanceof HistoryElsewhere) return false
+      if (error instanceof HistoryOffloaded) return false
       if (!hasCode(error, 'STORE_CORRUPT')) throw error
-      giveAway(group)
+      transferToBestVoter(group)
       schedule(group)
       return false
     }

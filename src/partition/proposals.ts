@@ -7,9 +7,9 @@ import { isSentByNodes, removedEventType } from '../core/system-types.ts'
 import {
   type AggregateActor,
   actorName,
+  applyCommittedProposal,
   type Proposal,
   type ProposalAnswer,
-  takeCommitted,
 } from './aggregate-actor.ts'
 import type { AggregateActors } from './aggregate-actors.ts'
 import type { TakeSnapshot } from './aggregate-snapshot.ts'
@@ -64,7 +64,7 @@ export function createProposals(init: {
     if (actor.lastProposal === proposal) actor.lastProposal = undefined
     if (kind === 'events') {
       if (answer.type === 'committed') {
-        takeCommitted(proposal, answer)
+        applyCommittedProposal(proposal, answer)
         takeSnapshot(actor)
       } else actor.isStale = true
     }
@@ -88,7 +88,7 @@ export function createProposals(init: {
       answer: promise,
       settle(answer) {
         // The proposal was already settled when the leadership was lost.
-        if (!leadership.underWay.delete(name)) return
+        if (!leadership.pendingProposals.delete(name)) return
         advance(leadership, proposal, answer)
         resolve(answer)
       },
@@ -97,11 +97,11 @@ export function createProposals(init: {
   }
 
   /** Records that the journal accepted the proposal at this index. */
-  function markAccepted({ underWay }: Leadership, proposal: Proposal, index: number): void {
+  function markAccepted({ pendingProposals }: Leadership, proposal: Proposal, index: number): void {
     const { actor, kind, record, stateAfter } = proposal
     proposal.index = index
-    underWay.set(proposal.name, proposal)
-    actor.holders += 1
+    pendingProposals.set(proposal.name, proposal)
+    actor.refCount += 1
     if (kind !== 'events') return
     actor.lastProposal = proposal
     actor.proposedState = stateAfter
@@ -132,13 +132,14 @@ export function createProposals(init: {
         markAccepted(leadership, one, first + offset)
       return proposal
     },
-    find({ underWay }, { key, name, keptRetries, lastProposal }, { commandId, keepsOutcome }) {
-      const own = lastProposal === undefined ? undefined : underWay.get(nameOf(name, commandId))
+    find({ pendingProposals }, { key, name, keptRetries, lastProposal }, { commandId, keepsOutcome }) {
+      const own = lastProposal === undefined ? undefined : pendingProposals.get(nameOf(name, commandId))
       if (own !== undefined) return own
-      if (keepsOutcome === true) return underWay.get(nameOf(actorName(keptOutcomeKey(commandId)), commandId))
+      if (keepsOutcome === true)
+        return pendingProposals.get(nameOf(actorName(keptOutcomeKey(commandId)), commandId))
       // Most aggregates have no stored retries.
       return keptRetries?.ids.mayHold(commandId) === true
-        ? underWay.get(nameOf(actorName(retriesKey(key)), commandId))
+        ? pendingProposals.get(nameOf(actorName(retriesKey(key)), commandId))
         : undefined
     },
   }

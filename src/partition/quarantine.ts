@@ -8,7 +8,7 @@ import type { OpenLoss } from '../core/lost-events.ts'
 import { lostEventType } from '../core/system-types.ts'
 import type { Misfit } from '../core/upcast.ts'
 import { type ActorInit, type AggregateActor, actorName } from './aggregate-actor.ts'
-import { placeOfMisfit } from './aggregate-code.ts'
+import { misfitDetailsOf } from './aggregate-code.ts'
 
 /** A quarantined aggregate and the first event that its code cannot read. */
 export interface QuarantinedAggregate {
@@ -68,7 +68,7 @@ export function createQuarantine(init: { readonly clock: Clock; readonly log: Lo
 
   /** Other load errors, such as a store failure or a lost leadership, do not cause a quarantine. */
   function remember({ key, definitionId, partition }: ActorInit, error: unknown): unknown {
-    const details = placeOfMisfit(error)
+    const details = misfitDetailsOf(error)
     if (details === undefined) return error
     const found = {
       aggregate: key,

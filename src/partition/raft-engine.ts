@@ -15,10 +15,10 @@ import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
 import { hashEntry } from '../store/hash-entry.ts'
 import type { LocalStore, PartitionWrite, RecoveredPartition, Snapshot } from '../store/store.ts'
 import { createBlockTransfer } from './block-transfer.ts'
-import { createCommitNews } from './commit-news.ts'
-import { createGivenUpLogs } from './given-up-logs.ts'
+import { createCommitIndexNotifier } from './commit-news.ts'
+import { createDroppedLogs } from './given-up-logs.ts'
 import { createNodeHeartbeats } from './node-heartbeats.ts'
-import { createOlderCopyWatch } from './older-copy.ts'
+import { createStaleDirectoryWatch } from './older-copy.ts'
 import { createPacedCopies } from './paced-copies.ts'
 import type { PartitionMessage } from './raft-frame.ts'
 import { createRaftGroups, type GroupListener, type RaftGroup } from './raft-groups.ts'
@@ -111,12 +111,12 @@ export interface RaftEngine {
    * Deactivates a replica that has moved away, until a leader writes to it again. A silent replica is always safe, and
    * it keeps all its state.
    */
-  rest(partition: number): void
+  deactivate(partition: number): void
   /**
    * Gradually deletes an inactive replica's log, once all replicas of its partition are elsewhere. Returns false if the
    * replica is no longer inactive.
    */
-  giveUp(partition: number): boolean
+  dropLog(partition: number): boolean
   writeSnapshot(snapshot: Snapshot): void
   stop(): Promise<void>
 }
@@ -146,11 +146,11 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   const { peerId, store, mesh, clock, log, timing, clusterId, maySpeak = () => true } = init
   const { storageId } = store
   const id = replicaId({ peerId, storageId })
-  const droppedLogs = createGivenUpLogs({ store, clock })
+  const droppedLogs = createDroppedLogs({ store, clock })
   const groups = createRaftGroups({
     id,
     store,
-    givenUp: droppedLogs,
+    droppedLogs,
     random: init.random,
     log,
     options: raftOptionsOf(init),
@@ -182,15 +182,15 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     maySpeak: from => maySpeak(from) && staleDirectory.hasAgreed(from),
     take({ messages, greeting }, from) {
       guard(() => {
-        heartbeats.heard(from, greeting)
+        heartbeats.received(from, greeting)
         step(messages)
       })
     },
   })
-  const staleDirectory = createOlderCopyWatch({
+  const staleDirectory = createStaleDirectoryWatch({
     ...init,
     maySpeak,
-    tellMs: witnessTicks * timing.tickMs,
+    notifyMs: witnessTicks * timing.tickMs,
     onFailed: failStore,
   })
   const outbox = createRaftOutbox({ mesh, clock, clusterId, storageId })
@@ -212,7 +212,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     onDurable: writers => guard(() => written(writers)),
     onFailed: failStore,
   })
-  const commitNotifier = createCommitNews({ clock, outbox, guard, schedule })
+  const commitNotifier = createCommitIndexNotifier({ clock, outbox, guard, schedule })
   const blocks = createBlockTransfer({
     ...{ peerId, rpc: init.rpc, store, clock, log, maySpeak, guard, schedule },
     nearMax: init.caughtUpEntriesMax ?? caughtUpEntriesMaxDefault,
@@ -296,7 +296,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       if (!group.raft.hasReady()) continue
       const ready = group.raft.ready()
       outbox.post(group.partition, ready.messages)
-      if (ready.hasNewCommitIndex) commitNotifier.tellSoon(group)
+      if (ready.hasNewCommitIndex) commitNotifier.notifySoon(group)
       copies.follow(group)
       if (ready.persist !== null) {
         const { hardState, truncateFrom, entries, messages } = ready.persist
@@ -306,7 +306,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       if (ready.committed !== null || ready.role !== null || ready.reads.length > 0)
         notices.push({ group, ready })
     }
-    commitNotifier.tellAlong()
+    commitNotifier.piggyback()
     outbox.flush()
     if ((writes.length > 0 || snapshots.length > 0) && !isStoreFailed) persist(writes, writers)
   }
@@ -376,7 +376,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   }
 
   function deleteLog(recovered: RecoveredPartition): void {
-    droppedLogs.giveUp(recovered).catch(failStore)
+    droppedLogs.drop(recovered).catch(failStore)
   }
 
   function stop(): Promise<void> {
@@ -444,17 +444,17 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       schedule(group)
       if (inFlight > 0) maybeGatherEarly(inFlight)
     },
-    rest(partition) {
-      const group = groups.rest(partition)
+    deactivate(partition) {
+      const group = groups.deactivate(partition)
       if (group === undefined) return
       revision += 1
       group.configuration = undefined
       dirty.delete(group)
       heartbeats.forget(group)
     },
-    giveUp(partition) {
-      if (blocks.isUnderWay(partition)) return false
-      if (!groups.giveUp(partition)) return false
+    dropLog(partition) {
+      if (blocks.isInProgress(partition)) return false
+      if (!groups.drop(partition)) return false
       const recovered = store.recover().find(one => one.partition === partition)
       if (recovered !== undefined) deleteLog(recovered)
       return true

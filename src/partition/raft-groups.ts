@@ -2,7 +2,7 @@
 // inactive.
 import { invariant } from '../core/assert.ts'
 import type { Random } from '../core/clock.ts'
-import { HistoryElsewhere } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-elsewhere.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
@@ -12,7 +12,7 @@ import type { ConfirmedRead, LogReader, Raft, RaftOptions, RoleChange } from '..
 import { hashEntry } from '../store/hash-entry.ts'
 import { isWithNext } from '../store/record-codec.ts'
 import type { LocalStore, RecoveredPartition } from '../store/store.ts'
-import type { GivenUpLogs } from './given-up-logs.ts'
+import type { DroppedLogs } from './given-up-logs.ts'
 
 export interface GroupListener {
   /** Called when entries from..to are committed and durable on this node. */
@@ -42,9 +42,9 @@ export interface RaftGroups {
    */
   receiverOf(partition: number, message: RaftMessage): RaftGroup | undefined
   /** Deactivates a group and keeps its state. Returns undefined if there is no such group. */
-  rest(partition: number): RaftGroup | undefined
+  deactivate(partition: number): RaftGroup | undefined
   /** Removes an inactive group so that its log can be deleted. Returns false if it is not inactive. */
-  giveUp(partition: number): boolean
+  drop(partition: number): boolean
 }
 
 /**
@@ -59,7 +59,7 @@ function fetchingLog(store: Pick<LocalStore, 'log' | 'fetch'>, partition: number
       try {
         return log.entries(from, to, bytesMax)
       } catch (error) {
-        if (error instanceof HistoryElsewhere) store.fetch?.(error.blocks).catch(() => {})
+        if (error instanceof HistoryOffloaded) store.fetch?.(error.blocks).catch(() => {})
         throw error
       }
     },
@@ -68,7 +68,7 @@ function fetchingLog(store: Pick<LocalStore, 'log' | 'fetch'>, partition: number
         return log.hash(index)
       } catch (error) {
         // Only a redelivered old append is compared with an archived entry.
-        if (error instanceof HistoryElsewhere) return undefined
+        if (error instanceof HistoryOffloaded) return undefined
         throw error
       }
     },
@@ -78,14 +78,14 @@ function fetchingLog(store: Pick<LocalStore, 'log' | 'fetch'>, partition: number
 export function createRaftGroups(init: {
   readonly id: ReplicaId
   readonly store: Pick<LocalStore, 'log' | 'fetch'>
-  readonly givenUp: GivenUpLogs
+  readonly droppedLogs: DroppedLogs
   readonly random: Random
   readonly log: Log
   readonly options: RaftOptions
   readonly isPartition: (partition: number) => boolean
   readonly listenerOf: (partition: number) => GroupListener
 }): RaftGroups {
-  const { id, store, givenUp: droppedLogs, random, log, options } = init
+  const { id, store, droppedLogs, random, log, options } = init
   const awake = new Map<number, RaftGroup>()
   const inactive = new Map<number, RaftGroup>()
 
@@ -129,7 +129,7 @@ export function createRaftGroups(init: {
       return reactivated
     }
     if (droppedLogs.has(partition)) {
-      const left = droppedLogs.takeBack(partition)
+      const left = droppedLogs.reclaim(partition)
       return left === undefined ? undefined : open(left)
     }
     return open({
@@ -144,13 +144,13 @@ export function createRaftGroups(init: {
     awake,
     open,
     receiverOf: (partition, message) => awake.get(partition) ?? invited(partition, message),
-    rest(partition) {
+    deactivate(partition) {
       const group = awake.get(partition)
       if (group === undefined) return undefined
       awake.delete(partition)
       inactive.set(partition, group)
       return group
     },
-    giveUp: partition => inactive.delete(partition),
+    drop: partition => inactive.delete(partition),
   }
 }

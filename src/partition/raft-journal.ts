@@ -6,7 +6,7 @@ import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { subjectsOf } from '../core/subjects-of.ts'
 import type { ConfirmedRead, ProposeResult } from '../raft/raft.ts'
-import { mustGoOn } from '../store/event-page.ts'
+import { requireProgress } from '../store/event-page.ts'
 import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore } from '../store/store.ts'
 import { noCipher, type SealedRecord, type SubjectCipher } from '../store/subject-cipher.ts'
@@ -112,7 +112,7 @@ function leadPartition(
   function serveWhenComplete(): void {
     if (isServing || serveFrom === undefined || serveFrom > commitIndex) return
     isServing = true
-    history.leads()
+    history.startedServing()
   }
 
   /** Encrypts the record. Aggregates without a `subject` skip this work. */
@@ -187,18 +187,21 @@ function leadPartition(
       engine.touch(partition, { inFlight: waiting.count })
       return first
     },
-    async judge(actor) {
+    async resolveMismatch(actor) {
       // A conflict also depends on a state, which must be committed and confirmed as the leader's.
       const sequence = actor.proposedSequence
       await barrier.pass(underWay(actor))
       return { type: 'conflict', sequence }
     },
-    look(afterIndex, aggregateTypes) {
+    scan(afterIndex, aggregateTypes) {
       const through = Math.max(afterIndex, Math.min(commitIndex, afterIndex + entriesPerScan))
       const range = { throughIndex: through, limit: Number.MAX_SAFE_INTEGER, filter: { aggregateTypes } }
       const { events, throughIndex } =
         through > afterIndex
-          ? mustGoOn(history.readPartition(partition, { ...range, afterIndex }), { partition, afterIndex })
+          ? requireProgress(history.readPartition(partition, { ...range, afterIndex }), {
+              partition,
+              afterIndex,
+            })
           : { events: [], throughIndex: through }
       return {
         events,
@@ -209,7 +212,7 @@ function leadPartition(
     },
     eventsOf: (actor, commandId) =>
       history.eventsOf(actor, { partition, commandId, throughIndex: commitIndex }),
-    keptOf({ key, keptRetries }, { commandId, keepsOutcome }) {
+    keptOutcomeOf({ key, keptRetries }, { commandId, keepsOutcome }) {
       const command = { partition, commandId, throughIndex: commitIndex }
       if (keepsOutcome === true) return history.readCommand(keptOutcomeKey(commandId), command)
       // Most aggregates have no stored retries.

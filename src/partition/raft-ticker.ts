@@ -75,7 +75,7 @@ export function createRaftTicker(init: {
       )
     }
     isDiskStalled = true
-    for (const group of groups.values()) if (group.known.leader === init.peerId) giveAway(group)
+    for (const group of groups.values()) if (group.known.leader === init.peerId) transferToBestVoter(group)
   }
 
   return {
@@ -91,7 +91,7 @@ export function createRaftTicker(init: {
 }
 
 /** Transfers the leadership to the most up-to-date eligible voter, if there is one. */
-export function giveAway({ raft }: RaftGroup): void {
+export function transferToBestVoter({ raft }: RaftGroup): void {
   const { transferTarget, progress } = raft.status()
   if (transferTarget !== null) return
   const candidates = progress.filter(({ voter, active, caughtUp }) => voter && active && caughtUp)

@@ -5,7 +5,7 @@ import type { Log } from '../core/log.ts'
 import { peerIdOf, type ReplicaId, replicaId, storageIdOf } from '../core/replica-id.ts'
 import type { Channel, Mesh } from '../mesh/mesh.ts'
 import type { RaftMessage } from '../raft/message.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import type { Greeting } from './node-heartbeats.ts'
 import { decodeRaftFrame, encodeRaftFrame, type PartitionMessage, type RaftFrame } from './raft-frame.ts'
 
@@ -44,7 +44,7 @@ export function createRaftInbox(init: {
       frame = decodeRaftFrame(bytes, { fromPeer, toPeer: peerId })
     } catch (error) {
       const text = 'raft: a frame could not be read and was dropped'
-      seldom(log, clock, `${fromPeer}: ${text}`).warn({ peer: fromPeer, error: String(error) }, text)
+      throttledLog(log, clock, `${fromPeer}: ${text}`).warn({ peer: fromPeer, error: String(error) }, text)
       return
     }
     if (frame.clusterId !== clusterId() || frame.toStorage !== storageId) {

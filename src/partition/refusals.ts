@@ -36,7 +36,7 @@ export interface Refusals {
    * Serialises the newest refusals, except those of aggregates with a `subject`. Returns null if nothing changed since
    * the last call.
    */
-  toKeep(): string | null
+  serialize(): string | null
   /** Restores what `serialize` returned before a restart. */
   recall(text: string): void
 }
@@ -81,7 +81,7 @@ export function createRefusals(init: {
       // This also removes refusals that were persisted before the type had a `subject`.
       for (const aggregate of aggregates) hasChanged = known.delete(actorName(aggregate)) || hasChanged
     },
-    toKeep() {
+    serialize() {
       if (!hasChanged) return null
       hasChanged = false
       // The newest come first.

@@ -44,7 +44,7 @@ const bytesPerCallMax = 1024 * 1024
 interface Lane {
   readonly name: string
   queue: AppendUnit[]
-  isUnderWay: boolean
+  isInFlight: boolean
 }
 
 export function createSharedAppends(init: {
@@ -94,7 +94,7 @@ export function createSharedAppends(init: {
         continue
       }
       lane.queue = lane.queue.slice(taken.length)
-      lane.isUnderWay = true
+      lane.isInFlight = true
       ready.delete(lane)
       batch.push(taken)
     }
@@ -181,7 +181,7 @@ export function createSharedAppends(init: {
   function release(name: string): void {
     const lane = lanes.get(name)
     if (lane === undefined) return
-    lane.isUnderWay = false
+    lane.isInFlight = false
     refuseStale(lane)
     if (lane.queue.length > 0) ready.add(lane)
     else lanes.delete(name)
@@ -201,10 +201,10 @@ export function createSharedAppends(init: {
         fail([unit], stopped())
         return
       }
-      const lane = lanes.get(unit.lane) ?? { name: unit.lane, queue: [], isUnderWay: false }
+      const lane = lanes.get(unit.lane) ?? { name: unit.lane, queue: [], isInFlight: false }
       lanes.set(unit.lane, lane)
       lane.queue.push(unit)
-      if (!lane.isUnderWay) ready.add(lane)
+      if (!lane.isInFlight) ready.add(lane)
       schedule()
     },
     bytes: () => bytesTotal,

@@ -13,8 +13,8 @@ import {
   newActor,
   type Proposal,
   type ProposalAnswer,
-  standStill,
-  takeStored,
+  replayEvent,
+  resetProposedState,
 } from './aggregate-actor.ts'
 import { Conflict, checkEntrySize, type Journal, type PartitionJournal } from './journal.ts'
 import { keptAppend, takenKept } from './outcomes.ts'
@@ -120,7 +120,7 @@ export function createSharedJournal(init: {
         else void appendWhenConfirmed(proposal, () => appends.add(unit))
         return 0
       },
-      judge: (actor, append) =>
+      resolveMismatch: (actor, append) =>
         new Promise((resolve, reject) => {
           appends.add({
             lane: actor.name,
@@ -149,7 +149,7 @@ export function createSharedJournal(init: {
         })
       },
       // No lookup is needed, because the store refuses a second outcome.
-      keptOf: () => [],
+      keptOutcomeOf: () => [],
       confirm,
       async read(actor) {
         const before = actor.committedSequence
@@ -216,11 +216,11 @@ function createLoader(
             'EVENT_STORE_ERROR',
             `the store gave event ${event.sequence} of ${key.type}/${key.id} after ${before}`,
           )
-        takeStored(actor, event)
+        replayEvent(actor, event)
       }
       if (page.length < loadPageEvents) break
     }
-    standStill(actor)
+    resetProposedState(actor)
     return actor
   }
 

@@ -34,7 +34,7 @@ const inMiB = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(bytes < 
  * Waits for enough free space to start. Resolves immediately if the system does not report free space. Throws the
  * signal's reason, and ALREADY_RUNNING.
  */
-export async function waitForRoom(
+export async function waitForDiskSpace(
   directory: string | null,
   init: {
     readonly clock: Clock

@@ -207,7 +207,7 @@ export async function rememberListen(
 }
 
 /** Writes the audit record of a recovery, once, at the next start. Only a running node has a log that is kept. */
-export async function tellRecovery(store: LocalStore, log: Log): Promise<void> {
+export async function logRecoveryAudit(store: LocalStore, log: Log): Promise<void> {
   const text = store.settings().get(recoverySetting)
   if (text === undefined) return
   const { caller, time } = JSON.parse(text) as { readonly caller: string; readonly time: string }

@@ -3,7 +3,7 @@ import { basename } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
-import { placeOf } from '../core/upcast.ts'
+import { errorLocationOf } from '../core/upcast.ts'
 import { realTimers, withHardDeadline } from '../time/waiting.ts'
 import { importHint } from './import-hint.ts'
 import { contentParameter, type PluginFile, plainStack } from './plugin-files.ts'
@@ -104,7 +104,7 @@ function describeImportError(error: unknown, file: string, parts: readonly Pick<
     const found = fileURLToPath(url)
     return `syntax error at line ${line}${found === file ? '' : ` of ${found}`}: ${error.message}`
   }
-  const location = placeOf(error)
+  const location = errorLocationOf(error)
   const isOfParts = parts.some(part => location.startsWith(` (${basename(part.file)}:`))
   return `${error.name === 'Error' ? '' : `${error.name}: `}${error.message}${isOfParts ? location : ''}`
 }

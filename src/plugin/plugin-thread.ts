@@ -3,7 +3,7 @@
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { Log, LogFields } from '../core/log.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { type Backoff, backoffMs, within } from '../time/waiting.ts'
 import { type ErrorMemory, type ErrorText, toErrorText } from './error-text.ts'
 import type { ThreadEvents, ThreadHandle } from './start-thread.ts'
@@ -196,7 +196,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const { delayMs = backoffMs(this.#crashes, limits) } = options
     const text = `${owner.label()}: ${error.message}`
     const fields = { ...owner.fields(), ...options.fields, attempt: this.#crashes, stack: error.stack }
-    seldom(log, clock, text).error(fields, `${text}; its thread is started again in ${delayMs} ms`)
+    throttledLog(log, clock, text).error(fields, `${text}; its thread is started again in ${delayMs} ms`)
     this.#trouble = 'retrying'
     this.#leave('restarting', this.#failure(text), { isBrief: true })
     this.#startWhen(this.#end(), delayMs)

@@ -36,7 +36,7 @@ const busyShareMax = 0.1
 export function releaseMemoryWhenIdle(init: {
   readonly log: Log
   readonly written: () => number
-  readonly lookMs?: number
+  readonly pollIntervalMs?: number
 }): Cancel {
   const heapBytes = (): number => {
     const { total_heap_size: heap, external_memory: buffers } = getHeapStatistics()
@@ -45,7 +45,7 @@ export function releaseMemoryWhenIdle(init: {
   let bytesAfterRelease = 0
   let lastWritten: number | undefined
   let lastBusy = performance.eventLoopUtilization()
-  return repeat(realTimers, init.lookMs ?? defaultPollIntervalMs, () => {
+  return repeat(realTimers, init.pollIntervalMs ?? defaultPollIntervalMs, () => {
     const busy = performance.eventLoopUtilization()
     const { utilization } = performance.eventLoopUtilization(busy, lastBusy)
     lastBusy = busy

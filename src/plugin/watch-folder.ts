@@ -30,7 +30,7 @@ export interface FolderWatch {
   /** Resolves when watching has started or failed. */
   readonly ready: Promise<void>
   /** Schedules a scan. Call it if the files or the list of parts may have changed. */
-  look(): void
+  rescan(): void
   close(): Promise<void>
 }
 
@@ -122,7 +122,7 @@ export function watchPluginFolder(init: WatchInit): FolderWatch {
 
   return {
     ready,
-    look: schedule,
+    rescan: schedule,
     async close() {
       isClosed = true
       cancel?.()

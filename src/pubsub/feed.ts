@@ -11,8 +11,8 @@ import { type EntryRef, type StoredEvent, toStoredEvents } from '../core/record.
 import { isForReaders } from '../core/system-types.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { Entry } from '../raft/entry.ts'
-import { mustGoOn } from '../store/event-page.ts'
-import { readElsewhere } from '../store/read-elsewhere.ts'
+import { requireProgress } from '../store/event-page.ts'
+import { readWithFetch } from '../store/read-elsewhere.ts'
 import { decodeRecord } from '../store/record-codec.ts'
 import type { Truncation } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -104,7 +104,7 @@ export interface Feed {
  * Returns undefined on a transient failure, such as an unreachable replica or a missing key. `onFailure` receives the
  * cause, and the caller should retry later.
  */
-export async function unlessPassing<Result>(
+export async function unlessTransient<Result>(
   read: () => Promise<Result>,
   {
     signal,
@@ -141,7 +141,7 @@ export async function readPage(
   onFailure?: (error: unknown) => void,
 ): Promise<Awaited<ReturnType<Feed['read']>> | undefined> {
   const { partition, signal, ...range } = request
-  return await unlessPassing(() => feed.read(partition, range, { signal }), { signal, onFailure })
+  return await unlessTransient(() => feed.read(partition, range, { signal }), { signal, onFailure })
 }
 
 export function createFeed(init: FeedInit): Feed {
@@ -213,7 +213,7 @@ export function createFeed(init: FeedInit): Feed {
     const throughIndex = isQuick ? committed : Math.min(committed, range.afterIndex + filteredEntriesMax)
     const { afterIndex } = range
     if (throughIndex <= afterIndex) return { events: [], throughIndex: afterIndex }
-    const page = mustGoOn(store.readPartition(partition, { ...range, throughIndex }), {
+    const page = requireProgress(store.readPartition(partition, { ...range, throughIndex }), {
       partition,
       afterIndex,
     })
@@ -284,7 +284,7 @@ export function createFeed(init: FeedInit): Feed {
     const { partition, afterIndex, filter, withOwn } = decodeJson<FetchRequest>(body)
     const throughIndex = init.isLocal(partition) ? (local.get(partition) ?? 0) : 0
     if (afterIndex >= throughIndex) return encodeEntries({ partition, entries: [] })
-    const entries = await readElsewhere(store, () =>
+    const entries = await readWithFetch(store, () =>
       filter === undefined
         ? store.log(partition).entries(afterIndex + 1, throughIndex, fetchBytesMax)
         : chosenEntries(partition, { afterIndex, filter, withOwn }),
@@ -347,7 +347,7 @@ export function createFeed(init: FeedInit): Feed {
       if (!isAvailableLocally() && init.isLocal(partition))
         await whenLocal(partition, range.afterIndex, signal)
       return isAvailableLocally()
-        ? await readElsewhere(store, () => readLocal(partition, range))
+        ? await readWithFetch(store, () => readLocal(partition, range))
         : await readRemote(partition, range, signal)
     },
     updateHead(partition, index) {

@@ -34,7 +34,7 @@ const gapMsMin = 2
 const gapMsPerFollower = 0.05
 
 /** One follower's view of the tail. */
-export interface TailSeat {
+export interface TailCursor {
   /** Returns the number of the next batch, and the positions after all earlier batches. */
   end(): { readonly next: number; readonly positions: Positions }
   /**
@@ -51,7 +51,7 @@ export interface LiveTail {
    * followers. `start` is the position of a follower of the global order, and the tail begins at that of the first
    * follower.
    */
-  follow(wake: () => void, followed?: FollowedAggregate, start?: Positions): TailSeat
+  follow(wake: () => void, followed?: FollowedAggregate, start?: Positions): TailCursor
   /** Discards the cached batches, because keys were destroyed or the store lost events. */
   forget(): void
 }

@@ -8,7 +8,7 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Entry } from '../raft/entry.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { encodeTopicMessage, type PartitionEntries, type WireMessage } from './topic-message.ts'
 
 /** An idle node publishes almost immediately, and a busy one at most once per `flushGapMs`. */
@@ -47,7 +47,7 @@ export interface PublisherInit {
     range: { readonly from: number; readonly to: number; readonly bytesMax: number },
   ) => readonly Entry[]
   /** Whether the peer learns of this partition's commits through Raft. The partition is led here. */
-  readonly isTold: (partition: number, peerId: string) => boolean
+  readonly learnsThroughRaft: (partition: number, peerId: string) => boolean
 }
 
 export interface Publisher {
@@ -102,7 +102,7 @@ export function createPublisher(init: PublisherInit): Publisher {
   const isKnownToAll = (): boolean =>
     mesh
       .subscribers(init.topic)
-      .every(peerId => [...waiting.keys()].every(partition => init.isTold(partition, peerId)))
+      .every(peerId => [...waiting.keys()].every(partition => init.learnsThroughRaft(partition, peerId)))
 
   /**
    * Returns no entries if the history is damaged. The head is still published, and readers fetch from another replica.
@@ -154,7 +154,7 @@ export function createPublisher(init: PublisherInit): Publisher {
       },
       (error: unknown) => {
         // Gossip only wakes readers. They also find new entries through their watchdog, and fetch them.
-        seldom(log, clock, 'pubsub: publish').warn(
+        throttledLog(log, clock, 'pubsub: publish').warn(
           { topic: init.topic, bytes: message.length, error: String(error) },
           'pubsub: a message could not be published',
         )

@@ -93,7 +93,7 @@ export function createSharedFeed(init: SharedFeedInit): SharedFeed {
 
   function schedulePoll(): void {
     cancelPoll = clock.after(pollIntervalMs, () => {
-      log.look()
+      log.poll()
       save()
       schedulePoll()
     })
@@ -153,12 +153,12 @@ export function createSharedFeed(init: SharedFeedInit): SharedFeed {
       if (hint !== undefined || !heads.some(({ partition, index }) => index > log.headOf(partition))) return
       hint = clock.after(hintMs, () => {
         hint = undefined
-        log.look()
+        log.poll()
       })
     },
     refresh: log.refresh,
     start() {
-      log.look()
+      log.poll()
       schedulePoll()
     },
     stop() {

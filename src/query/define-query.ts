@@ -2,7 +2,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { EventOf } from '../core/aggregate-types.ts'
-import { inWords, isAsync } from '../core/check-definition.ts'
+import { describeValue, isAsync } from '../core/check-definition.ts'
 import { GlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
 import {
@@ -285,5 +285,5 @@ function checkErrorPolicy(definition: object): void {
 }
 
 function invalid(field: string, found: unknown, allowed: string): GlynError {
-  return new GlynError('INVALID_ARGUMENT', `query: ${field} is ${inWords(found)}; allowed: ${allowed}`)
+  return new GlynError('INVALID_ARGUMENT', `query: ${field} is ${describeValue(found)}; allowed: ${allowed}`)
 }

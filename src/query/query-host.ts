@@ -22,7 +22,12 @@ import {
   type QueryReads,
 } from './define-query.ts'
 import { type AskOptions, nearestFirst } from './host/ask-queue.ts'
-import { createQueryLife, type FailingPartition, type Place, type QueryLife } from './host/query-life.ts'
+import {
+  type ClaimedPaths,
+  createQueryLifecycle,
+  type FailingPartition,
+  type QueryLifecycle,
+} from './host/query-life.ts'
 import { openQueryNotes } from './host/query-notes.ts'
 import { type BatchTracing, createQuerySupervisor } from './host/query-supervisor.ts'
 import type { Disk } from './host/query-version.ts'
@@ -31,7 +36,7 @@ import type { QueryPlugin } from './load-queries.ts'
 import type { EventSource, QueryStatus } from './query.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
-import { listReadModels, placesOf, removeReadModels } from './thread/read-model-files.ts'
+import { listReadModels, readModelPaths, removeReadModels } from './thread/read-model-files.ts'
 
 /**
  * A query file, or a definition passed as an object or function. The latter runs on the main thread, without isolation.
@@ -84,7 +89,7 @@ export interface QueryHost {
   /** The failing partitions of all queries. */
   failing(): readonly ({ readonly name: string } & FailingPartition)[]
   /** See {@link QueryLifecycle.skipBackoff}. Throws UNKNOWN_QUERY. */
-  urge(name: string, partition: number, action: 'retry' | 'park'): boolean
+  skipBackoff(name: string, partition: number, action: 'retry' | 'park'): boolean
   /** Read model files that belong to no running query. They are deleted after the grace period. */
   unclaimedReadModels(): readonly string[]
   /** Throws UNKNOWN_QUERY and the errors that {@link QueriesApi} documents. */
@@ -115,13 +120,13 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const limits: QueryLimits = { ...queryLimits, ...init.limits }
   const notes = openQueryNotes(realFolder)
   const headHistory = createHeadHistory({ clock, heads: () => source.heads() })
-  const lifecycles = new Set<QueryLife>()
+  const lifecycles = new Set<QueryLifecycle>()
   /** The names that each query claimed last. */
-  const names = new Map<QueryLife, QueryNames>()
+  const names = new Map<QueryLifecycle, QueryNames>()
   /** The queries that are waiting for a name which another query has. */
-  const wanted = new Map<QueryLife, QueryNames>()
+  const wanted = new Map<QueryLifecycle, QueryNames>()
   /** The queries that the host started with. Null once all of them have loaded or failed to load. */
-  let starting: ReadonlySet<QueryLife> | null = new Set()
+  let starting: ReadonlySet<QueryLifecycle> | null = new Set()
   let notifyLoaded = (): void => {}
   let changes: Promise<void> = Promise.resolve()
   const unsubscribes: (() => void)[] = []
@@ -129,9 +134,9 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   let closing: Promise<void> | undefined
 
   /** Files always keep the original name of the query. */
-  const pathsOf = ({ formerly }: QueryNames): Place => {
+  const pathsOf = ({ formerly }: QueryNames): ClaimedPaths => {
     if (folder === null) return { path: ':memory:', nextPath: null }
-    const { path, nextPath } = placesOf(folder, formerly)
+    const { path, nextPath } = readModelPaths(folder, formerly)
     return { path, nextPath: realFolder === null ? null : nextPath }
   }
 
@@ -139,7 +144,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
    * Resolves name conflicts. If both queries were present at startup, both fail. Otherwise the running query continues
    * and the newcomer fails.
    */
-  const claim = (lifecycle: QueryLife, { name, formerly }: QueryNames): Place => {
+  const claim = (lifecycle: QueryLifecycle, { name, formerly }: QueryNames): ClaimedPaths => {
     const own = { name, formerly }
     // During startup, the listener is notified only once at the end, because it scans all files.
     if (starting === null) notifyLoaded()
@@ -149,7 +154,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     const shared = conflicts.some(([, theirs]) => haveCommonName({ name, formerly: name }, theirs))
       ? name
       : formerly
-    const isInitial = (one: QueryLife): boolean => starting?.has(one) === true
+    const isInitial = (one: QueryLifecycle): boolean => starting?.has(one) === true
     const incumbent = conflicts.find(
       ([rival]) => rival.isEstablished() && !(isInitial(lifecycle) && isInitial(rival)),
     )?.[0]
@@ -218,7 +223,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     for (const [name, timeMs] of [...notes.retired()]) {
       if (claimed.has(name) || clock.wallTime() - timeMs < limits.graceMs || !isEveryNameKnown) continue
       tryCleanup(() => {
-        removeReadModels(placesOf(realFolder, name))
+        removeReadModels(readModelPaths(realFolder, name))
         log.info({ query: name }, `query ${name}: its file is gone for long; its read model is removed`)
         notes.unretire(name)
         notes.setPaused(name, false)
@@ -242,11 +247,11 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     })
   }
 
-  const begin = (hosted: HostedQuery): QueryLife => {
+  const begin = (hosted: HostedQuery): QueryLifecycle => {
     const plugin = typeof hosted === 'object' && 'file' in hosted ? hosted : null
     const inline = plugin === null ? inlinePlan(hosted as AnyQuery | AnyQueryFunction) : null
     const name = inline?.name ?? plugin?.name ?? ''
-    const lifecycle: QueryLife = createQueryLife({
+    const lifecycle: QueryLifecycle = createQueryLifecycle({
       name,
       file: plugin?.file ?? null,
       plugin,
@@ -300,7 +305,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     return { name: query.name, file: null, contentHash: codeHash(query), spawn }
   }
 
-  const end = async (lifecycle: QueryLife): Promise<void> => {
+  const end = async (lifecycle: QueryLifecycle): Promise<void> => {
     const own = names.get(lifecycle)
     const { name } = own ?? lifecycle
     lifecycles.delete(lifecycle)
@@ -336,7 +341,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   }
 
   /** Also matches the original name, which clients may still use, and a new name whose version is still being built. */
-  const find = (name: string): QueryLife => {
+  const find = (name: string): QueryLifecycle => {
     const own = [...lifecycles].filter(lifecycle => lifecycle.name === name)
     const found =
       own.length > 0
@@ -401,13 +406,13 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       [...lifecycles].flatMap(lifecycle =>
         lifecycle.failing().map(one => ({ ...one, name: lifecycle.name })),
       ),
-    urge: (name, partition, action) => find(name).urge(partition, action),
+    skipBackoff: (name, partition, action) => find(name).skipBackoff(partition, action),
     unclaimedReadModels() {
       if (realFolder === null) return []
       // A closing query still has its entry in `names`, but no longer appears in `status`.
       const claimed = new Set([...lifecycles].map(lifecycle => names.get(lifecycle)?.formerly))
       const unclaimed = listReadModels(realFolder).filter(name => !claimed.has(name))
-      return unclaimed.map(name => placesOf(realFolder, name).path)
+      return unclaimed.map(name => readModelPaths(realFolder, name).path)
     },
     readModelOf: name => (folder === null ? null : pathsOf(find(name)).path),
     rebuild(name) {
@@ -461,7 +466,7 @@ const sweepRetryMs = 60_000
 const haveCommonName = (own: QueryNames, theirs: QueryNames): boolean =>
   [own.name, own.formerly].some(name => name === theirs.name || name === theirs.formerly)
 
-const originOf = (lifecycle: QueryLife): string => lifecycle.file ?? 'a definition given in code'
+const originOf = (lifecycle: QueryLifecycle): string => lifecycle.file ?? 'a definition given in code'
 
 function missingPlan(): never {
   throw new InvariantError('a query has a file or a definition')

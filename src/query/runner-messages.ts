@@ -91,7 +91,7 @@ export interface BatchTraces {
   readonly traceparents: readonly string[]
 }
 
-export interface BatchUnderWay {
+export interface BatchInProgress {
   readonly partition: number
   readonly throughIndex: number
   /** Whether the batch consists of exactly one entry. */
@@ -129,7 +129,7 @@ export type FromRunner =
       readonly type: 'begin'
       readonly work: number
       /** The batch, if the call handles events. */
-      readonly batch: BatchUnderWay | null
+      readonly batch: BatchInProgress | null
       /** The request id, if the call serves a request. */
       readonly ask: number | null
       /** True if the call handles a published message. */

@@ -58,6 +58,6 @@ export function watchQueries(init: {
       log.warn({}, message)
     },
   })
-  host.onLoaded(() => watch.look())
+  host.onLoaded(() => watch.rescan())
   return { ...watch, problems: () => [...watchProblems, ...failed.map(({ message }) => message)] }
 }

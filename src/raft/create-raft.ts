@@ -2,14 +2,14 @@
 import { invariant } from '../core/assert.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import { type Configuration, encodeConfiguration } from './configuration.ts'
-import { countOwnVote, isLoyal, stand } from './election.ts'
+import { countOwnVote, hasRecentLeader, startCampaign } from './election.ts'
 import type { Entry } from './entry.ts'
 import { entryBytes } from './entry-bytes.ts'
 import { Membership } from './membership.ts'
 import type { RaftMessage } from './message.ts'
 import { Outbox } from './outbox.ts'
 import { leaderDisconnected, stalled, tick } from './passing-time.ts'
-import { unheard, wake } from './quiescence.ts'
+import { reportUnreachable, wake } from './quiescence.ts'
 import type {
   ChangeResult,
   CommittedEnd,
@@ -28,7 +28,7 @@ import { RaftLog } from './raft-log.ts'
 import { becomeFollower, type ReplicaState, resetElectionTimer } from './replica-state.ts'
 import {
   appendOwn,
-  commitNewsFor,
+  commitUpdateFor,
   copies,
   flush,
   handOver,
@@ -132,8 +132,8 @@ class Replica implements Raft {
     return leader === null ? [] : [leader]
   }
 
-  unheard(id: ReplicaId, ticks: number): void {
-    unheard(this.#state, id, ticks)
+  reportUnreachable(id: ReplicaId, ticks: number): void {
+    reportUnreachable(this.#state, id, ticks)
   }
 
   propose(payload: Uint8Array, before: readonly Uint8Array[] = noPayloads): ProposeResult {
@@ -192,8 +192,8 @@ class Replica implements Raft {
     if (this.#state.leadership !== null) sendCommitIndex(this.#state)
   }
 
-  commitNewsFor(to: ReplicaId): RaftMessage | null {
-    return this.#state.leadership === null ? null : commitNewsFor(this.#state, to)
+  commitUpdateFor(to: ReplicaId): RaftMessage | null {
+    return this.#state.leadership === null ? null : commitUpdateFor(this.#state, to)
   }
 
   get isCopying(): boolean {
@@ -213,7 +213,7 @@ class Replica implements Raft {
   }
 
   campaign(): void {
-    if (!isLoyal(this.#state)) stand(this.#state, 'asked to stand')
+    if (!hasRecentLeader(this.#state)) startCampaign(this.#state, 'asked to stand')
   }
 
   hasReady(): boolean {

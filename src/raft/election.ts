@@ -20,23 +20,23 @@ const emptyPayload = new Uint8Array(0)
  * (thesis 4.2.2). A replica that is refetching a discarded log must not campaign: old configurations in that log may
  * name it as a voter, even the only one.
  */
-export const mayStand = (state: ReplicaState): boolean =>
+export const mayCampaign = (state: ReplicaState): boolean =>
   !isLeading(state) && state.log.isWhole && state.membership.isVoterStill(state.id)
 
 /**
  * Leader stickiness (rule R11): a replica grants no votes if it has had contact with a leader within the minimum
  * election timeout.
  */
-export const isLoyal = (state: ReplicaState): boolean =>
+export const hasRecentLeader = (state: ReplicaState): boolean =>
   state.leader !== null && (isLeading(state) || state.ticksElapsed < state.options.electionTicks)
 
 /**
  * Starts a pre-vote. A candidate whose own vote is not durable yet has sent no requests, so it keeps waiting for its
  * disk.
  */
-export function stand(state: ReplicaState, reason: string): void {
+export function startCampaign(state: ReplicaState, reason: string): void {
   const isWaitingForDisk = state.role === 'candidate' && !state.votes.has(state.id)
-  if (mayStand(state) && !isWaitingForDisk) becomePreCandidate(state, reason)
+  if (mayCampaign(state) && !isWaitingForDisk) becomePreCandidate(state, reason)
 }
 
 /** Checks whether an election could be won, without raising any term. */
@@ -81,7 +81,7 @@ export function countOwnVote(state: ReplicaState): void {
 }
 
 export function handlePreVote(state: ReplicaState, message: PreVote): void {
-  if (isLoyal(state)) return
+  if (hasRecentLeader(state)) return
   const { id, log } = state
   const isTermOpen = message.term > state.term
   const granted = isTermOpen && log.compare(message) >= 0

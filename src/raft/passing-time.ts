@@ -1,6 +1,6 @@
 // Handles ticks: election timeouts, heartbeats, the quorum check, and recovery from a process stall.
 import type { ReplicaId } from '../core/replica-id.ts'
-import { mayStand, stand } from './election.ts'
+import { mayCampaign, startCampaign } from './election.ts'
 import { maybeQuiesce, wake } from './quiescence.ts'
 import type { Raft } from './raft.ts'
 import { becomeFollower, type Leadership, type ReplicaState, resetElectionTimer } from './replica-state.ts'
@@ -14,9 +14,9 @@ export function tick(state: ReplicaState): void {
   }
   state.ticksElapsed += 1
   if (state.leader === null && state.membership.isSoleVoter(state.id)) {
-    stand(state, 'the only voter')
+    startCampaign(state, 'the only voter')
   } else if (state.ticksElapsed >= state.electionTimeout) {
-    if (mayStand(state)) stand(state, 'election timeout')
+    if (mayCampaign(state)) startCampaign(state, 'election timeout')
     else if (state.leader !== null) giveUpOn(state, state.leader)
   }
 }
@@ -60,7 +60,7 @@ export function stalled(state: ReplicaState): void {
   resetElectionTimer(state)
   const { leadership } = state
   if (leadership === null) return
-  for (const follower of leadership.progress.values()) follower.heardAt = Number.NEGATIVE_INFINITY
+  for (const follower of leadership.progress.values()) follower.lastSeenAt = Number.NEGATIVE_INFINITY
   leadership.transfer = null
   leadership.reads.restart()
   leadership.ticksSinceHeartbeat = 0

@@ -47,7 +47,7 @@ export class Progress {
   /** The duration of the last round, in ticks. */
   #roundTicks = Number.POSITIVE_INFINITY
   /** The leader's tick count at the follower's last response. */
-  heardAt = Number.NEGATIVE_INFINITY
+  lastSeenAt = Number.NEGATIVE_INFINITY
 
   constructor(init: { readonly id: ReplicaId; readonly next: number; readonly bounds: FlowBounds }) {
     this.id = init.id

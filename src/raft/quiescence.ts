@@ -62,7 +62,7 @@ const saysNothingNew = ({ log, term }: ReplicaState, message: RaftMessage): bool
   message.quiescentAt === log.lastIndex
 
 /** See {@link Raft.unheard}. */
-export function unheard(state: ReplicaState, id: ReplicaId, ticks: number): void {
+export function reportUnreachable(state: ReplicaState, id: ReplicaId, ticks: number): void {
   if (!state.isQuiescent) return
   wake(state)
   // A leader contacts all followers and knows within one timeout whether it still has a quorum.

@@ -181,7 +181,7 @@ export interface Copy {
   readonly to: ReplicaId
   readonly entriesLeft: number
   /** True while the last append is unacknowledged. */
-  readonly isUnderWay: boolean
+  readonly isInFlight: boolean
 }
 
 export interface RaftStatus {
@@ -223,7 +223,7 @@ export interface Raft {
    */
   quiescentWith(): readonly ReplicaId[] | null
   /** Reports that the node of a replica in {@link quiescentWith} has been silent for `ticks`. */
-  unheard(id: ReplicaId, ticks: number): void
+  reportUnreachable(id: ReplicaId, ticks: number): void
   /**
    * On the leader, appends a `command` entry. `ready()` later reports its write and commit. `before` holds entries that
    * precede it atomically: all are appended or none, and no log ever ends between them, provided that `isWithNext` is
@@ -254,7 +254,7 @@ export interface Raft {
    * Returns the commit index update for one follower, to piggyback on other traffic, or null if the follower is up to
    * date.
    */
-  commitNewsFor(to: ReplicaId): RaftMessage | null
+  commitUpdateFor(to: ReplicaId): RaftMessage | null
   /** True on a leader that had {@link copies} at the last `ready()`. */
   readonly isCopying: boolean
   /** On the leader, returns the followers that wait for {@link sendCopy}. */

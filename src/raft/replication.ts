@@ -2,7 +2,7 @@
 
 import { invariant } from '../core/assert.ts'
 import { hasCode } from '../core/errors.ts'
-import { HistoryElsewhere } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-elsewhere.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Entry } from './entry.ts'
 import { entryBytes } from './entry-bytes.ts'
@@ -51,7 +51,7 @@ export function followMembership(state: ReplicaState): void {
 }
 
 export function isActive(state: ReplicaState, follower: Progress): boolean {
-  return leadershipOf(state).ticks - follower.heardAt < state.options.electionTicks
+  return leadershipOf(state).ticks - follower.lastSeenAt < state.options.electionTicks
 }
 
 /**
@@ -91,7 +91,7 @@ export function copies(state: ReplicaState): readonly Copy[] {
     .filter(follower => isActive(state, follower) && isPaced(state, follower))
     .map(follower => {
       const entriesLeft = state.log.lastIndex - follower.match
-      return { to: follower.id, entriesLeft, isUnderWay: !follower.isIdle }
+      return { to: follower.id, entriesLeft, isInFlight: !follower.isIdle }
     })
 }
 
@@ -130,13 +130,13 @@ export function flush(state: ReplicaState): void {
 /** See {@link Raft.sendCommitIndex}. */
 export function sendCommitIndex(state: ReplicaState): void {
   for (const { id } of leadershipOf(state).progress.values()) {
-    const message = commitNewsFor(state, id)
+    const message = commitUpdateFor(state, id)
     if (message !== null) state.outbox.send(message)
   }
 }
 
 /** See {@link Raft.commitNewsFor}. */
-export function commitNewsFor(state: ReplicaState, to: ReplicaId): CommitNotifier | null {
+export function commitUpdateFor(state: ReplicaState, to: ReplicaId): CommitNotifier | null {
   const follower = leadershipOf(state).progress.get(to)
   const commit = follower === undefined ? null : unsentCommitIndex(state, follower)
   if (follower === undefined || commit === null) return null
@@ -180,7 +180,7 @@ function canSend(state: ReplicaState, follower: Progress, bytesMax: number): boo
     sendAppend(state, follower, bytesMax)
     return true
   } catch (error) {
-    if (hasCode(error, 'STORE_CORRUPT') || error instanceof HistoryElsewhere) return false
+    if (hasCode(error, 'STORE_CORRUPT') || error instanceof HistoryOffloaded) return false
     throw error
   }
 }
@@ -259,7 +259,7 @@ export function handleAppendResponse(state: ReplicaState, message: AppendRespons
   const { log } = state
   const follower = leadership.progress.get(message.from)
   if (follower === undefined) return
-  follower.heardAt = leadership.ticks
+  follower.lastSeenAt = leadership.ticks
   leadership.isFlushDue = true
   if (!message.accepted) {
     const { index, hintIndex, hintTerm } = message
@@ -282,7 +282,7 @@ export function handleHeartbeatResponse(state: ReplicaState, message: HeartbeatR
   const leadership = leadershipOf(state)
   const follower = leadership.progress.get(message.from)
   if (follower === undefined) return
-  follower.heardAt = leadership.ticks
+  follower.lastSeenAt = leadership.ticks
   follower.isProbeSent = false
   const isBehind = follower.match < state.log.lastIndex
   if (isBehind && !follower.hasMoved) follower.isResendDue = true

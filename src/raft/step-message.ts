@@ -22,8 +22,8 @@ import {
   handlePreVoteResponse,
   handleVote,
   handleVoteResponse,
-  isLoyal,
-  mayStand,
+  hasRecentLeader,
+  mayCampaign,
 } from './election.ts'
 import type { Append, CommitNotifier, Heartbeat, RaftMessage } from './message.ts'
 import { quiesceAt, wakeFor } from './quiescence.ts'
@@ -54,7 +54,7 @@ function enterTermOf(state: ReplicaState, message: RaftMessage): boolean {
   if (type === 'pre-vote') return true
   // A granted pre-vote carries the proposed term, which no replica has entered yet.
   if (type === 'pre-vote-response' && message.granted) return true
-  if (type === 'vote' && !message.transfer && isLoyal(state)) return false
+  if (type === 'vote' && !message.transfer && hasRecentLeader(state)) return false
   const leader = isFromLeader(message) ? from : null
   const isHandedOver = state.leadership?.transfer?.to === from
   const reason = isHandedOver ? `handed over to ${from}` : `higher term ${term} from ${from}`
@@ -109,7 +109,7 @@ function handle(state: ReplicaState, message: RaftMessage): void {
       if (isLeader) handleHeartbeatResponse(state, message)
       break
     case 'timeout-now':
-      if (state.leader === message.from && mayStand(state)) {
+      if (state.leader === message.from && mayCampaign(state)) {
         becomeCandidate(state, { transfer: true, reason: `asked by the leader ${message.from}` })
       }
       break

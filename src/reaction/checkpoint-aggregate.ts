@@ -187,7 +187,7 @@ export async function lastPart(
 }
 
 /** Returns a reaction's first recorded position, or 0 if there is none. `pause` yields to other work between pages. */
-export async function firstPlace(
+export async function firstPosition(
   store: Pick<ReactionLog, 'readAggregate'>,
   reaction: string,
   { partition, throughIndex }: Readonly<Record<'partition' | 'throughIndex', number>>,

@@ -3,7 +3,7 @@
 // stored outside the log, where each write replaces the last.
 import type { Cancel } from '../core/clock.ts'
 import { ownIdPrefix } from '../core/system-types.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { pause } from '../time/waiting.ts'
 import {
   applyChange,
@@ -58,7 +58,7 @@ export interface Checkpointer {
   set(timer: PendingTimer): void
   gone(key: string): void
   /** Applies backpressure while too many timer changes are unwritten. */
-  whenRoom(): Promise<void> | undefined
+  backpressure(): Promise<void> | undefined
   /** Resolves when everything recorded so far is durable, or the leadership has ended. */
   flush(): Promise<void>
   /** Resolves when all progress so far is in the log itself, or the leadership has ended. */
@@ -73,7 +73,7 @@ export interface Checkpointer {
   /** Like `forget`, but durable: once it resolves, the next leader does not find the positions either. */
   drop(isOutdated: (reaction: string) => boolean): Promise<void>
   /** Returns the positions, whether written or pending. */
-  places(): Readonly<Record<string, number>>
+  positions(): Readonly<Record<string, number>>
 }
 
 export interface CheckpointerInit {
@@ -192,7 +192,8 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
       } catch (error) {
         if (signal.aborted) return
         const text = `reactions: a checkpoint of partition ${partition} was not written: ${String(error)}`
-        if (attempt > 3) seldom(log, clock, `checkpoint: ${String(error)}`).warn({ partition, attempt }, text)
+        if (attempt > 3)
+          throttledLog(log, clock, `checkpoint: ${String(error)}`).warn({ partition, attempt }, text)
         await pause(clock, retryDelayMs(attempt), signal)
       }
     }
@@ -292,7 +293,7 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
       // A timer that was set and removed since the last checkpoint needs no record.
       if (state.timers.has(key)) gone.add(key)
     },
-    whenRoom: () => (changes() >= timerChangesMax ? flush() : undefined),
+    backpressure: () => (changes() >= timerChangesMax ? flush() : undefined),
     flush,
     async log() {
       while (writing !== undefined) await writing
@@ -312,6 +313,6 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
       await storeOutsideLog()
       await flush()
     },
-    places: () => ({ ...state.positions, ...positions }),
+    positions: () => ({ ...state.positions, ...positions }),
   }
 }

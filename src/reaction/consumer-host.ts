@@ -132,7 +132,7 @@ export function createConsumerHost(init: {
         const seen = notifications
         const { partitions, isWhole } = open(consumer)
         let nextMs = isWhole ? untilMs : Math.min(untilMs, clock.now() + openingMs)
-        for (const partition of partitions.values()) nextMs = Math.min(nextMs, await partition.look())
+        for (const partition of partitions.values()) nextMs = Math.min(nextMs, await partition.poll())
         if (nextMs <= clock.now()) return
         // A notification may have arrived during the poll.
         await nextNotification(seen === notifications ? nextMs - clock.now() : notifyIntervalMs)

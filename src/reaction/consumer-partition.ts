@@ -14,16 +14,16 @@ import { GlynError } from '../core/errors.ts'
 import type { Positions } from '../core/position.ts'
 import { eventIdOf, type StoredEvent } from '../core/record.ts'
 import { createErrorMemory, type LastError } from '../plugin/error-text.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { createOneAtATime } from '../time/waiting.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
-import { createConsumerReader, type Found } from './consumer-reader.ts'
+import { type ConsumerBatch, createConsumerReader } from './consumer-reader.ts'
 import { createOrderedConsumerReader } from './ordered-consumer.ts'
 import {
   createParkedEvents,
   type FailingEvent,
-  isSame,
+  isSameAggregateKey,
   keyOf,
   type ParkedEvent,
   type ParkedEvents,
@@ -88,7 +88,7 @@ export interface ConsumerPartition extends ParkedOwner {
   /**
    * Returns when a pull is next worthwhile, by the clock's `now`: 0 for at once, or infinity if nothing is expected.
    */
-  look(): Promise<number>
+  poll(): Promise<number>
   /** Returns undefined if there are no events or the partition is leased. Never rejects. */
   pull(options: PullOptions): Promise<Pulled | undefined>
   /**
@@ -100,7 +100,7 @@ export interface ConsumerPartition extends ParkedOwner {
 }
 
 /** The leased events. Finished events are removed from it. */
-interface Lease extends Found {
+interface Lease extends ConsumerBatch {
   readonly name: string
   readonly leaseMs: number
   readonly untilMs: number
@@ -121,9 +121,9 @@ export function createConsumerPartition(init: {
   /** Aborted when this node stops leading the partition. */
   readonly signal: AbortSignal
   /** Called when the result of `poll` may have changed. */
-  readonly onNews: () => void
+  readonly onChange: () => void
 }): ConsumerPartition {
-  const { consumer, partition, term, environment, signal, onNews: onChange } = init
+  const { consumer, partition, term, environment, signal, onChange } = init
   const { clock, log } = environment
   // Leases and backoffs also run out during time that a test cluster skips.
   const now = (): number => runningTime(clock)
@@ -136,7 +136,7 @@ export function createConsumerPartition(init: {
       : createOrderedConsumerReader({ ...init, all, known: init.positions, parked: () => parked })
   const parked: ParkedEvents = createParkedEvents({
     environment: ordered === undefined ? environment : { ...environment, store: ordered.store },
-    place: { owner: key, partition },
+    listId: { owner: key, partition },
     term,
   })
   const reader = ordered ?? createConsumerReader({ ...init, position: init.positions[key], parked })
@@ -162,7 +162,7 @@ export function createConsumerPartition(init: {
   }
 
   /** Returns the number of earlier attempts. */
-  const attemptsAt = (row: StoredEvent, { released }: Pick<Found, 'released'>): number => {
+  const attemptsAt = (row: StoredEvent, { released }: Pick<ConsumerBatch, 'released'>): number => {
     const known = released ?? failing
     return known?.event === eventIdOf(row) ? known.attempts : 0
   }
@@ -206,7 +206,7 @@ export function createConsumerPartition(init: {
    */
   async function fail(
     row: StoredEvent,
-    { released }: Pick<Found, 'released'>,
+    { released }: Pick<ConsumerBatch, 'released'>,
     message: string,
   ): Promise<void> {
     const event = eventIdOf(row)
@@ -221,7 +221,7 @@ export function createConsumerPartition(init: {
     notBeforeMs = now() + retryDelayMs(attempts)
     if (next !== 'park') {
       const tried = `${text}; tried again in ${retryDelayMs(attempts)} ms`
-      seldom(log, clock, `${key}: ${message}`).warn(fields, tried)
+      throttledLog(log, clock, `${key}: ${message}`).warn(fields, tried)
     } else if (parked.count >= parkedMax) {
       log.error(fields, `${text}; not parked, because ${parkedMax} events of partition ${partition} are`)
     } else {
@@ -302,7 +302,10 @@ export function createConsumerPartition(init: {
       lastError.remember({ message, stack: null })
       notBeforeMs = now() + readRetryMs
       const fields = { consumer: consumer.name, partition }
-      seldom(log, clock, `${key}: ${message}`).warn(fields, `${key}: partition ${partition}: ${message}`)
+      throttledLog(log, clock, `${key}: ${message}`).warn(
+        fields,
+        `${key}: partition ${partition}: ${message}`,
+      )
       return undefined
     }
   }
@@ -313,7 +316,7 @@ export function createConsumerPartition(init: {
 
   return {
     consumer,
-    async look() {
+    async poll() {
       if (turns.isBusy) return Number.POSITIVE_INFINITY
       if (lease !== undefined) return toClockTime(lease.untilMs)
       if (notBeforeMs > now()) return toClockTime(notBeforeMs)
@@ -322,7 +325,7 @@ export function createConsumerPartition(init: {
       if (signal.aborted) return Number.POSITIVE_INFINITY
       // The read may have stopped before the end of the log.
       if (found !== true && notBeforeMs <= now() && reader.lag() === 0) return Number.POSITIVE_INFINITY
-      return found === true ? 0 : Math.max(toClockTime(notBeforeMs), reader.againMs)
+      return found === true ? 0 : Math.max(toClockTime(notBeforeMs), reader.nextPollMs)
     },
     async pull(options) {
       lastPullMs = now()
@@ -345,7 +348,7 @@ export function createConsumerPartition(init: {
       const lag = reader.lag()
       return {
         lag,
-        places: isOpen ? reader.places() : null,
+        places: isOpen ? reader.positions() : null,
         lagMs: lag === 0 ? 0 : Math.max(0, clock.wallTime() - (waitingSinceMs() ?? clock.wallTime())),
         isLeased: lease !== undefined && now() < lease.untilMs,
         isRetrying: failing !== undefined,
@@ -366,7 +369,7 @@ export function createConsumerPartition(init: {
         // Events that a client is handling are not taken away from it.
         const handled = lease?.released?.aggregate
         const isFree = ({ aggregate }: ParkedEvent): boolean =>
-          handled === undefined || !isSame(aggregate, handled)
+          handled === undefined || !isSameAggregateKey(aggregate, handled)
         return await parked.handle(action, one => isChosen(one) && isFree(one))
       })
       onChange()
@@ -400,9 +403,9 @@ export function createConsumerPartition(init: {
 }
 
 /** The stand-in for a globally ordered consumer in partitions other than 1, where it has nothing to read. */
-export const nothingHere = (consumer: StoredConsumer): ConsumerPartition => ({
+export const emptyConsumerPartition = (consumer: StoredConsumer): ConsumerPartition => ({
   consumer,
-  look: async () => Number.POSITIVE_INFINITY,
+  poll: async () => Number.POSITIVE_INFINITY,
   pull: async () => undefined,
   async settle(lease) {
     throw leaseEnded(lease)

@@ -3,15 +3,15 @@
 import type { Clock } from '../core/clock.ts'
 import { type EventFilter, passesSinceRenamed } from '../core/event-filter.ts'
 import type { Positions } from '../core/position.ts'
-import { isBefore, type PartPlace, type StoredEvent } from '../core/record.ts'
+import { isBefore, type PartPosition, type StoredEvent } from '../core/record.ts'
 import { isSystemType } from '../core/system-types.ts'
 import { parseToken } from '../core/token.ts'
-import { firstEntries, mustGoOn } from '../store/event-page.ts'
+import { firstEntries, requireProgress } from '../store/event-page.ts'
 import { nextTurn } from '../time/waiting.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import { consumerKey, isTime, type StoredConsumer, timeOf } from './consumer.ts'
-import { isSame, type ParkedEvents, type StoredParkedEvent } from './parked-events.ts'
-import { placeAtTime } from './place-at-time.ts'
+import { isSameAggregateKey, type ParkedEvents, type StoredParkedEvent } from './parked-events.ts'
+import { positionAtTime } from './place-at-time.ts'
 import { type ReactionEnvironment, whyUnclear } from './reaction.ts'
 import type { Restores } from './restores.ts'
 
@@ -24,7 +24,7 @@ const entriesPerRead = 10_000
 export const readsMax = 50
 
 /** Events to hand out, in order. */
-export interface Found {
+export interface ConsumerBatch {
   readonly rows: readonly StoredEvent[]
   /** The next event of the same command, if its events are handed out one by one. */
   readonly next: StoredEvent | undefined
@@ -38,20 +38,20 @@ export interface ConsumerReader {
   /** Returns the number of entries not yet handled or skipped. */
   lag(): number
   /** Returns the index up to which each partition is handled or skipped. */
-  places(): Positions
+  positions(): Positions
   /** Returns the number of the last restore before this event, if any. */
   restoreBefore(row: StoredEvent): number | undefined
   /** When to poll again, by the clock's `now`, if later events exist but none can be handed out yet. */
-  readonly againMs: number
+  readonly nextPollMs: number
   /** The wall-clock time of the first event that the last search found. */
   readonly foundMs: number | null
   /**
    * Finds the next wanted events, skipping others. Returns undefined if there are none, or if the read limit was
    * reached.
    */
-  find(max: number): Promise<Found | undefined>
+  find(max: number): Promise<ConsumerBatch | undefined>
   /** Reports that an unknown one of these events caused a failure. They are then delivered one by one. */
-  suspect(found: Pick<Found, 'rows' | 'released'>): void
+  suspect(found: Pick<ConsumerBatch, 'rows' | 'released'>): void
   /** Marks these events as done, but not `next`. */
   done(rows: readonly StoredEvent[], next: StoredEvent | undefined): void
   /**
@@ -81,7 +81,7 @@ export function createConsumerReader(init: {
   const key = consumerKey(consumer)
   let position = init.position
   /** The progress within the entry that follows the position. */
-  let doneInEntry: PartPlace & { readonly index: number } = { index: 0, sequence: 0 }
+  let doneInEntry: PartPosition & { readonly index: number } = { index: 0, sequence: 0 }
   let suspects: Suspects | undefined
   let foundMs: number | null = null
 
@@ -130,7 +130,7 @@ export function createConsumerReader(init: {
       const limit = Math.max(max, pageRowsMin)
       const range = { afterIndex, throughIndex, limit, filter: storedFilter() }
       const read = await store.readPartition(partition, range)
-      const page = mustGoOn(read, { partition, afterIndex })
+      const page = requireProgress(read, { partition, afterIndex })
       const unclear = page.events.find(row => whyUnclear(filter, row, environment) !== undefined)
       const known = page.events.filter(({ index }) => index < (unclear?.index ?? Number.POSITIVE_INFINITY))
       const wanted = known.filter(isWanted)
@@ -150,9 +150,9 @@ export function createConsumerReader(init: {
       position ??= await findStart(consumer, environment, { partition, commitIndex: commitIndex() })
     },
     lag: () => Math.max(0, commitIndex() - (position ?? 0)),
-    places: () => new Map([[partition, position ?? 0]]),
+    positions: () => new Map([[partition, position ?? 0]]),
     restoreBefore: ({ index }) => init.restores.before(index),
-    againMs: 0,
+    nextPollMs: 0,
     get foundMs() {
       return foundMs
     },
@@ -202,12 +202,14 @@ export async function findReleased(
     readonly passes: (row: StoredEvent) => boolean
     readonly throughIndex: number
   },
-): Promise<Found | undefined> {
+): Promise<ConsumerBatch | undefined> {
   const { max, passes, throughIndex } = wanted
   const { released: suspected, last } = wanted.suspects ?? {}
   const released = await parked.released(throughIndex, {
     limitOf: ({ aggregate, sequence }) =>
-      suspected !== undefined && isSame(suspected.aggregate, aggregate) && sequence <= (last?.sequence ?? 0)
+      suspected !== undefined &&
+      isSameAggregateKey(suspected.aggregate, aggregate) &&
+      sequence <= (last?.sequence ?? 0)
         ? 1
         : max,
     passes,
@@ -220,10 +222,10 @@ export async function findReleased(
 /** Returns the position before the consumer's first event, from a position token or from event times. */
 export async function findStart(
   { from, start }: Pick<StoredConsumer, 'from' | 'start'>,
-  environment: Parameters<typeof placeAtTime>[0],
+  environment: Parameters<typeof positionAtTime>[0],
   { partition, commitIndex }: Readonly<Record<'partition' | 'commitIndex', number>>,
 ): Promise<number> {
   const sinceMs = timeOf(from)
   if (sinceMs === null) return parseToken(start).get(partition) ?? 0
-  return await placeAtTime(environment, { partition, commitIndex, sinceMs })
+  return await positionAtTime(environment, { partition, commitIndex, sinceMs })
 }

@@ -4,14 +4,14 @@
 import { fullMessage } from '../core/errors.ts'
 import { eventIdOf, type StoredEvent } from '../core/record.ts'
 import { createErrorMemory, type LastError, toErrorText } from '../plugin/error-text.ts'
-import { charactersOf, firstEntries, mustGoOn } from '../store/event-page.ts'
-import { seldom } from '../time/seldom.ts'
+import { charactersOf, firstEntries, requireProgress } from '../store/event-page.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { nextTurn, pause } from '../time/waiting.ts'
-import type { Fill } from './missed.ts'
+import type { BackfillRange } from './missed.ts'
 import { parkedCommand } from './parked-command.ts'
 import {
   type FailingEvent,
-  isSame,
+  isSameAggregateKey,
   keyOf,
   type ParkedEvent,
   type ParkedEvents,
@@ -46,7 +46,7 @@ export interface CursorInit {
   /** The index up to which everything is done. */
   readonly position: number
   /** The backfill range. Within it, only missed events are performed. */
-  readonly fill?: Pick<Fill, 'through' | 'isMissed'> | undefined
+  readonly fill?: Pick<BackfillRange, 'through' | 'isMissed'> | undefined
   /** Returns the partition's locally durable commit index. */
   readonly commitIndex: () => number
   readonly signal: AbortSignal
@@ -150,7 +150,7 @@ export function createCursor(init: CursorInit): Cursor {
   function reportError(error: unknown): void {
     lastError.remember(toErrorText(error))
     const text = `${reaction.key}: ${String(error)}; tried again`
-    seldom(log, clock, text).error({ reaction: reaction.key, partition }, text)
+    throttledLog(log, clock, text).error({ reaction: reaction.key, partition }, text)
   }
 
   async function pump(): Promise<void> {
@@ -168,7 +168,7 @@ export function createCursor(init: CursorInit): Cursor {
       const read = store.readPartition(partition, { afterIndex: readIndex, throughIndex, limit })
       const page = read instanceof Promise ? await read : read
       if (isOver()) return
-      const { events } = mustGoOn(page, { partition, afterIndex: readIndex })
+      const { events } = requireProgress(page, { partition, afterIndex: readIndex })
       const rows = firstEntries(events, { charactersMax: openCharactersMax })
       const isCut = rows.length < events.length
       limit = isCut ? rows.length : Math.min(pageRows, limit * 2)
@@ -329,7 +329,7 @@ export function createCursor(init: CursorInit): Cursor {
     }
     const delayMs = retryDelayMs(attempts)
     const key = `${reaction.key}: ${fullMessage(error)}`
-    seldom(log, clock, key).warn(fields, `${what}; tried again in ${delayMs} ms`)
+    throttledLog(log, clock, key).warn(fields, `${what}; tried again in ${delayMs} ms`)
     const resume = (): void => {
       if (lane.wake !== resume) return
       delete lane.wake
@@ -399,7 +399,7 @@ export function createCursor(init: CursorInit): Cursor {
       await parked?.open()
       await Promise.all(parking)
       const isFree = ({ aggregate }: ParkedEvent): boolean =>
-        released === undefined || !isSame(aggregate, released.aggregate)
+        released === undefined || !isSameAggregateKey(aggregate, released.aggregate)
       const count = (await parked?.handle(action, one => isChosen(one) && isFree(one))) ?? 0
       advance()
       return count

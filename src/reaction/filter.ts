@@ -1,5 +1,5 @@
 // Validates the options that handlers and process managers share, such as filters and names.
-import { inWords } from '../core/check-definition.ts'
+import { describeValue } from '../core/check-definition.ts'
 import { GlynError } from '../core/errors.ts'
 
 export type { EventFilter } from '../core/event-filter.ts'
@@ -64,5 +64,8 @@ export function checkAttempts(kind: 'handler' | 'process', attempts: unknown, ne
 }
 
 export function invalidField(kind: string, field: string, found: unknown, allowed: string): GlynError {
-  return new GlynError('INVALID_ARGUMENT', `${kind}: ${field} is ${inWords(found)}; allowed: ${allowed}`)
+  return new GlynError(
+    'INVALID_ARGUMENT',
+    `${kind}: ${field} is ${describeValue(found)}; allowed: ${allowed}`,
+  )
 }

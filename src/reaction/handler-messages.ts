@@ -1,6 +1,6 @@
 // The messages between a node and a handler's thread.
 import type { ErrorText } from '../plugin/error-text.ts'
-import type { HandlerFacts } from './handler-reaction.ts'
+import type { HandlerSettings } from './handler-reaction.ts'
 import type { HandlerCall } from './run-handler.ts'
 
 export type ToHandler =
@@ -9,7 +9,7 @@ export type ToHandler =
   | { readonly type: 'abort'; readonly id: number }
 
 export type FromHandler =
-  | { readonly type: 'loaded'; readonly facts: HandlerFacts }
+  | { readonly type: 'loaded'; readonly facts: HandlerSettings }
   | { readonly type: 'load-failed'; readonly error: ErrorText }
   /** The handler sent a command to an aggregate of this type. */
   | { readonly type: 'sent'; readonly aggregateType: string }

@@ -8,15 +8,15 @@ import { idempotencyKeyOf } from './restores.ts'
 import type { HandlerCall } from './run-handler.ts'
 
 /** A handler's settings without its code. */
-export type HandlerFacts = Omit<NormalHandler, 'handle'>
+export type HandlerSettings = Omit<NormalHandler, 'handle'>
 
 /** Returns the key of the handler's checkpoint. Checkpoints of earlier releases count as version 1. */
-export const handlerKey = ({ formerly, version }: Pick<HandlerFacts, 'formerly' | 'version'>): string =>
+export const handlerKey = ({ formerly, version }: Pick<HandlerSettings, 'formerly' | 'version'>): string =>
   version === 1 ? `handler/${formerly}` : `handler/${formerly}@${version}`
 
 /** `settings` returns the current settings. Only the names and the version never change. */
 export function handlerReaction(
-  settings: () => HandlerFacts,
+  settings: () => HandlerSettings,
   call: (call: HandlerCall, signal: AbortSignal) => Promise<void>,
   environment: Pick<ReactionEnvironment, 'renamed' | 'traceHandler'>,
 ): Reaction {
@@ -29,7 +29,7 @@ export function handlerReaction(
     reads: { filter, backfill },
     insteadOf(other) {
       const [, stored = '', number = '1'] = /^handler\/([^@]+)(?:@(\d+))?$/.exec(other) ?? []
-      const named = (): HandlerFacts => ({ ...settings(), formerly: stored, version: Number(number) })
+      const named = (): HandlerSettings => ({ ...settings(), formerly: stored, version: Number(number) })
       const { names: _, reads: __, ...others } = handlerReaction(named, call, environment)
       return others
     },

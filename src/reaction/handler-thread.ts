@@ -9,7 +9,7 @@ import { createPluginThread, type PluginThread, threadLimits } from '../plugin/p
 import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import { startTurns } from '../plugin/start-turns.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
-import type { HandlerFacts } from './handler-reaction.ts'
+import type { HandlerSettings } from './handler-reaction.ts'
 import type { HandlerCall } from './run-handler.ts'
 
 /** A timed-out call that still has not returned after this grace period blocks its thread, which is then terminated. */
@@ -23,7 +23,7 @@ const leftBehindMax = 5
 export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | 'reload'> {
   readonly file: string
   /** Returns undefined until the file has loaded once. */
-  facts(): HandlerFacts | undefined
+  settings(): HandlerSettings | undefined
   state(): PluginThread<ToHandler>['state']
   lastError(): LastError | null
   /** Rejects with the handler's error, with TIMEOUT, or if the thread exits. */
@@ -46,7 +46,7 @@ export function createHandlerThread(init: {
   /** Defaults to a worker thread. */
   readonly startThread?: StartThread | undefined
   /** Throws if the name is taken, in which case the handler does not run. */
-  readonly onLoaded: (settings: HandlerFacts) => void
+  readonly onLoaded: (settings: HandlerSettings) => void
   /** Called when the handler sends a command to an aggregate of this type. */
   readonly onSent: (handler: string, aggregateType: string) => void
 }): HandlerThread {
@@ -58,7 +58,7 @@ export function createHandlerThread(init: {
   /** Interrupted calls that the thread has not answered yet. One of them may still block it. */
   const interrupted = new Map<number, Cancel>()
   const lastError = createErrorMemory(clock)
-  let settings: HandlerFacts | undefined
+  let settings: HandlerSettings | undefined
   let lastId = 0
   const name = (): string => settings?.name ?? stemOf(file)
 
@@ -118,7 +118,7 @@ export function createHandlerThread(init: {
   }
 
   /** Each new thread rereads the file, and another name or version would need another checkpoint. */
-  function checkSameIdentity(loaded: HandlerFacts): void {
+  function checkSameIdentity(loaded: HandlerSettings): void {
     for (const field of ['name', 'formerly', 'version'] as const) {
       if (settings === undefined || settings[field] === loaded[field]) continue
       throw new GlynError(
@@ -171,7 +171,7 @@ export function createHandlerThread(init: {
 
   return {
     file,
-    facts: () => settings,
+    settings: () => settings,
     state: () => thread.state,
     lastError: () => lastError.last,
     call(handling, signal) {

@@ -12,11 +12,11 @@ import { checkpointAggregate, resumedAggregate } from './checkpoint-aggregate.ts
 import { consumersAggregate } from './consumer.ts'
 import { type AnyHandler, type AnyHandlerFunction, normalizeHandler } from './define-handler.ts'
 import { type AnyProcess, checkProcess } from './define-process.ts'
-import { type HandlerFacts, handlerKey, handlerReaction } from './handler-reaction.ts'
+import { type HandlerSettings, handlerKey, handlerReaction } from './handler-reaction.ts'
 import { createHandlerThread, type HandlerThread } from './handler-thread.ts'
 import { processKeys } from './names.ts'
 import { parkedAggregate } from './parked-events.ts'
-import type { Led } from './partition-reactions.ts'
+import type { LeadershipContext } from './partition-reactions.ts'
 import { processAggregate } from './process-aggregate.ts'
 import { instanceOf, processReactions } from './process-reactions.ts'
 import { canPark, type Reaction, type ReactionEnvironment } from './reaction.ts'
@@ -43,7 +43,7 @@ export interface HostedReactions {
   start(): Promise<void>
   close(): Promise<void>
   /** Returns the reactions for a partition that this node begins to lead. */
-  reactionsOf(context: Led): readonly Reaction[]
+  reactionsOf(context: LeadershipContext): readonly Reaction[]
   /** Loads or reloads a handler file on its thread. */
   loadHandler(file: PluginFile): void
   /** Returns `known` if this replaces the code of an existing process. Throws INVALID_ARGUMENT if the name is taken. */
@@ -59,7 +59,7 @@ export interface HostedReactions {
   /** Returns the handler files that have not loaded yet, or cannot load. */
   unloadedFiles(): readonly string[]
   /** Returns the identity, checkpoint keys and load state of each handler and process. */
-  facts(): readonly {
+  describe(): readonly {
     readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & { readonly formerly: string }
     readonly keys: readonly string[]
     readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'>
@@ -98,11 +98,11 @@ export function createHostedReactions(init: {
   readonly processes: readonly HostedProcess[]
   readonly startThread?: StartThread | undefined
   /** Called once a file has reported its handler's name and version. */
-  readonly onHandlerLoaded: (info: HandlerFacts, file: string) => void
+  readonly onHandlerLoaded: (info: HandlerSettings, file: string) => void
 }): HostedReactions {
   const { environment } = init
   const { clock } = environment
-  const inline: { readonly settings: HandlerFacts; readonly reaction: Reaction }[] = []
+  const inline: { readonly settings: HandlerSettings; readonly reaction: Reaction }[] = []
   const threads: HandlerThread[] = []
   /**
    * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
@@ -200,9 +200,9 @@ export function createHostedReactions(init: {
     }
   }
 
-  const threadReaction = (thread: HandlerThread, info: HandlerFacts): Reaction =>
+  const threadReaction = (thread: HandlerThread, info: HandlerSettings): Reaction =>
     handlerReaction(
-      () => thread.facts() ?? info,
+      () => thread.settings() ?? info,
       timed(info.name, (call, signal) => thread.call(call, signal)),
       environment,
     )
@@ -216,8 +216,8 @@ export function createHostedReactions(init: {
     environment.log.info({ process, instance, event: event.id }, text)
   }
 
-  const loadedHandlers = (): readonly HandlerFacts[] => [
-    ...threads.flatMap(thread => thread.facts() ?? []),
+  const loadedHandlers = (): readonly HandlerSettings[] => [
+    ...threads.flatMap(thread => thread.settings() ?? []),
     ...inline.map(({ settings }) => settings),
   ]
 
@@ -232,7 +232,7 @@ export function createHostedReactions(init: {
     },
     reactionsOf(context) {
       const fromFiles = threads.flatMap(thread => {
-        const info = thread.facts()
+        const info = thread.settings()
         return info === undefined ? [] : [threadReaction(thread, info)]
       })
       const ofProcesses = [...processes.values()].flatMap(({ definition: process, name }) => {
@@ -268,12 +268,12 @@ export function createHostedReactions(init: {
       const text = `no ${kind} ${JSON.stringify(name)}; loaded: ${allowed.join(', ') || 'none'}`
       throw new GlynError('ENTITY_NOT_FOUND', text, { details: { allowed } })
     },
-    unloadedFiles: () => threads.flatMap(thread => (thread.facts() === undefined ? [thread.file] : [])),
-    facts() {
+    unloadedFiles: () => threads.flatMap(thread => (thread.settings() === undefined ? [thread.file] : [])),
+    describe() {
       const running = { state: 'running', lastError: null } as const
       const ofThreads = threads.map(thread => {
         const stem = stemOf(thread.file)
-        const { name, formerly, version } = thread.facts() ?? { name: stem, formerly: stem, version: 1 }
+        const { name, formerly, version } = thread.settings() ?? { name: stem, formerly: stem, version: 1 }
         return {
           facts: { name, formerly, kind: 'handler', file: thread.file } as const,
           keys: [handlerKey({ formerly, version })],

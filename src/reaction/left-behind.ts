@@ -30,7 +30,7 @@ export interface ReactionOwner {
 }
 
 /** The orphaned state of one owner. */
-export interface Leavings extends ReactionOwner {
+export interface OrphanedState extends ReactionOwner {
   readonly timers: number
   /** The number of parked events. */
   readonly parked: number
@@ -66,20 +66,20 @@ export const standInsOf = (positions: Readonly<Record<string, number>>, by: stri
   )
 
 const checkpointKeysOf = (checkpointer: Checkpointer, { kind, name }: ReactionOwner): readonly string[] =>
-  Object.keys(checkpointer.places()).filter(key =>
+  Object.keys(checkpointer.positions()).filter(key =>
     kind === 'process' ? key === processKeys(name).in : key.replace(/@\d+$/, '') === `handler/${name}`,
   )
 
 const versionOf = (key: string): number => Number(/@(\d+)$/.exec(key)?.[1] ?? 1)
 
 /** Returns the owner's checkpoint keys, newest version first. Older versions stopped where a newer one took over. */
-export const leftPlaces = (checkpointer: Checkpointer, owner: ReactionOwner): readonly string[] =>
+export const leftCheckpointKeys = (checkpointer: Checkpointer, owner: ReactionOwner): readonly string[] =>
   checkpointKeysOf(checkpointer, owner).toSorted((a, b) => versionOf(b) - versionOf(a))
 
 /** Returns the owner and the handlers whose work it had taken over. */
 const withTakenOver = (checkpointer: Checkpointer, owner: ReactionOwner): readonly ReactionOwner[] => [
   owner,
-  ...(owner.kind === 'process' ? [] : standInsOf(checkpointer.places(), `handler/${owner.name}`)).map(
+  ...(owner.kind === 'process' ? [] : standInsOf(checkpointer.positions(), `handler/${owner.name}`)).map(
     ({ key }) => ({ ...owner, name: key.slice('handler/'.length).replace(/@\d+$/, '') }),
   ),
 ]
@@ -87,7 +87,7 @@ const withTakenOver = (checkpointer: Checkpointer, owner: ReactionOwner): readon
 const parkedOf = ({ environment, partition, term }: LeftBehindInit, { kind, name }: ReactionOwner) =>
   createParkedEvents({
     ...{ environment, term },
-    place: { partition, owner: kind === 'process' ? processKeys(name).in : `handler/${name}` },
+    listId: { partition, owner: kind === 'process' ? processKeys(name).in : `handler/${name}` },
   })
 
 /** Returns the owner's parked events, including those it parked as a stand-in. */
@@ -100,7 +100,7 @@ export async function parkedOfLeft(
   return lists.flatMap(parked => parked.list())
 }
 
-export async function countLeft(init: LeftBehindInit, owner: ReactionOwner): Promise<Leavings> {
+export async function countLeft(init: LeftBehindInit, owner: ReactionOwner): Promise<OrphanedState> {
   let parked = 0
   for (const one of withTakenOver(init.checkpointer, owner)) {
     const events = parkedOf(init, one)
@@ -111,7 +111,7 @@ export async function countLeft(init: LeftBehindInit, owner: ReactionOwner): Pro
 }
 
 /** Permanently drops the owner's state, and returns what was dropped. */
-export async function dropLeft(init: LeftBehindInit, owner: ReactionOwner): Promise<Leavings> {
+export async function dropLeft(init: LeftBehindInit, owner: ReactionOwner): Promise<OrphanedState> {
   const { timers, checkpointer, commitIndex } = init
   const left = await countLeft(init, owner)
   const owners = withTakenOver(checkpointer, owner)
@@ -134,7 +134,7 @@ export async function dropLeft(init: LeftBehindInit, owner: ReactionOwner): Prom
 async function forgetTimer({ timers, checkpointer }: LeftBehindInit, timer: PendingTimer): Promise<void> {
   timers.gone(timerKey(timer))
   checkpointer.gone(timerKey(timer))
-  const backpressure = checkpointer.whenRoom()
+  const backpressure = checkpointer.backpressure()
   if (backpressure !== undefined) await backpressure
 }
 
@@ -158,12 +158,12 @@ export async function handOverHandler(
   init: LeftBehindInit,
   owner: ReactionOwner,
   to: { readonly key: string; readonly formerly: string },
-): Promise<Leavings | undefined> {
+): Promise<OrphanedState | undefined> {
   const { checkpointer } = init
-  if (beganAt(checkpointer.places(), to.key) === undefined) return undefined
+  if (beganAt(checkpointer.positions(), to.key) === undefined) return undefined
   // The earliest start of any of its versions counts.
   const versions = checkpointKeysOf(checkpointer, { kind: 'handler', name: to.formerly })
-  const through = Math.min(...versions.flatMap(key => beganAt(checkpointer.places(), key) ?? []))
+  const through = Math.min(...versions.flatMap(key => beganAt(checkpointer.positions(), key) ?? []))
   const left = await countLeft(init, owner)
   const isNotOwn = (key: string): boolean => key.startsWith(standInPrefix(''))
   const outdated = new Set<string>()
@@ -171,13 +171,13 @@ export async function handOverHandler(
     const parked = parkedOf(init, one)
     await parked.open()
     await parked.handle('retry', () => true)
-    for (const [rank, key] of leftPlaces(checkpointer, one).entries()) {
+    for (const [rank, key] of leftCheckpointKeys(checkpointer, one).entries()) {
       // Later versions have superseded this one.
       if (rank > 0) {
         outdated.add(key)
         continue
       }
-      const before = Object.entries(checkpointer.places()).find(
+      const before = Object.entries(checkpointer.positions()).find(
         ([other]) => isNotOwn(other) && other.endsWith(`#${key}`),
       )
       // A range that is handed over again keeps its end.
@@ -195,7 +195,7 @@ export async function handOverProcess(
   init: LeftBehindInit,
   owner: ReactionOwner,
   to: string,
-): Promise<Leavings> {
+): Promise<OrphanedState> {
   const { environment, timers, signal } = init
   let count = 0
   for (const [instance, all] of Map.groupBy(timers.of(owner.name), timer => timer.instance)) {
@@ -262,7 +262,7 @@ async function readInstance(
 
 export interface LeftBehindAnswer {
   readonly partitions: readonly number[]
-  readonly left: readonly Leavings[]
+  readonly left: readonly OrphanedState[]
   /**
    * What this node's files define, such as `process payment`. During a deployment, they may own state that is orphaned
    * on other nodes.
@@ -270,14 +270,14 @@ export interface LeftBehindAnswer {
   readonly owned: readonly string[]
 }
 
-export type LeftBehindOrder =
+export type LeftBehindRequest =
   | { readonly action: 'list' }
   | ({ readonly action: 'drop' } & ReactionOwner)
   | ({ readonly action: 'hand-over'; readonly to: string } & ReactionOwner)
 
 /** Executes the request on this node's partitions whose checkpoints are loaded. */
 export async function handleLeft(
-  order: LeftBehindOrder,
+  order: LeftBehindRequest,
   {
     led,
     owned,
@@ -298,14 +298,14 @@ export async function handleLeft(
 ): Promise<LeftBehindAnswer> {
   const isOwned = ({ kind, name }: ReactionOwner): boolean => owned.includes(`${kind} ${name}`)
   const partitions: number[] = []
-  const left: Leavings[] = []
+  const left: OrphanedState[] = []
   for (const one of led) {
     const init = one.left()
     if (init === undefined) continue
     if (order.action === 'list') {
       const timers = one.stuckTimers().flatMap(({ process, error }) => (error === null ? [process] : []))
       const owners = new Set([
-        ...ownersOf(init.checkpointer.places()),
+        ...ownersOf(init.checkpointer.positions()),
         ...timers.map(name => `process ${name}`),
       ])
       for (const text of owners) {

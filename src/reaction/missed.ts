@@ -24,7 +24,7 @@ interface Reading {
 const readingsMax = 20
 
 /** A range of earlier events that is being backfilled. */
-export interface Fill {
+export interface BackfillRange {
   /** The checkpoint key of the backfill's progress. */
   readonly key: string
   /** Everything up to this index has been backfilled. */
@@ -40,7 +40,7 @@ export interface Missed {
   /** The keys of surplus readings, which must not be written again. */
   readonly outdated: ReadonlySet<string>
   /** Undefined if nothing was missed or no backfill is requested. */
-  readonly fill: Fill | undefined
+  readonly fill: BackfillRange | undefined
 }
 
 type Positions = Readonly<Record<string, number>>
@@ -76,7 +76,7 @@ export const lastFilterOf = (positions: Positions, reaction: string): EventFilte
   filterOf(readingsOf(positions, reaction).at(-1)?.text ?? '[null,null]')
 
 /** Whether an earlier release started the reaction without recording where. */
-export const isBeginningUnsaid = (positions: Positions, reaction: string): boolean =>
+export const isStartUnrecorded = (positions: Positions, reaction: string): boolean =>
   positions[reaction] !== undefined && beganAt(positions, reaction) === undefined
 
 /**
@@ -130,7 +130,7 @@ export function findMissed({
   const fill = backfill === true || backfill.length > 0 ? findFill(backfill) : undefined
   return { notes, outdated, fill }
 
-  function findFill(wanted: Backfill): Fill | undefined {
+  function findFill(wanted: Backfill): BackfillRange | undefined {
     const key = `${filledPrefix(reaction)}${textOfBackfill(wanted)}`
     const from = positions[key] ?? 0
     const ranges = readings.map((one, at) => ({

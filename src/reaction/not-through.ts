@@ -4,11 +4,11 @@
 import type { AggregateKey } from '../core/command.ts'
 import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../core/event-filter.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
-import { type LeftBehindInit, leftPlaces, parkedOfLeft, standInsOf } from './left-behind.ts'
+import { type LeftBehindInit, leftCheckpointKeys, parkedOfLeft, standInsOf } from './left-behind.ts'
 import { lastFilterOf } from './missed.ts'
 import { ownersOf, processKeys } from './names.ts'
 import { parkedCommand } from './parked-command.ts'
-import { isSame, type ParkedOwner } from './parked-events.ts'
+import { isSameAggregateKey, type ParkedOwner } from './parked-events.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
 /** The last event of an aggregate. */
@@ -49,7 +49,7 @@ export const isOnlyLag = (line: string, aggregate: AggregateKey): boolean =>
   [starting, leftUnknown, lagging(aggregate), unfinished(aggregate)].some(end => line.endsWith(end))
 
 /** Returns one line per blocking reader. `partition` is undefined if this node has only just become its leader. */
-export async function whoIsNotThrough(
+export async function describePendingReaders(
   last: LastEvent,
   {
     partition,
@@ -66,7 +66,7 @@ export async function whoIsNotThrough(
   const check = async (reader: string, position: number | undefined, owner: ParkedOwner | undefined) => {
     if (position === undefined || owner === undefined) lines.push(`${reader} ${starting}`)
     else if (position < index) lines.push(`${reader} ${lagging(aggregate)}${failureOf(owner)}`)
-    else if ((await owner.parked()).some(parked => isSame(parked.aggregate, aggregate)))
+    else if ((await owner.parked()).some(parked => isSameAggregateKey(parked.aggregate, aggregate)))
       lines.push(
         `${reader} has put events of ${nameOf(aggregate)} aside: ${listCommandOf(reader)}, then retry or drop them`,
       )
@@ -76,7 +76,10 @@ export async function whoIsNotThrough(
     const own = partition?.cursor(key)
     await check(`${kind} ${name}`, own?.status().position, own)
     // A stand-in handles a removed handler's events only up to where it began itself.
-    for (const { key: other, through } of standInsOf(partition?.left()?.checkpointer.places() ?? {}, key)) {
+    for (const { key: other, through } of standInsOf(
+      partition?.left()?.checkpointer.positions() ?? {},
+      key,
+    )) {
       const cursor = partition?.cursor(other)
       const position = cursor?.status().position
       await check(`${kind} ${name}`, position !== undefined && position >= through ? index : position, cursor)
@@ -93,7 +96,7 @@ export async function whoIsNotThrough(
 }
 
 /** Describes an instance's unfinished work. Only its own process reads its steps. `process` is the original name. */
-export function whatIsUndone(
+export function describePendingSteps(
   { aggregate, index }: LastEvent,
   { partition, process }: { readonly partition: PartitionReactions | undefined; readonly process: string },
 ): readonly string[] {
@@ -114,20 +117,20 @@ async function describeOrphans(
   init: LeftBehindInit | undefined,
 ): Promise<readonly string[]> {
   if (init === undefined) return [leftUnknown]
-  const positions = init.checkpointer.places()
+  const positions = init.checkpointer.positions()
   const owned = new Set(readers.flatMap(({ key }) => ownersOf({ [key]: 0 })))
   const lines: string[] = []
   for (const text of new Set(ownersOf(positions))) {
     if (owned.has(text)) continue
     const [kind, name = ''] = text.split(' ')
     const owner = { kind: kind === 'handler' ? kind : 'process', name } as const
-    const [key = ''] = leftPlaces(init.checkpointer, owner)
+    const [key = ''] = leftCheckpointKeys(init.checkpointer, owner)
     if (!readsType(lastFilterOf(positions, key), aggregate)) continue
     const isBehind = [{ key, through: index }, ...standInsOf(positions, key)].some(
       one => (positions[one.key] ?? 0) < Math.min(one.through, index),
     )
     const isUndone =
-      isBehind || (await parkedOfLeft(init, owner)).some(one => isSame(one.aggregate, aggregate))
+      isBehind || (await parkedOfLeft(init, owner)).some(one => isSameAggregateKey(one.aggregate, aggregate))
     // Instances may still need events that are parked or that timers refer to. Only the process's code can identify
     // those instances.
     if (!isUndone && owner.kind === 'handler') continue

@@ -13,8 +13,8 @@ import type { AllEvents } from './all-events.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import {
+  type ConsumerBatch,
   type ConsumerReader,
-  type Found,
   findReleased,
   findStart,
   pageCharactersMax,
@@ -153,7 +153,7 @@ export function createOrderedConsumerReader(init: {
     }
   }
 
-  async function find(max: number): Promise<Found | undefined> {
+  async function find(max: number): Promise<ConsumerBatch | undefined> {
     if (forgotten !== all.forgotten()) await begin()
     const throughIndex = Number.POSITIVE_INFINITY
     const released = await findReleased(init.parked(), { max, suspects, passes, throughIndex })
@@ -184,10 +184,10 @@ export function createOrderedConsumerReader(init: {
         (sum, [partition, head]) => sum + Math.max(0, head - (positions.get(partition) ?? 0)),
         0,
       ),
-    places: () =>
+    positions: () =>
       new Map([...all.heads().keys()].map(partition => [partition, positions.get(partition) ?? 0])),
     restoreBefore: ({ partition, index }) => restores.get(partition)?.before(index),
-    get againMs() {
+    get nextPollMs() {
       return nextPollMs
     },
     get foundMs() {

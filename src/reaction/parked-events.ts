@@ -7,9 +7,9 @@ import type { DomainEvent } from '../core/event.ts'
 import {
   eventIdOf,
   isBefore,
-  type PartPlace,
+  nextPartPosition,
+  type PartPosition,
   parseEventId,
-  placeAfter,
   type StoredEvent,
 } from '../core/record.ts'
 import { ownIdPrefix, systemPrefix } from '../core/system-types.ts'
@@ -42,14 +42,14 @@ export type StoredParkedEvent = ParkedEvent &
      * The first unfinished part, if upcasting splits the event at `sequence`. Earlier releases advance only the
      * sequence, which makes this field stale.
      */
-    readonly next?: PartPlace
+    readonly next?: PartPosition
   }
 
 /** Returns the first unfinished event or part. */
-const nextOf = ({ sequence, next }: StoredParkedEvent): PartPlace =>
+const nextOf = ({ sequence, next }: StoredParkedEvent): PartPosition =>
   next?.sequence === sequence ? next : { sequence }
 
-function movedTo({ next: _, ...one }: StoredParkedEvent, target: PartPlace): StoredParkedEvent {
+function movedTo({ next: _, ...one }: StoredParkedEvent, target: PartPosition): StoredParkedEvent {
   const { sequence, part } = target
   return { ...one, sequence, ...(part === undefined ? {} : { next: { sequence, part } }) }
 }
@@ -65,7 +65,7 @@ const snapshotEvery = 100
 export const parkedType = `${systemPrefix}parked`
 
 /** Identifies a list of parked events. */
-export interface ParkedPlace {
+export interface ParkedListId {
   /** The owner's checkpoint key, such as `consumer/<name>/<generation>`. */
   readonly owner: string
   readonly partition: number
@@ -75,7 +75,7 @@ export interface ParkedPlace {
  * The aggregate lives in the partition that it describes, not where its key hashes. Consumers keep the ids of earlier
  * releases.
  */
-export const parkedKey = ({ owner, partition }: ParkedPlace): AggregateKey => ({
+export const parkedKey = ({ owner, partition }: ParkedListId): AggregateKey => ({
   type: parkedType,
   id: owner.startsWith(ofConsumers)
     ? `${owner.slice(ofConsumers.length)}/${partition}`
@@ -85,7 +85,7 @@ export const parkedKey = ({ owner, partition }: ParkedPlace): AggregateKey => ({
 const ofConsumers = 'consumer/'
 
 /** Parses the id of a {@link parkedKey}. */
-export function parkedPlaceOf(id: string): ParkedPlace {
+export function parseParkedListId(id: string): ParkedListId {
   const at = Math.max(id.lastIndexOf('/'), id.lastIndexOf('#'))
   const owner = id.slice(0, at)
   return { owner: id[at] === '#' ? owner : `${ofConsumers}${owner}`, partition: Number(id.slice(at + 1)) }
@@ -114,18 +114,22 @@ export function changeParked(
   { set = [], gone = [] }: ParkedChange,
 ): readonly StoredParkedEvent[] {
   const changed = [...set.map(({ aggregate }) => aggregate), ...gone]
-  return [...parked.filter(({ aggregate }) => !changed.some(key => isSame(key, aggregate))), ...set]
+  return [
+    ...parked.filter(({ aggregate }) => !changed.some(key => isSameAggregateKey(key, aggregate))),
+    ...set,
+  ]
 }
 
-export const isSame = (a: AggregateKey, b: AggregateKey): boolean => a.id === b.id && a.type === b.type
+export const isSameAggregateKey = (a: AggregateKey, b: AggregateKey): boolean =>
+  a.id === b.id && a.type === b.type
 
 export const keyOf = (row: StoredEvent): AggregateKey => ({ type: row.aggregateType, id: row.aggregateId })
 
 /** Returns the position after the event that failed. */
-function afterFailed(one: StoredParkedEvent): PartPlace {
+function afterFailed(one: StoredParkedEvent): PartPosition {
   const { sequence = 0, part = 1 } = parseEventId(one.event) ?? {}
   const next = nextOf(one)
-  const after = placeAfter(next.part === undefined ? { sequence } : { sequence, part })
+  const after = nextPartPosition(next.part === undefined ? { sequence } : { sequence, part })
   return isBefore(next, after) ? after : next
 }
 
@@ -203,13 +207,13 @@ export interface ParkedEvents {
 
 export function createParkedEvents(init: {
   readonly environment: ReactionEnvironment
-  readonly place: ParkedPlace
+  readonly listId: ParkedListId
   readonly term: number
 }): ParkedEvents {
-  const { environment, place, term } = init
-  const { partition } = place
+  const { environment, listId, term } = init
+  const { partition } = listId
   const { clock, store, reasons = plainReasons } = environment
-  const key = parkedKey(place)
+  const key = parkedKey(listId)
   let parked: readonly StoredParkedEvent[] = []
   let isOpen = false
   /** Change numbers start from the time, because terms may repeat after a cluster recovery. */
@@ -237,7 +241,8 @@ export function createParkedEvents(init: {
     get count() {
       return parked.length
     },
-    holds: row => parked.some(one => isSame(one.aggregate, keyOf(row)) && !isBefore(row, nextOf(one))),
+    holds: row =>
+      parked.some(one => isSameAggregateKey(one.aggregate, keyOf(row)) && !isBefore(row, nextOf(one))),
     async park(row, { message, attempts }) {
       const one: StoredParkedEvent = {
         aggregate: keyOf(row),
@@ -272,7 +277,7 @@ export function createParkedEvents(init: {
       }
       return undefined
     },
-    done: (from, through) => change({ set: [movedTo(from, placeAfter(through))] }),
+    done: (from, through) => change({ set: [movedTo(from, nextPartPosition(through))] }),
     list: () =>
       parked.map(one => {
         const { sealed: _, next: __, ...shown } = one

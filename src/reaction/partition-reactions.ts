@@ -3,12 +3,12 @@ import type { Clock } from '../core/clock.ts'
 import { cutsPartition } from '../core/event-order.ts'
 import { ownIdPrefix } from '../core/system-types.ts'
 import type { Truncation } from '../store/shared-log.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { nextTurn, oncePerTurn, pause, within } from '../time/waiting.ts'
 import {
   type Checkpoint,
   checkpointKey,
-  firstPlace,
+  firstPosition,
   type Loss,
   lastPart,
   readPart,
@@ -16,10 +16,14 @@ import {
 } from './checkpoint-aggregate.ts'
 import { type Checkpointer, type CheckpointerInit, createCheckpointer } from './checkpointer.ts'
 import { type Consumers, consumerKey, isOutdatedKey, type StoredConsumer } from './consumer.ts'
-import { type ConsumerPartition, createConsumerPartition, nothingHere } from './consumer-partition.ts'
+import {
+  type ConsumerPartition,
+  createConsumerPartition,
+  emptyConsumerPartition,
+} from './consumer-partition.ts'
 import { type Cursor, createCursor } from './cursor.ts'
 import { type LeftBehindInit, standInsOf } from './left-behind.ts'
-import { findMissed, isBeginningUnsaid, type Missed } from './missed.ts'
+import { findMissed, isStartUnrecorded, type Missed } from './missed.ts'
 import { firstNameOf, ownersOf, renamedMark } from './names.ts'
 import { createParkedEvents } from './parked-events.ts'
 import {
@@ -53,15 +57,15 @@ export interface PartitionReactionsInit {
   /** The last loss of events that this node has noticed. */
   readonly truncation: Truncation | undefined
   readonly isKnownProcess: (process: string) => boolean
-  readonly reactionsOf: (led: Led) => readonly Reaction[]
+  readonly reactionsOf: (led: LeadershipContext) => readonly Reaction[]
   /** Called for a renamed reaction without `formerly`. It is not run, because its stored state would be orphaned. */
   readonly onMisnamed: (reaction: string, message: string) => void
   /** Called when consumers may have more events to hand out. */
-  readonly onConsumerNews: () => void
+  readonly onConsumerChange: () => void
 }
 
 /** The state that the reactions of one leadership share. */
-export interface Led {
+export interface LeadershipContext {
   readonly partition: number
   readonly timers: Timers
   readonly checkpointer: Checkpointer
@@ -105,7 +109,7 @@ export interface PartitionReactions {
   timers(process: string): number
   stuckTimers(): readonly StuckTimers[]
   /** Resolves when all progress so far is in the log, or the leadership has ended. */
-  logPlaces(): Promise<void>
+  logPositions(): Promise<void>
   /** Starts no new work, waits up to the timeout for current work and writes a checkpoint. Never rejects. */
   drain(options: { readonly timeoutMs: number }): Promise<void>
   /** Called when this node stops leading the partition. */
@@ -173,12 +177,13 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       } catch (error) {
         if (signal.aborted) return
         const text = `reactions: the checkpoint of partition ${partition} cannot be read: ${String(error)}`
-        if (attempt > 3) seldom(log, clock, `reactions: ${String(error)}`).warn({ partition, attempt }, text)
+        if (attempt > 3)
+          throttledLog(log, clock, `reactions: ${String(error)}`).warn({ partition, attempt }, text)
         await pause(clock, retryDelayMs(attempt), signal)
       }
     }
     refresh()
-    init.onConsumerNews()
+    init.onConsumerChange()
   }
 
   /** Yields regularly, because there may be a million timers. */
@@ -238,7 +243,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       if (!opened.has(reaction.key)) void open(reaction, begun)
       else if (opened.get(reaction.key) !== wantsOf(reaction)) void reopen(reaction, begun)
       if (reaction.insteadOf === undefined) continue
-      for (const { key, through } of standInsOf(begun.checkpointer.places(), reaction.key))
+      for (const { key, through } of standInsOf(begun.checkpointer.positions(), reaction.key))
         if (!opened.has(key)) void open(reaction.insteadOf(key), begun, through)
     }
   }
@@ -251,7 +256,8 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     await cursor?.drain()
     // Work that has just finished is recorded first.
     await nextTurn(clock)
-    if (!signal.aborted && !isDraining) await open(reaction, { ...led, positions: led.checkpointer.places() })
+    if (!signal.aborted && !isDraining)
+      await open(reaction, { ...led, positions: led.checkpointer.positions() })
   }
 
   async function open(
@@ -291,7 +297,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     const cursor = createCursor({
       ...(owner === undefined
         ? {}
-        : { parked: createParkedEvents({ environment, place: { owner, partition }, term }) }),
+        : { parked: createParkedEvents({ environment, listId: { owner, partition }, term }) }),
       isNew: known === undefined,
       reaction: waitingForFiles(reaction, environment),
       partition,
@@ -310,7 +316,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
           checkpointer.note(key, index, { ...counts, passed })
         }
       },
-      whenRoom: checkpointer.whenRoom,
+      whenRoom: checkpointer.backpressure,
     })
     // This is written before any event is handled, so the next leader takes neither a later moment for `now` nor a
     // later name for the original.
@@ -333,9 +339,9 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     checkpoint: number,
   ): Promise<Missed | undefined> {
     if (reads === undefined) return undefined
-    const isUnrecorded = startFrom === 'now' && isBeginningUnsaid(positions, key)
+    const isUnrecorded = startFrom === 'now' && isStartUnrecorded(positions, key)
     const range = { partition, throughIndex: init.firstIndex }
-    const began = isUnrecorded ? await firstPlace(store, key, range, () => nextTurn(clock)) : 0
+    const began = isUnrecorded ? await firstPosition(store, key, range, () => nextTurn(clock)) : 0
     return findMissed({
       reaction: key,
       reads,
@@ -369,7 +375,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       if (known !== undefined && known.consumer.generation >= consumer.generation) return known
       const isElsewhere = consumer.order !== undefined && partition !== cutsPartition
       const created = isElsewhere
-        ? nothingHere(consumer)
+        ? emptyConsumerPartition(consumer)
         : createConsumerPartition({
             consumer,
             partition,
@@ -380,7 +386,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
             positions: begun.positions,
             commitIndex: () => commitIndex,
             signal,
-            onNews: init.onConsumerNews,
+            onChange: init.onConsumerChange,
           })
       consumers.set(consumer.name, created)
       return created
@@ -394,7 +400,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
     standIns: reaction =>
       begun === undefined
         ? []
-        : standInsOf(begun.checkpointer.places(), reaction).flatMap(({ key }) => cursors.get(key) ?? []),
+        : standInsOf(begun.checkpointer.positions(), reaction).flatMap(({ key }) => cursors.get(key) ?? []),
     left: () =>
       begun === undefined || isDraining || signal.aborted
         ? undefined
@@ -403,7 +409,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
             ...{ checkpointer: begun.checkpointer, commitIndex: () => commitIndex },
           },
     formerOwners() {
-      const now = new Set(begun === undefined ? [] : ownersOf(begun.checkpointer.places()))
+      const now = new Set(begun === undefined ? [] : ownersOf(begun.checkpointer.positions()))
       return begun?.owners.filter(owner => now.has(owner))
     },
     cursor: key => cursors.get(key),
@@ -423,7 +429,7 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       Math.max(0, commitIndex - (cursors.get(key)?.status().position ?? loss?.keptIndex ?? commitIndex)),
     timers: process => timers.count(process),
     stuckTimers: timers.stuck,
-    async logPlaces() {
+    async logPositions() {
       await beginning.promise
       await begun?.checkpointer.log()
     },

@@ -3,7 +3,7 @@
 import type { Clock } from '../core/clock.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { pastIdPrefix } from '../core/system-types.ts'
-import { mustGoOn } from '../store/event-page.ts'
+import { requireProgress } from '../store/event-page.ts'
 import { nextTurn } from '../time/waiting.ts'
 import type { ReactionLog } from './reaction.ts'
 
@@ -15,7 +15,7 @@ const pageRows = 50
  * Returns an index that precedes all events since `sinceMs`. Records of the past are ignored, because their times are
  * old wherever they are.
  */
-export async function placeAtTime(
+export async function positionAtTime(
   { store, clock }: { readonly store: Pick<ReactionLog, 'readPartition'>; readonly clock: Clock },
   {
     partition,
@@ -30,7 +30,7 @@ export async function placeAtTime(
     let { afterIndex, limit } = range
     while (afterIndex < range.throughIndex) {
       const read = await store.readPartition(partition, { ...range, afterIndex, limit })
-      const page = mustGoOn(read, { partition, afterIndex })
+      const page = requireProgress(read, { partition, afterIndex })
       const found = page.events.find(row => !row.commandId.startsWith(pastIdPrefix) && isWanted(row))
       if (found !== undefined) return found
       afterIndex = page.throughIndex

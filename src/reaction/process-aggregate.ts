@@ -4,11 +4,11 @@ import type { AnyAggregate } from '../core/aggregate.ts'
 import { isPromise } from '../core/check-definition.ts'
 import type { Command, CommandContext } from '../core/command.ts'
 import type { DomainEvent, EventEnvelope } from '../core/event.ts'
-import { type EventPlace, partIn } from '../core/record.ts'
+import { type EventLocator, partIn } from '../core/record.ts'
 import { forgottenEventType, processPrefix } from '../core/system-types.ts'
 import { type Actions, type After, noActions, type ProcessAction, type Send, sortActions } from './actions.ts'
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
-import { type Schedule, turnAfter } from './schedule.ts'
+import { nextOccurrence, type Schedule } from './schedule.ts'
 
 /** The inputs of an instance, as commands. */
 export type InstanceCommand =
@@ -30,7 +30,7 @@ export type InstanceCommand =
   /** Parks an event that the instance failed at. All later inputs wait behind it. */
   | Command<
       'PutAside',
-      EventInput<Pick<EventEnvelope, 'id' | 'type' | 'aggregate' | 'sequence'>> & { readonly why: Why }
+      EventInput<Pick<EventEnvelope, 'id' | 'type' | 'aggregate' | 'sequence'>> & { readonly why: ParkReason }
     >
   /** Drops the first waiting input. */
   | Command<'PassOver', object>
@@ -55,14 +55,14 @@ interface Waited {
 }
 
 /** The reason why an event was parked. */
-export interface Why {
+export interface ParkReason {
   readonly code: string
   readonly message: string
 }
 
 /** A reference to an input that is delivered later. It is not a copy, so erasure also applies here. */
 export type Waiting =
-  | ({ readonly type: 'event' } & EventPlace)
+  | ({ readonly type: 'event' } & EventLocator)
   | { readonly type: 'rejection'; readonly sentBy: number; readonly ordinal: number }
   | { readonly type: 'timer'; readonly name: string; readonly setBy: number }
 
@@ -100,9 +100,9 @@ export interface Reacted {
   /** Set if the input must wait, because it or an earlier one was parked. */
   readonly waits?: Waiting
   /** Set if the input was parked in this step and waits for an operator. */
-  readonly why?: Why
+  readonly why?: ParkReason
   /** Set if the first waiting input is done. It names the next one, or is null if there is none. */
-  readonly next?: Next | null
+  readonly next?: QueuedInput | null
   /** Omitted if the state is unchanged. */
   readonly state?: unknown
   readonly sends?: readonly Pick<Send, 'aggregate' | 'command'>[]
@@ -114,7 +114,7 @@ export interface Reacted {
     readonly dated?: true
     readonly every?: Repeated
     /** The event with which `react` is called again. */
-    readonly again?: EventPlace
+    readonly again?: EventLocator
     readonly sends: readonly Pick<Send, 'aggregate' | 'command'>[]
   }[]
   /** Past dates for which no timer was set, in ISO 8601. */
@@ -130,7 +130,7 @@ interface Step {
 }
 
 /** A waiting input and the step that queued it. */
-export type Next = Waiting & { readonly step: number }
+export type QueuedInput = Waiting & { readonly step: number }
 
 export interface InstanceState {
   /** The user-defined state. */
@@ -145,7 +145,7 @@ export interface InstanceState {
         readonly setBy: number
         readonly sends: readonly Pick<Send, 'aggregate' | 'command'>[]
         readonly every?: Repeated
-        readonly again?: EventPlace
+        readonly again?: EventLocator
       }
     >
   >
@@ -153,7 +153,7 @@ export interface InstanceState {
   /** The sequence of the step that restarted the instance after its end, if any. */
   readonly restartedBy?: number
   /** The inputs that wait, in order, starting with the parked one. Omitted if there are none. */
-  readonly waiting?: readonly Next[]
+  readonly waiting?: readonly QueuedInput[]
 }
 
 export const instanceType = (process: string): string => `${processPrefix}${process}`
@@ -289,7 +289,7 @@ export function processAggregate(
  */
 const nextOccurrenceOf = (schedule: Schedule, timeMs: number, lastMs: number) => {
   const fromMs = lastMs - timeMs > clocksApartMsMax ? timeMs : lastMs
-  const turnMs = turnAfter(schedule, Math.max(timeMs, fromMs), fromMs)
+  const turnMs = nextOccurrence(schedule, Math.max(timeMs, fromMs), fromMs)
   return { delayMs: turnMs - timeMs, every: { schedule, turnMs } }
 }
 
@@ -297,7 +297,7 @@ const nextOccurrenceOf = (schedule: Schedule, timeMs: number, lastMs: number) =>
 const referenceTo = ({
   event: { aggregate, sequence },
   part,
-}: EventInput<Pick<EventEnvelope, 'aggregate' | 'sequence'>>): EventPlace => ({
+}: EventInput<Pick<EventEnvelope, 'aggregate' | 'sequence'>>): EventLocator => ({
   ...{ aggregate, sequence },
   ...partIn({ part }),
 })
@@ -342,7 +342,7 @@ function step(
   input: Reacted['input'],
   reaction: ProcessReaction<unknown>,
   timeMs: number,
-  event?: EventPlace,
+  event?: EventLocator,
 ): Step {
   const { state, actions } = normalizeReaction(reaction)
   if (event === undefined && actions.timers.some(({ again }) => again === true))

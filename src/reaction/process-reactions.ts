@@ -13,17 +13,24 @@ import { timerKey } from './checkpoint-aggregate.ts'
 import type { AnyProcess } from './define-process.ts'
 import { inputId } from './derived-id.ts'
 import { processKeys } from './names.ts'
-import type { Led } from './partition-reactions.ts'
+import type { LeadershipContext } from './partition-reactions.ts'
 import { instanceType, processOf, type Reacted, reactedType, unlistedType } from './process-aggregate.ts'
 import {
+  hasExhaustedAttempts,
   isFailure,
-  isGivenUp,
   type ProcessContext,
   sendOne,
   sendTimeoutMs,
   stepsIn,
 } from './process-sends.ts'
-import { followWaiting, listUnclear, metadataOf, tryUnlisted, unlist, whyOf } from './process-waiting.ts'
+import {
+  followWaiting,
+  listUncorrelated,
+  metadataOf,
+  parkReasonOf,
+  tryUnlisted,
+  unlist,
+} from './process-waiting.ts'
 import { canPark, mayReactTo, type PerformContext, type Reaction } from './reaction.ts'
 
 /** The number of instances per partition that receive inputs or send commands concurrently. */
@@ -32,7 +39,7 @@ const lanesMax = 32
 export function processReactions(
   /** `process` carries the original name. `name` is the current one, if it differs. */
   init: Omit<ProcessContext, 'failures' | 'brokenSince' | 'isLast'> & { readonly name?: string },
-  { checkpointer, timers }: Led,
+  { checkpointer, timers }: LeadershipContext,
 ): readonly Reaction[] {
   const { process, environment } = init
   const processContext = {
@@ -70,10 +77,10 @@ export function processReactions(
       parkedBy: keys.in,
       // If `correlate` throws, there is no instance that could wait, so the event's aggregate is parked.
       afterFailure: (attempts, row, isParkRequested) =>
-        laneOfInput(row) === undefined && (isParkRequested || isGivenUp(process, attempts))
+        laneOfInput(row) === undefined && (isParkRequested || hasExhaustedAttempts(process, attempts))
           ? 'park'
           : 'again',
-      onPark: (row, failure, context) => listUnclear(processContext, row, failure, context),
+      onPark: (row, failure, context) => listUncorrelated(processContext, row, failure, context),
       async onReleased(row, attempts, { signal }) {
         await environment.send(unlist(process.name, eventIdOf(row), attempts), {
           timeoutMs: sendTimeoutMs,
@@ -158,10 +165,14 @@ async function deliver(
   }
   const options = { timeoutMs: sendTimeoutMs, signal }
   const outcome = await environment.send(envelope, options).catch((error: unknown) => {
-    const isOver = isParkRequested === true || isGivenUp(process, attempt)
+    const isOver = isParkRequested === true || hasExhaustedAttempts(process, attempt)
     if (!isFailure(error) || !isOver || !canPark(environment)) throw error
     const { id, type, aggregate, sequence } = event
-    const data = { event: { id, type, aggregate, sequence }, ...partIn(row), why: whyOf(context, error, row) }
+    const data = {
+      event: { id, type, aggregate, sequence },
+      ...partIn(row),
+      why: parkReasonOf(context, error, row),
+    }
     return environment.send({ ...envelope, command: { type: 'PutAside', data } }, options)
   })
   // Every input produces a step, unless the instance has ended.

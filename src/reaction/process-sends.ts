@@ -107,7 +107,7 @@ export async function sendOne(
     if (!isOver) throw error
     const reason = { code: error.code, message: error.message, attempt: 1 }
     const cause = { row, step: row.sequence, ordinal }
-    await listForCertain(context, listedCommand(sending), reason, { signal, restore, cause })
+    await listOrRecord(context, listedCommand(sending), reason, { signal, restore, cause })
     failures.delete(commandId)
     return
   }
@@ -132,7 +132,7 @@ export async function sendOne(
   }
   const steps = await deliverRejection().catch(async (error: unknown) => {
     // If `rejected` keeps failing, the command is listed for an operator and the instance continues.
-    if (!isFailure(error) || !(context.isLast || isGivenUp(process, attempt))) throw error
+    if (!isFailure(error) || !(context.isLast || hasExhaustedAttempts(process, attempt))) throw error
     return null
   })
   if (steps?.some(({ waits }) => waits !== undefined) === true) return
@@ -176,7 +176,7 @@ export function stepsIn(outcome: Outcome): readonly Reacted[] {
 export const isFailure = (error: unknown): error is GlynError =>
   hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT')
 
-export const isGivenUp = (
+export const hasExhaustedAttempts = (
   { onError = 'park', attempts = attemptsDefault }: AnyProcess,
   attempt: number,
 ): boolean => blame(1, { onError, attemptsMax: attempts, attempts: attempt - 1 }).next === 'park'
@@ -188,7 +188,7 @@ const listedCommand = ({ row, ordinal, one: { aggregate, command } }: Sending): 
 })
 
 /** Lists an item that must not be lost. If the list is full, the instance records it; see {@link Unlisted}. */
-export async function listForCertain(
+export async function listOrRecord(
   context: ProcessContext,
   listed: Listed,
   reason: Pick<RefusedCommand, 'code' | 'message' | 'attempt'>,

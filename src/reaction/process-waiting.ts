@@ -11,12 +11,18 @@ import { toEventEnvelope } from '../store/event-envelope.ts'
 import { causedBy } from './cause.ts'
 import { outputEntry, passedOverId, settledId, waitedId } from './derived-id.ts'
 import { keyOf } from './parked-events.ts'
-import { instanceType, type Next, type Reacted, type Unlisted, type Why } from './process-aggregate.ts'
 import {
+  instanceType,
+  type ParkReason,
+  type QueuedInput,
+  type Reacted,
+  type Unlisted,
+} from './process-aggregate.ts'
+import {
+  hasExhaustedAttempts,
   isFailure,
-  isGivenUp,
   list,
-  listForCertain,
+  listOrRecord,
   type ProcessContext,
   sendOne,
   sendTimeoutMs,
@@ -25,13 +31,13 @@ import type { PerformContext } from './reaction.ts'
 import { plainReasons } from './reasons.ts'
 import { refusedKey } from './refused-commands.ts'
 import { withRestore } from './restores.ts'
-import { askedBy } from './timers.ts'
+import { timerEventOf } from './timers.ts'
 
 /** The maximum length of a reason. */
 const messageCharactersMax = 500
 
 /** An input that an instance has parked, and the step that parked it. */
-export interface PutAside {
+export interface ParkedInput {
   readonly process: string
   readonly instance: string
   readonly step: number
@@ -41,9 +47,9 @@ export interface PutAside {
  * Returns the commands that redeliver a parked event, in order. `rows` is the event after upcasting. If that splits it,
  * the parts are delivered one by one and the event stays parked until the last.
  */
-export const tellAgain = (parked: PutAside, rows: readonly StoredEvent[]): readonly CommandEnvelope[] =>
+export const tellAgain = (parked: ParkedInput, rows: readonly StoredEvent[]): readonly CommandEnvelope[] =>
   rows.length === 0
-    ? [passOver(parked)]
+    ? [dropInputCommand(parked)]
     : rows.map((row, at) => {
         const { process, instance, step } = parked
         const event = toEventEnvelope(row)
@@ -57,7 +63,7 @@ export const tellAgain = (parked: PutAside, rows: readonly StoredEvent[]): reado
       })
 
 /** Returns the command that drops a parked input, so that the next one can follow. */
-export const passOver = ({ process, instance, step }: PutAside) => ({
+export const dropInputCommand = ({ process, instance, step }: ParkedInput) => ({
   aggregate: { type: instanceType(process), id: instance },
   command: { type: 'PassOver', data: { waited: step } },
   commandId: passedOverId(process, instance, step),
@@ -70,11 +76,11 @@ export const metadataOf = (event: EventEnvelope) => ({
 })
 
 /** Returns why an instance failed at this event, in a form that is safe to store. */
-export function whyOf(
+export function parkReasonOf(
   { environment: { reasons = plainReasons } }: Pick<ProcessContext, 'environment'>,
-  { code, message }: Why,
+  { code, message }: ParkReason,
   row: StoredEvent,
-): Why {
+): ParkReason {
   const isPersonal = reasons.isPersonal(row.aggregateType)
   return { code, message: isPersonal ? reasonNotKept : message.slice(0, messageCharactersMax) }
 }
@@ -108,13 +114,14 @@ export async function tryUnlisted(
 async function deliverOrList(
   context: ProcessContext,
   row: StoredEvent,
-  next: Next,
+  next: QueuedInput,
   performing: PerformContext,
 ): Promise<void> {
   try {
     await deliver(context, row, next, performing)
   } catch (error) {
-    if (!isFailure(error) || !(context.isLast || isGivenUp(context.process, performing.attempt))) throw error
+    if (!isFailure(error) || !(context.isLast || hasExhaustedAttempts(context.process, performing.attempt)))
+      throw error
     const [step] = await readStep(context, row, next.step)
     if (step === undefined || next.type !== 'event') throw error
     await listParked(context, { row, step }, error, performing)
@@ -125,7 +132,7 @@ async function deliverOrList(
 async function listParked(
   context: ProcessContext,
   { row, step }: Readonly<Record<'row' | 'step', StoredEvent>>,
-  { code, message }: Why,
+  { code, message }: ParkReason,
   performing: PerformContext,
 ): Promise<void> {
   const { input, waits } = JSON.parse(step.data) as Reacted
@@ -134,7 +141,7 @@ async function listParked(
   const entry = outputEntry(instance, { sequence: step.sequence, ordinal: 0 })
   const what = `instance ${instance} failed at ${input.event} (${input.id}), and waits`
   const { aggregate } = waits
-  await listForCertain(
+  await listOrRecord(
     context,
     { entry, instance, aggregate, command: input.event, event: input.id, what },
     // The event may be listed again after it has left the list.
@@ -144,7 +151,7 @@ async function listParked(
 }
 
 /** Lists an event that has no instance because `correlate` threw. `attempts` counts all failed attempts. */
-export async function listUnclear(
+export async function listUncorrelated(
   context: ProcessContext,
   row: StoredEvent,
   { message, attempts }: { readonly message: string; readonly attempts: number },
@@ -177,7 +184,7 @@ export const unlist = (process: string, entry: string, attempts: number) => ({
 async function deliver(
   context: ProcessContext,
   row: StoredEvent,
-  next: Next,
+  next: QueuedInput,
   performing: PerformContext,
 ): Promise<void> {
   const { process, environment } = context
@@ -192,11 +199,11 @@ async function deliver(
   }
   const [step] = await readStep(context, row, next.type === 'timer' ? next.setBy : next.sentBy)
   if (step !== undefined && next.type === 'timer') {
-    const asked = await askedBy(environment, step, { name: next.name, signal: performing.signal })
+    const asked = await timerEventOf(environment, step, { name: next.name, signal: performing.signal })
     const data = { name: next.name, setBy: next.setBy, waited: next.step, ...asked }
     const command = { type: 'Fire', data }
     const metadata = JSON.parse(step.metadata) as Record<string, string>
-    await environment.send({ ...passOver(parked), command, metadata }, options)
+    await environment.send({ ...dropInputCommand(parked), command, metadata }, options)
     return
   }
   if (step !== undefined && next.type === 'rejection') {
@@ -205,7 +212,7 @@ async function deliver(
       await sendOne(context, { row: step, ordinal: next.ordinal, one }, performing, next.step)
   }
   // The input leaves the queue even if it was not delivered.
-  await environment.send(passOver(parked), options)
+  await environment.send(dropInputCommand(parked), options)
 }
 
 /** Reads another step of the same instance, which is in this partition. */

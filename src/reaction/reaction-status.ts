@@ -116,7 +116,7 @@ export function createStatusOf({
       if (lag === 0) return 0
       const waitingSinceMs = led.cursor(key)?.status().waitingSinceMs ?? null
       if (waitingSinceMs !== null) return clock.wallTime() - waitingSinceMs
-      return clock.now() - (headHistory.heardSince(partition, commitIndex - lag) ?? headHistory.since)
+      return clock.now() - (headHistory.firstSeenAt(partition, commitIndex - lag) ?? headHistory.since)
     })
     return Math.max(0, Math.round(Math.max(...ages) / 100) / 10)
   }

@@ -9,7 +9,7 @@ import type { EventFilter, RenamedTypes } from '../core/event-filter.ts'
 import type { Log } from '../core/log.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { Position } from '../core/position.ts'
-import type { EventPlace, StoredEvent } from '../core/record.ts'
+import type { EventLocator, StoredEvent } from '../core/record.ts'
 import { isLossEvent, isSystemType, pastIdPrefix } from '../core/system-types.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { backoffMs } from '../time/waiting.ts'
@@ -107,7 +107,7 @@ export interface ReactionLog {
 }
 
 /** Stores the positions of handlers outside the log. */
-export interface ReactionPlaces {
+export interface PositionStore {
   /**
    * Stores the index up to which each reaction is done. Returns false unless every voter of the partition has it, in
    * which case it must go into the log. Rejects if the store fails.
@@ -141,7 +141,7 @@ export interface ReactionEnvironment {
   /** Returns a part of checkpoint ids, for when successive clusters use one history. */
   readonly checkpointScope?: () => string
   /** Omitted on a shared store, where all positions go into the log. */
-  readonly places?: ReactionPlaces
+  readonly places?: PositionStore
   /** A simulation sets this low, so that new parts begin often. */
   readonly checkpointsPerPartMax?: number
   /** Calls a handler with the `traceparent` of a new span, if tracing is on. */
@@ -162,7 +162,7 @@ export interface ReactionEnvironment {
   whenTold?(process: string, signal: AbortSignal): Promise<void>
   /** Reads the upcast event from its partition's leader. The result is empty if there is no such event. */
   readEvent(
-    position: EventPlace,
+    position: EventLocator,
     options: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<readonly StoredEvent[]>
   /** Sends a command to the leader of the aggregate's partition. */

@@ -15,9 +15,9 @@ import {
   type HostedProcess,
   type HostedReactions,
 } from './hosted-reactions.ts'
-import { handleLeft, type LeftBehindOrder } from './left-behind.ts'
+import { handleLeft, type LeftBehindRequest } from './left-behind.ts'
 import { processKeys, withLeftBehind } from './names.ts'
-import { type LastEvent, whatIsUndone, whoIsNotThrough } from './not-through.ts'
+import { describePendingReaders, describePendingSteps, type LastEvent } from './not-through.ts'
 import { allOf, type ParkedOwner } from './parked-events.ts'
 import { createPartitionReactions, type LastReader, type PartitionReactions } from './partition-reactions.ts'
 import { processOf } from './process-aggregate.ts'
@@ -60,12 +60,12 @@ export interface Reactions
    */
   hold(partition: number): () => void
   /** Resolves when all progress so far is in the log. */
-  logPlaces(partition: number): Promise<void>
+  logPositions(partition: number): Promise<void>
   /**
    * Returns how far a process, by its original name, has received a partition's events, or undefined if this node does
    * not know.
    */
-  toldOf(
+  progressOf(
     process: string,
     partition: number,
   ): { readonly position: number; readonly commitIndex: number } | undefined
@@ -81,7 +81,7 @@ export interface Reactions
    * Returns one line per reader that has not handled all events of an aggregate, or all steps of an instance. It runs
    * on the partition's leader, and `consumers` must list all consumers.
    */
-  notThrough(last: LastEvent, consumers: readonly StoredConsumer[]): Promise<readonly string[]>
+  pendingReaders(last: LastEvent, consumers: readonly StoredConsumer[]): Promise<readonly string[]>
   /** Starts no new work, waits a limited time for current work and writes checkpoints. */
   drain(): Promise<void>
   close(): Promise<void>
@@ -106,7 +106,7 @@ export interface Reactions
    * Manages orphaned state in the partitions that this node leads. Throws UNAVAILABLE while an unloaded file might own
    * it.
    */
-  leftBehind(order: LeftBehindOrder): ReturnType<typeof handleLeft>
+  leftBehind(order: LeftBehindRequest): ReturnType<typeof handleLeft>
 }
 
 interface Leadership {
@@ -184,7 +184,7 @@ export function createReactions(init: ReactionsInit): Reactions {
         environment.log.error({ reaction: key }, message)
         misnamed.set(key, { message, stack: null, time: new Date(clock.wallTime()).toISOString() })
       },
-      onConsumerNews: consumers.notify,
+      onConsumerChange: consumers.notify,
     })
     led.set(partition, created)
     if (commitIndex > firstIndex && !isHeld) created.committed(commitIndex)
@@ -246,8 +246,8 @@ export function createReactions(init: ReactionsInit): Reactions {
         if (leading.get(partition) === leadership) notifyCommitted(partition, leadership)
       }
     },
-    logPlaces: async partition => await led.get(partition)?.logPlaces(),
-    toldOf(process, partition) {
+    logPositions: async partition => await led.get(partition)?.logPositions(),
+    progressOf(process, partition) {
       const position = led.get(partition)?.cursor(processKeys(process).in)?.status().position
       const commitIndex = leading.get(partition)?.commitIndex
       return position === undefined || commitIndex === undefined ? undefined : { position, commitIndex }
@@ -282,7 +282,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     },
     status() {
       const all = hosted
-        .facts()
+        .describe()
         .map(({ facts: info, keys, own }) => statusOf(info, keys, own))
         .sort((a, b) => a.kind.localeCompare(b.kind) || byName(a, b))
       // A file that has not loaded may own any of the orphaned state.
@@ -291,7 +291,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     },
     processNames: () =>
       hosted
-        .facts()
+        .describe()
         .flatMap(({ facts: info }) => (info.kind === 'process' ? [info] : []))
         .sort(byName),
     stuckTimers() {
@@ -305,17 +305,17 @@ export function createReactions(init: ReactionsInit): Reactions {
           : [{ ...first, timers: others.reduce((sum, { timers }) => sum + timers, first.timers) }],
       )
     },
-    async notThrough(last, consumers) {
+    async pendingReaders(last, consumers) {
       // Even without reactions, removed ones may have left state here.
       need()
       const partition = led.get(last.partition)
       const process = processOf(last.aggregate.type)
-      if (process !== undefined) return whatIsUndone(last, { partition, process })
+      if (process !== undefined) return describePendingSteps(last, { partition, process })
       const readers = hosted.reads().map(one => ({ ...one, key: hosted.find(one.kind, one.name).key }))
       const unloaded = [...hosted.unloadedFiles(), ...unloadedProcesses]
       return [
         ...unloaded.map(file => `${file} has not loaded, and may want these events`),
-        ...(await whoIsNotThrough(last, { partition, readers, consumers })),
+        ...(await describePendingReaders(last, { partition, readers, consumers })),
       ]
     },
     reloadHandler(plugin) {

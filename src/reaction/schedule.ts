@@ -83,7 +83,7 @@ const invalid = (field: string, found: unknown, allowed: string): GlynError =>
  * Returns the first occurrence after `afterMs`, skipping missed ones. Intervals count from `lastMs`, the previous
  * occurrence. A time that daylight saving skips is shifted by the gap, and a repeated time counts the first time.
  */
-export function turnAfter(schedule: Schedule, afterMs: number, lastMs: number): number {
+export function nextOccurrence(schedule: Schedule, afterMs: number, lastMs: number): number {
   if ('everyMs' in schedule) {
     const { everyMs } = schedule
     return lastMs + Math.max(1, Math.floor((afterMs - lastMs) / everyMs) + 1) * everyMs

@@ -8,7 +8,7 @@ import type { EventEnvelope } from '../core/event.ts'
 import { createPriorityQueue, type PriorityQueue } from '../core/priority-queue.ts'
 import { partIn, type StoredEvent } from '../core/record.ts'
 import { toEventEnvelope } from '../store/event-envelope.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { pause } from '../time/waiting.ts'
 import { type PendingTimer, timerKey } from './checkpoint-aggregate.ts'
 import { dueId } from './derived-id.ts'
@@ -181,7 +181,7 @@ export function createTimers(init: {
       const why = error instanceof Error ? error.message : String(error)
       const text = `process/${queues.process}: timers are due, and wait until it is known that it was told of all events: ${why}`
       failing.set(`${queues.process} dated`, { process: queues.process, error: why })
-      seldom(log, clock, text).warn({ process: queues.process, partition }, text)
+      throttledLog(log, clock, text).warn({ process: queues.process, partition }, text)
     }
   }
 
@@ -219,7 +219,7 @@ export function createTimers(init: {
     const range = { partition, fromSequence: setBy, throughIndex: init.commitIndex(), limit: 1 }
     const [row] = await environment.store.readAggregate(aggregate, range)
     if (row === undefined) return { metadata: {}, asked: {} }
-    const asked = await askedBy(environment, row, { name, signal })
+    const asked = await timerEventOf(environment, row, { name, signal })
     return { metadata: JSON.parse(row.metadata) as Metadata, asked }
   }
 
@@ -244,7 +244,7 @@ export function createTimers(init: {
         if (attempt > 3)
           failing.set(key, { process, error: error instanceof Error ? error.message : String(error) })
         if (attempt > 3)
-          seldom(log, clock, `process/${process}: ${String(error)}`).warn(
+          throttledLog(log, clock, `process/${process}: ${String(error)}`).warn(
             { process, partition, attempt },
             text,
           )
@@ -336,7 +336,7 @@ interface TimerEvent {
 }
 
 /** Returns the event with which a timer set by this step calls `react` again. */
-export async function askedBy(
+export async function timerEventOf(
   { readEvent, log }: Pick<ReactionEnvironment, 'readEvent' | 'log'>,
   step: Pick<StoredEvent, 'data' | 'aggregateType' | 'aggregateId'>,
   { name, signal }: { readonly name: string; readonly signal: AbortSignal },

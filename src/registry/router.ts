@@ -78,7 +78,7 @@ export function createRouter(init: RouterInit): Router {
     alarm = undefined
     const now = clock.now()
     for (const request of [...requests.values()].flatMap(set => [...set]))
-      if (request.endsAt <= now) request.late()
+      if (request.endsAt <= now) request.onTimeout()
       else setAlarm(request.endsAt)
   }
 
@@ -128,7 +128,7 @@ interface Shared extends RouterInit {
 
 interface Waiting {
   readonly endsAt: number
-  late(): void
+  onTimeout(): void
   leaderChanged(): void
 }
 
@@ -205,7 +205,7 @@ class Request<T> implements Waiting {
     }
   }
 
-  late(): void {
+  onTimeout(): void {
     const text = `${this.#target} did not answer within ${Math.round(this.#stepMs)} ms`
     if (this.#step === 'pausing') this.ask()
     else if (this.#step === 'asking') this.#failed(new GlynError('TIMEOUT', text))

@@ -28,7 +28,7 @@ export interface Appender {
     options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
   ): Promise<readonly GivenAppendResult[]>
   /** The number of appends that have no result yet. */
-  underWay(): number
+  pendingCount(): number
 }
 
 interface PendingAppend {
@@ -183,7 +183,7 @@ export function createAppender(init: {
       }
       return await Promise.all(checked.map(one => enqueue(one, options)))
     },
-    underWay: () => count,
+    pendingCount: () => count,
   }
 }
 

@@ -11,7 +11,7 @@ import type { Rpc } from '../mesh/rpc.ts'
 import { notLeader } from '../partition/leaderships.ts'
 import type { ConsumerReport } from '../reaction/consumer-host.ts'
 import { leaseEnded, type Pulled, type PullOptions, type Settlement } from '../reaction/consumer-partition.ts'
-import type { LeftBehindAnswer, LeftBehindOrder } from '../reaction/left-behind.ts'
+import type { LeftBehindAnswer, LeftBehindRequest } from '../reaction/left-behind.ts'
 import type { ParkedAction, ParkedOwner } from '../reaction/parked-events.ts'
 import { pause } from '../time/waiting.ts'
 import type { ConsumerList } from './consumer-list.ts'
@@ -25,7 +25,7 @@ const waitMsMax = 5000
 const retryDelayMs = 250
 
 /** The requests that a partition leader serves. */
-export interface Questions {
+export interface LeaderRequests {
   pull(given: { readonly name: string } & PullOptions): Promise<Pulled | null>
   /** Waits until events may be available, or until the timeout. */
   wait(given: { readonly name: string; readonly timeoutMs: number }): Promise<void>
@@ -42,7 +42,7 @@ export interface Questions {
     readonly events: readonly ParkedEvent[]
   }>
   /** Lists, drops or hands over the state of handlers and processes whose files were deleted. */
-  leftBehind(given: LeftBehindOrder): Promise<LeftBehindAnswer>
+  leftBehind(given: LeftBehindRequest): Promise<LeftBehindAnswer>
   handleParked(
     given: Owner & { readonly action: ParkedAction; readonly selection: ParkedEventSelection },
   ): Promise<{ readonly partitions: readonly number[]; readonly handled: number }>
@@ -54,13 +54,13 @@ export interface Owner {
   /** Omitted for consumers. Release 0.3.0 knows no other kind and must not receive one. */
   readonly kind?: 'handler' | 'process'
 }
-type RequestBody<Type extends keyof Questions> = Parameters<Questions[Type]>[0]
-export type Answer<Type extends keyof Questions> = Awaited<ReturnType<Questions[Type]>>
+type RequestBody<Type extends keyof LeaderRequests> = Parameters<LeaderRequests[Type]>[0]
+export type Answer<Type extends keyof LeaderRequests> = Awaited<ReturnType<LeaderRequests[Type]>>
 
 export interface ConsumerLeaders {
   /** Serves requests for the partitions that this node leads. */
-  readonly here: Questions
-  ask<Type extends keyof Questions>(
+  readonly here: LeaderRequests
+  ask<Type extends keyof LeaderRequests>(
     peerId: string,
     type: Type,
     options: { readonly timeoutMs: number; readonly given: RequestBody<Type> },
@@ -95,7 +95,7 @@ export function createConsumerLeaders(init: {
     for (const notify of [...leaderListeners]) notify()
   })
 
-  const here: Questions = {
+  const here: LeaderRequests = {
     pull: async given => (await reactions.consumers.pull(await list.find(given.name), given)) ?? null,
     wait: async ({ name, timeoutMs }) => await reactions.consumers.wait(await list.find(name), timeoutMs),
     async settle(given) {
@@ -133,11 +133,11 @@ export function createConsumerLeaders(init: {
 
   rpc.serve(askMethod, async (from, body) => {
     checkMember(parts.state(), from)
-    const { type, given } = decodeJson<{ readonly type: keyof Questions; readonly given: never }>(body)
+    const { type, given } = decodeJson<{ readonly type: keyof LeaderRequests; readonly given: never }>(body)
     return encodeJson((await here[type](given)) ?? null)
   })
 
-  async function ask<Type extends keyof Questions>(
+  async function ask<Type extends keyof LeaderRequests>(
     peerId: string,
     type: Type,
     { timeoutMs, given }: { readonly timeoutMs: number; readonly given: RequestBody<Type> },

@@ -18,7 +18,7 @@ import { toExactEnvelope } from '../store/event-envelope.ts'
 import { checkMoment } from '../time/moment.ts'
 import { type Answer, type ConsumerLeaders, noLeader } from './consumer-leaders.ts'
 import type { ConsumerList, ConsumerListInit } from './consumer-list.ts'
-import { checkPlace } from './ordered-pages.ts'
+import { checkTokenOrder } from './ordered-pages.ts'
 import { createParkedEventsApi } from './parked-events.ts'
 
 const callTimeoutMs = 10_000
@@ -175,7 +175,7 @@ export function createConsumersApi(init: ConsumersInit): ConsumersApi {
   async function checkOrder({ order, from }: WantedConsumer): Promise<void> {
     if (order === undefined) return
     if (parts.order === undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
-    checkPlace(from, await parts.order.name())
+    checkTokenOrder(from, await parts.order.name())
   }
 
   async function store(

@@ -56,20 +56,20 @@ import { createConsumerLeaders } from './consumer-leaders.ts'
 import { createConsumerList } from './consumer-list.ts'
 import { createConsumersApi } from './consumers.ts'
 import { createFailuresApi } from './failures.ts'
-import { keepRefusals } from './keep-refusals.ts'
+import { persistRefusals } from './keep-refusals.ts'
 import { createLeftBehindApi } from './left-behind.ts'
 import { createLogApi } from './log-api.ts'
-import type { NodeEnding } from './node-ending.ts'
+import type { NodeShutdown } from './node-ending.ts'
 import type { NodeQueries } from './node-queries.ts'
-import { createNotReached, endedHere, notReachedHere } from './not-reached.ts'
+import { createRemainingCopies, findEndedAggregates, listLocalRemainingCopies } from './not-reached.ts'
 import { createParkedEventsApi } from './parked-events.ts'
 import { claimsSubject } from './parts/claim-registers.ts'
 import type { NodeParts } from './parts/node-parts.ts'
-import { findPlainReasons } from './plain-reasons.ts'
+import { findUnencryptedReasons } from './plain-reasons.ts'
 import { createProcessesApi, createRefusedCounts } from './refused-commands.ts'
-import { createCopies } from './removal/copies.ts'
-import { placesOfQueries } from './removal/holders.ts'
-import { startRemovals } from './removal/start-removals.ts'
+import { createRunningCopies } from './removal/copies.ts'
+import { progressOfQueries } from './removal/holders.ts'
+import { startRetention } from './removal/start-removals.ts'
 import type { StoreGate } from './store-gate.ts'
 import { createStoryApi } from './story/story-of-node.ts'
 import { createSubscribers, subscribersTimeoutMs } from './subscribers.ts'
@@ -105,7 +105,7 @@ export function createNodeApi(init: {
   readonly createCommandId: () => string
   readonly random: Random
   readonly addKeyCopy: AddKeyCopy
-  readonly ending: Pick<NodeEnding, 'isServing' | 'close' | 'whenClosed'>
+  readonly ending: Pick<NodeShutdown, 'isServing' | 'close' | 'whenClosed'>
   readonly readiness: NodeApi['readiness']
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
@@ -122,19 +122,19 @@ export function createNodeApi(init: {
     queries: () => queries.status(),
   })
 
-  const notReached = createNotReached({
+  const notReached = createRemainingCopies({
     self: mesh.peerId,
     rpc,
     state: parts.state,
     isConnected: parts.memberContacts.isThere,
     here: reference =>
-      notReachedHere({
+      listLocalRemainingCopies({
         aggregates: parts.erasure.aggregatesOf(reference),
-        ended: keys => endedHere(parts, store, keys),
+        ended: keys => findEndedAggregates(parts, store, keys),
         queries: queries.host,
         reactions: parts.reactions,
         consumers: () => consumers.list({ timeoutMs: consumersTimeoutMs }),
-        plainReasons: keys => findPlainReasons(store, keys, partitions),
+        plainReasons: keys => findUnencryptedReasons(store, keys, partitions),
       }),
   })
 
@@ -173,14 +173,14 @@ export function createNodeApi(init: {
     createParkedEventsApi(leaders, { kind, canPark: mayPark })
   const processes = { ...places, parts, clock, aggregates: aggregateApi, isPersonal, createCommandId }
   const followed = new Set<SubscriptionFilter>()
-  const copies = createCopies({
+  const copies = createRunningCopies({
     ...init,
     self: mesh.peerId,
     checkMember: peerId => checkMember(parts.state(), peerId),
   })
-  const logApi = createLogApi({ ...init, followed, copies, elsewhere: gate?.store.location ?? null })
+  const logApi = createLogApi({ ...init, followed, copies, sharedLocation: gate?.store.location ?? null })
   const consumers = createConsumersApi({ ...init, ...places, list, leaders, heads: logApi.heads })
-  keepRefusals({ ...init, store, refusals: parts.host.refusals })
+  persistRefusals({ ...init, store, refusals: parts.host.refusals })
   const refusedCounts = createRefusedCounts({ ...processes, isShared })
   const parkedByAll = {
     queries: {
@@ -193,10 +193,10 @@ export function createNodeApi(init: {
     consumers,
   }
 
-  const { deleteAggregate, heldUp } = startRemovals({
+  const { deleteAggregate, blocked } = startRetention({
     ...{ ...init, self: mesh.peerId, store: isShared ? null : store, consumersApi: consumers, copies },
     here: {
-      queries: (partition, wanted) => placesOfQueries(queries.host, partition, wanted),
+      queries: (partition, wanted) => progressOfQueries(queries.host, partition, wanted),
       unclaimed: () => queries.host.unclaimedReadModels(),
       archive: init.archive,
     },
@@ -233,7 +233,7 @@ export function createNodeApi(init: {
     counts,
     followed,
     refusedCounts,
-    heldUp,
+    heldUp: blocked,
     consumers: consumers.list,
     isServing: ending.isServing,
   })

@@ -107,7 +107,7 @@ export async function joinCluster(
 /**
  * Waits until this node has its own copy of the cluster state. Completes cluster formation if a crash interrupted it.
  */
-export async function settle(
+export async function awaitClusterState(
   parts: NodeParts,
   settings: ClusterSettings,
   options: EntryOptions & { readonly clock: Clock; readonly release?: ReleaseLevels },

@@ -55,7 +55,7 @@ export function createFailuresApi(init: {
     NodeParts,
     'state' | 'memberContacts' | 'reactions' | 'feed' | 'upcaster' | 'dataPartitions'
   >
-  readonly queries: Pick<QueryHost, 'status' | 'failing' | 'urge' | 'reads'>
+  readonly queries: Pick<QueryHost, 'status' | 'failing' | 'skipBackoff' | 'reads'>
   readonly consumerList: Pick<ConsumerList, 'known'>
   /** The APIs that serve this node or the whole cluster. */
   readonly node: Pick<NodeApi, 'handlers' | 'processes' | 'consumers'> & {
@@ -286,7 +286,7 @@ export function createFailuresApi(init: {
         const { aggregateType: type, aggregateId: id, index } = row
         const entry = `${partition}:${index}`
         const one = { event: `${type}/${id}/${row.sequence}`, aggregate: { type, id }, entry }
-        if (isChosen(one) && queries.urge(name, partition, action)) count += 1
+        if (isChosen(one) && queries.skipBackoff(name, partition, action)) count += 1
       }
       return count
     }

@@ -3,7 +3,7 @@
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { formatOpen, type PlaceInEntry, parsePlace } from '../core/event-cursor.ts'
+import { formatOpen, type PositionInEntry, parseCursor } from '../core/event-cursor.ts'
 import {
   checkEventFilter,
   type RenamedTypes,
@@ -17,13 +17,13 @@ import type { StoredEvent } from '../core/record.ts'
 import { formatToken, parseToken } from '../core/token.ts'
 import { type Feed, readPage } from '../pubsub/feed.ts'
 import { createFeedBatch, type FeedBatch, type FollowedAggregate, isEventOf } from '../pubsub/feed-batch.ts'
-import type { LiveTail, TailSeat } from '../pubsub/live-tail.ts'
+import type { LiveTail, TailCursor } from '../pubsub/live-tail.ts'
 import { createTurns, type Turns } from '../pubsub/turns.ts'
 import { hasPassed } from '../store/ordered-reader.ts'
 import { describeTruncation, type Truncation } from '../store/shared-log.ts'
 import { createWaker } from '../time/waker.ts'
 import { createOrderedPages, type OrderedPages, type OrderSource, type ReadEvents } from './ordered-pages.ts'
-import type { Copies, Copy } from './removal/copies.ts'
+import type { RunningCopies, RunningCopy } from './removal/copies.ts'
 import type { ExportCheck } from './removal/overlap.ts'
 
 /** The page size per partition. Processing a page takes about half a millisecond. */
@@ -47,7 +47,7 @@ export interface FollowInit {
   /** Holds the filter of each active reader. */
   readonly followed?: Set<SubscriptionFilter> | undefined
   /** Tracks each active bounded reader, such as an export. */
-  readonly copies?: Pick<Copies, 'begin' | 'end'> | undefined
+  readonly copies?: Pick<RunningCopies, 'begin' | 'end'> | undefined
   /** Makes a bounded reader fail if a deletion beyond `heads` has left it with part of an aggregate. */
   readonly checkExport?: ((heads: Positions) => ExportCheck) | undefined
   readonly signal?: AbortSignal | undefined
@@ -120,16 +120,16 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
       waker.wake()
     })
     const reading = { ...filter }
-    let copy: Copy | undefined
+    let copy: RunningCopy | undefined
     let ordered: OrderedPages | undefined
-    let seat: TailSeat | undefined
+    let seat: TailCursor | undefined
     /** The number of the next tail batch, or null if the next events come from the store. */
     let number: number | null = null
     try {
       if (filter !== undefined) checkEventFilter(filter)
       init.followed?.add(reading)
       let stored = filter && toStoredFilter(filter, renamed ?? new Map())
-      const resumeAt = from === 'start' || from === 'now' ? undefined : parsePlace(from)
+      const resumeAt = from === 'start' || from === 'now' ? undefined : parseCursor(from)
       const open = new Map(resumeAt?.open)
       checkPartitions(from, open, init.partitions)
       positions = own(startingPositions(heads, { ...init, from: resumeAt?.token ?? from }))
@@ -151,7 +151,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
         order === undefined
           ? undefined
           : createOrderedPages(order, {
-              ...{ from: resumeAt?.token ?? '', signal: ended, giveWay: yieldTurn, onFailure },
+              ...{ from: resumeAt?.token ?? '', signal: ended, yieldTurn, onFailure },
               read: (partition, range) =>
                 feed.read(partition, { ...range, filter: stored }, { signal: ended }),
             })
@@ -181,7 +181,7 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
         closed?.throwIfAborted()
         if (loss !== undefined) throw truncatedError(loss)
         if (number !== null) {
-          const found: ReturnType<TailSeat['batch']> = seat?.batch(number)
+          const found: ReturnType<TailCursor['batch']> = seat?.batch(number)
           if (found === undefined) {
             await waker.next()
           } else if (found === null) {
@@ -287,7 +287,7 @@ function followedAggregate(
 }
 
 /** Whether the event precedes the resume position within its entry. */
-const isSeen = ({ index, offset, part = 1 }: StoredEvent, cut: PlaceInEntry | undefined): boolean =>
+const isSeen = ({ index, offset, part = 1 }: StoredEvent, cut: PositionInEntry | undefined): boolean =>
   index === cut?.index && (offset < cut.seen || (offset === cut.seen && part <= cut.parts))
 
 const isSame = (positions: Positions, others: Positions): boolean =>

@@ -4,13 +4,13 @@ import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { AggregateHost } from '../partition/aggregate-host.ts'
 import type { LocalStore } from '../store/store.ts'
-import { seldom } from '../time/seldom.ts'
+import { throttledLog } from '../time/seldom.ts'
 import { repeat } from '../time/waiting.ts'
 
 const setting = 'refusals'
 const writeMs = 5000
 
-export function keepRefusals(init: {
+export function persistRefusals(init: {
   readonly store: Pick<LocalStore, 'settings' | 'write'>
   readonly refusals: AggregateHost['refusals']
   readonly clock: Clock
@@ -23,12 +23,12 @@ export function keepRefusals(init: {
   if (before !== undefined) refusals.recall(before)
 
   function write(): void {
-    const text = refusals.toKeep()
+    const text = refusals.serialize()
     if (text === null) return
     store.write({ partitions: [], snapshots: [], settings: { [setting]: text } }).catch((error: unknown) => {
       // A failed store stops the node anyway, and an overloaded one accepts the next write.
       const message = `why commands were refused could not be written down: ${String(error)}`
-      seldom(log, clock, message).warn({}, message)
+      throttledLog(log, clock, message).warn({}, message)
     })
   }
 

@@ -2,7 +2,7 @@
 // replicas, queries, handlers, processes and consumers must be past them. Then only rebuilds, new replicas and
 // passivated aggregates need the archive.
 import type { ConsumerStatus } from '../api/consumers-api.ts'
-import type { LeavingBound } from '../backup/archive/leave-blocks.ts'
+import type { OffloadLimit } from '../backup/archive/leave-blocks.ts'
 import { type ClusterNode, checkMember, members } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
 import { isGlynError } from '../core/errors.ts'
@@ -46,7 +46,7 @@ export function oldEventsOfNode(
 }
 
 /** Serves this node's reports, and returns a function that computes the offload bound of a partition. */
-export function createLeavingBounds(init: {
+export function createOffloadBounds(init: {
   readonly self: string
   readonly rpc: Rpc
   readonly parts: Pick<NodeParts, 'engine' | 'reactions' | 'state' | 'removalMarks' | 'isLocal'>
@@ -56,11 +56,11 @@ export function createLeavingBounds(init: {
   readonly consumers: () => Promise<readonly ConsumerStatus[]>
   readonly isConnected: (peerId: string) => boolean
   /** True if this node offloads old events. */
-  readonly leaves: boolean
+  readonly offloads: boolean
   /** True if no other voter has to keep the events. */
   readonly isArchiveEnough: boolean
   readonly newestEntries?: number | undefined
-}): (partition: number) => Promise<LeavingBound> {
+}): (partition: number) => Promise<OffloadLimit> {
   const { self, rpc, parts, store, queries, newestEntries = newestEntriesDefault } = init
   const { engine, reactions } = parts
 
@@ -72,7 +72,7 @@ export function createLeavingBounds(init: {
     const keeps =
       isVoter &&
       isWanted &&
-      !init.leaves &&
+      !init.offloads &&
       store.archivable !== undefined &&
       store.archivable.lastArchived(partition) === undefined
     const leads = status?.role === 'leader' && status.canServe
@@ -118,7 +118,7 @@ export function createLeavingBounds(init: {
     }))
   }
 
-  const nothing = (heldUpBy: string | null): LeavingBound => ({ throughIndex: 0, heldUpBy })
+  const nothing = (heldUpBy: string | null): OffloadLimit => ({ throughIndex: 0, heldUpBy })
 
   return async partition => {
     const committed = engine.status(partition)?.commitIndex ?? 0
@@ -145,7 +145,7 @@ export function createLeavingBounds(init: {
         `the leader of partition ${partition} does not say yet how far handlers and processes are`,
       )
     // Tombstones are never looked up in the archive, so they must be processed first.
-    const marked = await parts.removalMarks.look(partition)
+    const marked = await parts.removalMarks.scan(partition)
     let last: LastReader = { name: null, position: Math.min(kept, marked, committed - newestEntries) }
     const readers = copies.flatMap(({ node, readers }) =>
       readers.map(({ name, position }) => ({ name: `${name} of node ${node}`, position })),

@@ -13,10 +13,10 @@ import type { Feed } from '../pubsub/feed.ts'
 import { createLiveTail, type LiveTail } from '../pubsub/live-tail.ts'
 import { createTurns } from '../pubsub/turns.ts'
 import type { OrderSource } from './ordered-pages.ts'
-import { openingFeed } from './parts/node-erasure.ts'
+import { decryptingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { upcastingFeed } from './parts/upcast-events.ts'
-import { backupFrom, type Copies } from './removal/copies.ts'
+import { backupFrom, type RunningCopies } from './removal/copies.ts'
 import { checkExport, refusingOverlap } from './removal/overlap.ts'
 import { subscribeToFeed } from './subscription.ts'
 
@@ -39,14 +39,14 @@ export function createLogApi(init: {
   readonly clock: Clock
   readonly settings: ClusterSettings
   /** The location of the shared store, or null if the nodes store the events. */
-  readonly elsewhere: string | null
+  readonly sharedLocation: string | null
   /** The filters of the active subscriptions. */
   readonly followed: Set<SubscriptionFilter>
-  readonly copies?: Copies
+  readonly copies?: RunningCopies
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
 }): LogApi {
-  const { parts, clock, settings, elsewhere, closed } = init
+  const { parts, clock, settings, sharedLocation: sharedStoreLocation, closed } = init
   const untilClosed = (signal: AbortSignal | undefined): AbortSignal =>
     signal === undefined ? closed : AbortSignal.any([closed, signal])
 
@@ -67,7 +67,7 @@ export function createLogApi(init: {
     /** The tail for subscriptions in the global order. */
     ordered: parts.order && createLiveTail({ feed, clock, turns, isPacked, hasParts, order: parts.order }),
   })
-  const opened = openingFeed(parts.feed, parts.erasure.cipher)
+  const opened = decryptingFeed(parts.feed, parts.erasure.cipher)
   const stored = shareFeed(opened)
   const current = parts.upcaster.isNeeded ? shareFeed(upcastingFeed(opened, parts.upcaster)) : stored
   const readingAhead = new Set<() => void>()
@@ -107,7 +107,7 @@ export function createLogApi(init: {
         closed,
         followed: init.followed,
         copies: init.copies,
-        checkExport: elsewhere === null ? heads => checkExport(parts.feed, heads) : undefined,
+        checkExport: sharedStoreLocation === null ? heads => checkExport(parts.feed, heads) : undefined,
         partitions: parts.dataPartitions(),
         partitionOf: parts.partitionOf,
       })
@@ -120,7 +120,7 @@ export function createLogApi(init: {
       try {
         await init.copies?.begin(copy, ended)
         yield* writeBackup({
-          elsewhere,
+          sharedStoreLocation,
           copy: refusingOverlap(parts.logCopy),
           restorePoints: parts.restorePoints,
           settings: () => ({ ...settings, ...parts.state().settings }),

@@ -71,7 +71,7 @@ export function checkKeepLocal(
  * Throws INVALID_ARGUMENT if the node has offloaded events but no archive. It would lead partitions whose old
  * aggregates it cannot load.
  */
-export function checkNothingLeft(store: LocalStore, settings: ClusterSettings | undefined): void {
+export function checkNothingOffloaded(store: LocalStore, settings: ClusterSettings | undefined): void {
   const partitions = Array.from({ length: settings?.partitions ?? 0 }, (_, index) => index + 1)
   if (partitions.every(partition => store.archivable?.lastArchived(partition) === undefined)) return
   const location = readSeenArchive(store) ?? '<its place>'

@@ -4,7 +4,7 @@ import type { GlynError } from '../core/errors.ts'
 import { closeInReverse } from '../platform/close-in-reverse.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
 
-export interface NodeEnding {
+export interface NodeShutdown {
   /** Aborts startup when the caller cancels it or a fatal error occurs. */
   readonly signal: AbortSignal
   /** True from the end of startup until a graceful close or a removal. */
@@ -18,19 +18,19 @@ export interface NodeEnding {
   /** Marks startup as complete. From now on, `close` runs `finish` first. Throws if startup was aborted meanwhile. */
   started(finish: () => Promise<void>): void
   /** Releases all resources after a failed start. */
-  giveUp(): Promise<void>
+  abortStart(): Promise<void>
   /** Idempotent. */
   close(): Promise<void>
   /** Resolves when a running close has finished, or immediately if there is none. */
   whenClosed(): Promise<void>
 }
 
-export function createNodeEnding({
+export function createNodeShutdown({
   log,
   signal,
   onFatal,
   onLeft,
-}: Pick<CompleteNodeOptions, 'log' | 'signal' | 'onFatal' | 'onLeft'>): NodeEnding {
+}: Pick<CompleteNodeOptions, 'log' | 'signal' | 'onFatal' | 'onLeft'>): NodeShutdown {
   const closers: (() => Promise<void> | void)[] = []
   let closed: Promise<void> = Promise.resolve()
   const failed = new AbortController()
@@ -87,7 +87,7 @@ export function createNodeEnding({
       failed.signal.throwIfAborted()
       finish = last
     },
-    giveUp: () => closeAll().catch(logCloseError),
+    abortStart: () => closeAll().catch(logCloseError),
     close() {
       closing ??= close()
       return closing

@@ -8,7 +8,7 @@ import type { Log } from '../core/log.ts'
 import { parseContactAddress } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { type DataDirectory, openDataDirectory } from '../platform/data-directory.ts'
-import { waitForRoom } from '../platform/disk-reserve.ts'
+import { waitForDiskSpace } from '../platform/disk-reserve.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import type { ConnectReadModel } from '../query/thread/read-model.ts'
@@ -81,7 +81,7 @@ export const systemPorts: NodePorts = {
   createCommandId,
   createSubjectKey,
   async openDirectory({ path, log, signal, onProgress, onTaken, packing }) {
-    await waitForRoom(path, { clock: systemClock, log, signal, onProgress })
+    await waitForDiskSpace(path, { clock: systemClock, log, signal, onProgress })
     const opening = openDataDirectory(path, log, { onTaken, ...(packing === undefined ? {} : { packing }) })
     // libp2p loads while the writer thread starts. If loading fails, `startMesh` throws the error.
     await Promise.allSettled([opening, import('./start-mesh.ts')])

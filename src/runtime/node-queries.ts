@@ -14,7 +14,7 @@ import { createQueryHost, type QueryHost } from '../query/query-host.ts'
 import { watchQueries } from '../query/watch-queries.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodePorts } from './node-ports.ts'
-import { openingFeed } from './parts/node-erasure.ts'
+import { decryptingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { upcastingFeed } from './parts/upcast-events.ts'
 
@@ -120,7 +120,7 @@ export function eventSource(
   }: Pick<NodeParts, 'feed' | 'sharedFeed' | 'erasure' | 'upcaster' | 'host' | 'order'>,
   databasePath: string | null,
 ): EventSource {
-  const feed = upcastingFeed(openingFeed(sealed, erasure.cipher), upcaster)
+  const feed = upcastingFeed(decryptingFeed(sealed, erasure.cipher), upcaster)
   return {
     heads: feed.heads,
     onAdvance: feed.onAdvance,

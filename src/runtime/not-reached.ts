@@ -11,7 +11,7 @@ import { forgottenEventType, removedEventType } from '../core/system-types.ts'
 import type { NotReached } from '../erasure/forgetting.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { keptOutcomeType } from '../partition/outcomes.ts'
-import { isStill } from '../query/host/version-status.ts'
+import { isQueryStalled } from '../query/host/version-status.ts'
 import type { QueryHost } from '../query/query-host.ts'
 import type { ParkedList } from '../query/thread/parked-operations.ts'
 import { instanceType } from '../reaction/process-aggregate.ts'
@@ -45,7 +45,7 @@ const untrackedCopies =
  * Returns the aggregates that are deleted or have ended, and therefore get no event when a subject is forgotten. Covers
  * only those that this node leads and can load.
  */
-export async function endedHere(
+export async function findEndedAggregates(
   { engine, host, partitionOf }: Pick<NodeParts, 'engine' | 'host' | 'partitionOf'>,
   store: Pick<LocalStore, 'eventKinds'>,
   aggregates: readonly AggregateKey[],
@@ -66,7 +66,7 @@ export async function endedHere(
 }
 
 /** Returns one line per remaining copy on this node. The list is empty if nothing was encrypted for the subject. */
-export async function notReachedHere({
+export async function listLocalRemainingCopies({
   aggregates,
   ended,
   queries,
@@ -98,7 +98,7 @@ export async function notReachedHere({
       )
       continue
     }
-    if (status !== undefined && isStill(status)) {
+    if (status !== undefined && isQueryStalled(status)) {
       lines.push(
         `the read model of query ${name} keeps what it has until the query goes on: it is ${status.state}`,
       )
@@ -156,7 +156,7 @@ export async function notReachedHere({
 const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
 /** Asks every connected member. The report already names the disconnected ones. */
-export function createNotReached(init: {
+export function createRemainingCopies(init: {
   readonly self: string
   readonly rpc: Rpc
   readonly state: () => ClusterState

@@ -2,12 +2,12 @@
 
 import type { ArchiveRepairOptions, ArchiveRepairReport } from '../api/archive-repair.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
-import { takeTurns } from '../backup/archive/archive-turns.ts'
+import { queueReads } from '../backup/archive/archive-turns.ts'
 import type { Archiver } from '../backup/archive/archiver.ts'
 import { startArchiveCheck } from '../backup/archive/check-archive.ts'
 import { createBlockFetch } from '../backup/archive/fetch-blocks.ts'
-import type { Place } from '../backup/archive/increment.ts'
-import { createLeaving, type Leaving, type LeavingBound } from '../backup/archive/leave-blocks.ts'
+import type { IncrementRef } from '../backup/archive/increment.ts'
+import { createOffloader, type Offloader, type OffloadLimit } from '../backup/archive/leave-blocks.ts'
 import type { ObjectStore } from '../backup/archive/object-store.ts'
 import { oneCallAtATime } from '../backup/archive/one-call-at-a-time.ts'
 import type { Clock } from '../core/clock.ts'
@@ -29,30 +29,30 @@ const afterDamageMs = 10_000
 const recheckLocationMs = 60_000
 
 /** This node's read access to the archive. */
-export interface OldHistory {
-  readonly reading: ReturnType<typeof takeTurns>
+export interface OffloadedHistory {
+  readonly reading: ReturnType<typeof queueReads>
   /** Why offloaded events cannot be read. Null if they can, or if no read was attempted. */
   readonly problem: () => string | null
   readonly offloaded: OffloadLocation
   /** Sets the listener for damage that a fetch meets. */
-  readonly onDamage: (listener: (damaged: Place) => void) => void
+  readonly onDamage: (listener: (damaged: IncrementRef) => void) => void
 }
 
 /** Must be called before anything reads the store. */
-export function connectOldHistory(init: {
+export function connectOffloadedHistory(init: {
   readonly archive: ObjectStore
   readonly clock: Clock
   readonly log: Log
   readonly store: LocalStore
   readonly cluster: () => string
   readonly closed: AbortSignal
-}): OldHistory {
+}): OffloadedHistory {
   const { archive, clock, store } = init
-  const reading = takeTurns(archive, { clock, msMax: callMsMax })
+  const reading = queueReads(archive, { clock, msMax: callMsMax })
   const { archivable } = store
   const offloaded = trackOffloadLocation({ ...init, archive: reading })
-  let damageListener: (damaged: Place) => void = () => {}
-  const onDamage: OldHistory['onDamage'] = listener => {
+  let damageListener: (damaged: IncrementRef) => void = () => {}
+  const onDamage: OffloadedHistory['onDamage'] = listener => {
     damageListener = listener
   }
   if (archivable === undefined) return { reading, problem: () => null, offloaded, onDamage }
@@ -75,8 +75,8 @@ export interface RunningHistory {
 }
 
 /** Verifies and repairs the archive, and offloads old events if `keepLocalMs` is set, until the node closes. */
-export function startOldHistory(
-  { reading, problem, offloaded, onDamage }: OldHistory,
+export function startOffloadedHistory(
+  { reading, problem, offloaded, onDamage }: OffloadedHistory,
   init: {
     readonly archive: ObjectStore
     readonly clock: Clock
@@ -85,8 +85,8 @@ export function startOldHistory(
     readonly parts: NodeParts
     readonly cluster: () => string
     readonly isServing: () => boolean
-    readonly archiver: Pick<Archiver, 'state' | 'goOnFrom' | 'onDamage' | 'recheck'>
-    readonly boundOf: (partition: number) => Promise<LeavingBound>
+    readonly archiver: Pick<Archiver, 'state' | 'forkSeries' | 'onDamage' | 'recheck'>
+    readonly boundOf: (partition: number) => Promise<OffloadLimit>
     readonly closed: AbortSignal
     readonly keepLocalMs?: number | undefined
     readonly pace: NodeTuning
@@ -102,7 +102,7 @@ export function startOldHistory(
     blockEnds: archivable?.ends ?? (() => []),
     isWriter: () => parts.controller.isLeader() && init.isServing(),
     partitions: parts.dataPartitions,
-    goOnFrom: init.archiver.goOnFrom,
+    forkSeries: init.archiver.forkSeries,
     onRepaired: init.archiver.recheck,
     paceMs: init.pace.checkEveryMs,
     members: connectVerificationMembers({ ...init, onSuspect: damaged => check.suspect(damaged) }),
@@ -115,7 +115,7 @@ export function startOldHistory(
   const offloader =
     keepLocalMs === undefined || archivable === undefined
       ? undefined
-      : createLeaving({
+      : createOffloader({
           ...init,
           archive: reading,
           keepMs: keepLocalMs,
@@ -130,7 +130,7 @@ export function startOldHistory(
       Math.min(offloadIntervalMs.max, Math.max(offloadIntervalMs.min, keepLocalMs)),
     )
 
-  async function keepOffloading({ work, state }: Leaving, everyMs: number): Promise<void> {
+  async function keepOffloading({ work, state }: Offloader, everyMs: number): Promise<void> {
     const backoff = { backoffMsMin: afterDamageMs, backoffMsMax: everyMs }
     let failures = 0
     await pause(clock, Math.min(everyMs, firstOffloadMs), closed)

@@ -3,7 +3,7 @@ import { GlynError } from '../core/errors.ts'
 import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { orderOf } from '../core/token.ts'
-import { unlessPassing } from '../pubsub/feed.ts'
+import { unlessTransient } from '../pubsub/feed.ts'
 import type { LiveTail } from '../pubsub/live-tail.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { createOrderedReader } from '../store/ordered-reader.ts'
@@ -50,7 +50,7 @@ export function createOrderedPages(
       partition: number,
       range: { readonly afterIndex: number; readonly limit: number },
     ) => Promise<EventPage>
-    readonly giveWay: () => Promise<void>
+    readonly yieldTurn: () => Promise<void>
     /** Called when a read fails and will be retried. */
     readonly onFailure: (error: unknown) => void
   },
@@ -67,8 +67,8 @@ export function createOrderedPages(
 
   /** Returns undefined if the reader has to wait. */
   async function begin(positions: Positions, name: string): Promise<Positions | undefined> {
-    checkPlace(from, name)
-    const passed = await unlessPassing(() => order.findPassed(positions, { signal }), options)
+    checkTokenOrder(from, name)
+    const passed = await unlessTransient(() => order.findPassed(positions, { signal }), options)
     if (passed !== undefined) reader.move(positions, passed)
     return passed === undefined ? undefined : positions
   }
@@ -81,8 +81,8 @@ export function createOrderedPages(
       else if (at !== positions) reader.move(positions)
       if (at === undefined) return
       for (;;) {
-        await init.giveWay()
-        const page = await unlessPassing(() => reader.next({ limit: pageEvents, end }), options)
+        await init.yieldTurn()
+        const page = await unlessTransient(() => reader.next({ limit: pageEvents, end }), options)
         if (page === undefined || signal.aborted) return
         at = page.after
         yield { ...page, order: name }
@@ -94,7 +94,7 @@ export function createOrderedPages(
 }
 
 /** Throws INVALID_ARGUMENT if the token belongs to an order other than the named one. */
-export function checkPlace(token: string, name: string): void {
+export function checkTokenOrder(token: string, name: string): void {
   const tokenOrder = orderOf(token)
   if (tokenOrder === '' || tokenOrder === name) return
   const plain = token.slice(0, -tokenOrder.length)

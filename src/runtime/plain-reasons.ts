@@ -4,8 +4,8 @@ import { reasonNotKept } from '../core/outcome.ts'
 import { partitionOf } from '../core/partition-of.ts'
 import {
   type ParkedChange,
-  parkedPlaceOf,
   parkedType,
+  parseParkedListId,
   type StoredParkedEvent,
 } from '../reaction/parked-events.ts'
 import { type RefusedCommand, refusedType } from '../reaction/refused-commands.ts'
@@ -20,7 +20,7 @@ interface Reason {
 }
 
 /** Returns the readers that stored such reasons. `about` holds aggregates as `type/id`. */
-export function findPlainReasons(
+export function findUnencryptedReasons(
   store: Pick<LocalStore, 'aggregates' | 'readAggregate'>,
   about: ReadonlySet<string>,
   partitions: number,
@@ -29,7 +29,7 @@ export function findPlainReasons(
     message !== reasonNotKept && about.has(`${aggregate.type}/${aggregate.id}`)
   const found = new Set<string>()
   for (const key of listsOf(store, parkedType)) {
-    const { owner, partition } = parkedPlaceOf(key.id)
+    const { owner, partition } = parseParkedListId(key.id)
     const reasons = eventsOf(store, key, partition).flatMap(
       data => ((data as ParkedChange).set ?? []) as readonly StoredParkedEvent[],
     )

@@ -43,7 +43,7 @@ export function watchReadiness(init: {
   readonly unknownHeads: () => number
   readonly isServing: () => boolean
   /** Whether the shared store is unreachable or rejects writes. */
-  readonly isStoreAway: () => boolean
+  readonly isStoreDown: () => boolean
 }): ReadinessWatch {
   const { clock, log, store, parts } = init
   /** Once ready, the node stays ready while replicas move or queries lag, because other nodes would do no better. */
@@ -73,7 +73,7 @@ export function watchReadiness(init: {
     if (parts.failure() !== undefined || !init.isServing()) return 'it is stopping'
     if (parts.membership.refusal() !== null) return 'its cluster was begun beside an older one, by mistake'
     // Other nodes may still reach the store. If none does, monitoring must not see them as healthy.
-    if (init.isStoreAway()) return 'it cannot write to the store that holds the events'
+    if (init.isStoreDown()) return 'it cannot write to the store that holds the events'
     if (clock.now() - lastServedAt >= leaderlessMsMax)
       return 'it reaches no majority of the replicas of most partitions'
     return wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())

@@ -12,13 +12,13 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import { passesSinceRenamed } from '../core/event-filter.ts'
 import { type Outcome, reasonNotKept } from '../core/outcome.ts'
 import { partitionOf } from '../core/partition-of.ts'
-import type { EventPlace, StoredEvent } from '../core/record.ts'
+import type { EventLocator, StoredEvent } from '../core/record.ts'
 import { forgottenEventType } from '../core/system-types.ts'
 import { outputAgainId, refusedId } from '../reaction/derived-id.ts'
 import type { ParkedAction } from '../reaction/parked-events.ts'
 import { instanceType, type Reacted } from '../reaction/process-aggregate.ts'
 import { targetFaults } from '../reaction/process-sends.ts'
-import { type PutAside, passOver, tellAgain } from '../reaction/process-waiting.ts'
+import { dropInputCommand, type ParkedInput, tellAgain } from '../reaction/process-waiting.ts'
 import {
   applyRefused,
   type RefusedCommand,
@@ -141,11 +141,11 @@ export function createProcessesApi(
 
   /** Returns the commands that redeliver a parked event. A removed or forgotten event is skipped. */
   async function redeliveryCommands(
-    waiting: PutAside,
-    parked: EventPlace | undefined,
+    waiting: ParkedInput,
+    parked: EventLocator | undefined,
     options: Deadline,
   ): Promise<readonly CommandEnvelope[]> {
-    if (parked === undefined) return [passOver(waiting)]
+    if (parked === undefined) return [dropInputCommand(waiting)]
     const found = await readEvent(init.parts, parked, options())
     const { filter = {} } =
       reactions.reads().find(one => one.kind === 'process' && one.formerly === waiting.process) ?? {}
@@ -159,7 +159,7 @@ export function createProcessesApi(
   async function drop(name: string, refused: RefusedCommand, options: Deadline): Promise<undefined> {
     const { step, one } = await findStep(name, refused, options)
     const waiting = { process: name, instance: refused.instance, step: step.sequence }
-    if (one === undefined) await sendCommand(parts, passOver(waiting), options())
+    if (one === undefined) await sendCommand(parts, dropInputCommand(waiting), options())
     await settle(name, refused, options)
   }
 

@@ -34,7 +34,7 @@ export interface SharedStart {
    * Waits until this node knows the store's heads, without which `now` would mean the beginning. Throws UNAVAILABLE
    * after a minute. Returns immediately if the nodes store the events.
    */
-  knowHeads(feed: Pick<SharedFeed, 'refresh'> | undefined): Promise<void>
+  awaitHeads(feed: Pick<SharedFeed, 'refresh'> | undefined): Promise<void>
 }
 
 const headsMsMax = 60_000
@@ -58,7 +58,7 @@ export function startShared(init: {
       mode: undefined,
       connect: nothing,
       claim: async () => init.createClusterId(),
-      knowHeads: nothing,
+      awaitHeads: nothing,
     }
   }
   const gate = createStoreGate({ store: shared, clock })
@@ -98,7 +98,7 @@ export function startShared(init: {
       })
       return clusterId
     },
-    async knowHeads(feed) {
+    async awaitHeads(feed) {
       const deadline = clock.now() + headsMsMax
       for (let attempt = 1; feed !== undefined; attempt += 1) {
         signal.throwIfAborted()

@@ -12,7 +12,7 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import { thisRelease } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { checkName } from '../core/names.ts'
-import { watchStandstill } from '../core/standstill.ts'
+import { startStallDetector } from '../core/standstill.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { createRpc } from '../mesh/create-rpc.ts'
 import type { AggregateBinding } from '../partition/aggregate-host.ts'
@@ -21,12 +21,12 @@ import { freeReserve, keepReserve } from '../platform/disk-reserve.ts'
 import { gatherAggregates } from '../platform/loaded-aggregates.ts'
 import { nameLinkedCode } from '../platform/name-linked-code.ts'
 import {
+  logRecoveryAudit,
   readClusterSettings,
   readContacts,
   readHistory,
   readRemoval,
   rememberRemoval,
-  tellRecovery,
 } from '../platform/node-settings.ts'
 import { releaseMemoryWhenIdle } from '../plugin/release-memory.ts'
 import type { HostedHandler, HostedProcess } from '../reaction/hosted-reactions.ts'
@@ -36,28 +36,28 @@ import { levelSetting } from '../store/check-write.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import { openKeyLocation } from './archive/node-key-copy.ts'
-import { startBackups } from './archive/start-backups.ts'
+import { startArchiveServices } from './archive/start-backups.ts'
 import { createNodeApi } from './create-node-api.ts'
-import { formCluster, joinCluster, settle, waitsForOthers, waitUntil } from './enter-cluster.ts'
+import { awaitClusterState, formCluster, joinCluster, waitsForOthers, waitUntil } from './enter-cluster.ts'
 import { attachNode, type GlynStore } from './glyn-store.ts'
 import { learnHeads } from './learn-heads.ts'
-import { createLeavingBounds, oldEventsOfNode } from './leaving-bounds.ts'
-import { checkKeepLocal, checkNothingLeft, openArchive } from './node-archive.ts'
-import { createNodeEnding } from './node-ending.ts'
+import { createOffloadBounds, oldEventsOfNode } from './leaving-bounds.ts'
+import { checkKeepLocal, checkNothingOffloaded, openArchive } from './node-archive.ts'
+import { createNodeShutdown } from './node-ending.ts'
 import type { CompleteNodeOptions, NodeOptions } from './node-options.ts'
 import { type NodePorts, systemPorts } from './node-ports.ts'
 import { startQueries } from './node-queries.ts'
 import type { NodeTuning } from './node-tuning.ts'
-import { connectOldHistory } from './old-history.ts'
+import { connectOffloadedHistory } from './old-history.ts'
 import { assembleNode } from './parts/assemble-node.ts'
-import { openingFeed } from './parts/node-erasure.ts'
+import { decryptingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { watchReadiness } from './readiness.ts'
 import { checkShareable, checkStoreMode, startShared } from './shared-start.ts'
 import { chooseStore } from './store-choice.ts'
 import type { StoreGate } from './store-gate.ts'
 import { replicatedStoreOfNode, sharedStoreOfNode } from './store-of-node.ts'
-import { tellAgain } from './tell-again.ts'
+import { retryAfterReload } from './tell-again.ts'
 import { watchCode } from './watch-code.ts'
 
 /** Implements `createNode`. Tests pass `pace` to shorten intervals, and `ports` to run on virtual time. */
@@ -73,7 +73,7 @@ export async function startNode(
   const { log, onProgress } = options
   const { clock } = ports
   const startedAt = clock.now()
-  const ending = createNodeEnding(options)
+  const ending = createNodeShutdown(options)
   const { signal } = ending
 
   try {
@@ -105,21 +105,21 @@ export async function startNode(
     ending.onClose(() => directory.close())
     ending.onClose(keepReserve(directory.path, { clock, log }))
     const { store } = directory
-    if (archive === undefined) checkNothingLeft(store, readClusterSettings(store))
+    if (archive === undefined) checkNothingOffloaded(store, readClusterSettings(store))
     // In a shared store, a new node finds snapshots of others, whose rules it does not know.
     const hasOlder = shared === undefined || readClusterSettings(store) !== undefined
     await nameLinkedCode(loaded, store, { hasOlder })
-    await tellRecovery(store, log)
+    await logRecoveryAudit(store, log)
     const historyProblems = coverageProblems(uncoveredKinds(store, loaded.bindings), loaded.bindings)
     for (const problem of historyProblems) log.error({}, `history: ${problem}`)
     let settings = readClusterSettings(store)
     // Whoever still works reads old events.
     const readable = new AbortController()
     ending.onClose(() => readable.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping')))
-    const oldHistory =
+    const offloadedHistory =
       archive === undefined
         ? undefined
-        : connectOldHistory({
+        : connectOffloadedHistory({
             ...{ archive, clock, log, store, closed: readable.signal },
             cluster: () => settings?.clusterId ?? '',
           })
@@ -127,10 +127,10 @@ export async function startNode(
     checkStoreMode(options, settings, shared)
     const removedFrom = readRemoval(store)
     if (removedFrom !== undefined) throw removedError(directory.identity.peerId, removedFrom)
-    await oldHistory?.offloaded.checkAtStart()
+    await offloadedHistory?.offloaded.checkAtStart()
 
     // The shared store, if there is one, and the others.
-    const { gate, mode, claim, knowHeads, ...start } = startShared({
+    const { gate, mode, claim, awaitHeads, ...start } = startShared({
       shared,
       store,
       clock,
@@ -148,7 +148,7 @@ export async function startNode(
     if (settings !== undefined || !waitsForOthers(options)) await connect(settings ?? options)
     const mesh = await ports.startMesh({ options, directory, clock })
     ending.onClose(() => mesh.stop())
-    const standstill = pace.refusesLateRequests === false ? undefined : watchStandstill(clock)
+    const standstill = pace.refusesLateRequests === false ? undefined : startStallDetector(clock)
     ending.onClose(() => standstill?.stop())
     const rpc = createRpc({ mesh, clock, log, ...(standstill === undefined ? {} : { standstill }) })
     const clients = serveClients(rpc, clock, log)
@@ -198,8 +198,8 @@ export async function startNode(
         ports.onClosing?.(error, 'removed')
         ending.removed(error, { hasLeft })
       },
-      noContact: {
-        tell(text) {
+      isolationWarning: {
+        warn(text) {
           if (ending.isServing() || onProgress === undefined) log.warn({}, `cluster: ${text}`)
           else onProgress(text)
         },
@@ -230,10 +230,10 @@ export async function startNode(
     // A restore can require a higher level than this release otherwise needs.
     const release = pace.release ?? thisRelease
     const needed = Math.max(release.needed, Number(store.settings().get(levelSetting) ?? 0))
-    await settle(parts, settings, { ...entry, clock, release: { ...release, needed } })
+    await awaitClusterState(parts, settings, { ...entry, clock, release: { ...release, needed } })
     const heads = parts.sharedFeed === undefined ? await learnHeads(parts, { ...entry, clock }) : undefined
     if (heads !== undefined) ending.onClose(heads.stop)
-    if (parts.sharedFeed !== undefined) await knowHeads(parts.sharedFeed)
+    if (parts.sharedFeed !== undefined) await awaitHeads(parts.sharedFeed)
     // What was forgotten while this node was away must not be shown once more.
     await parts.erasure.whenReady()
 
@@ -246,15 +246,15 @@ export async function startNode(
     ending.onClose(() => closed.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping')))
     log.info({ peerId: mesh.peerId, clusterId, addresses: mesh.addresses() }, 'node: ready')
     const { keepLocalMs } = options
-    const boundOf = createLeavingBounds({
+    const boundOf = createOffloadBounds({
       ...{ self: mesh.peerId, rpc: parts.rpc, parts, store, queries, newestEntries: pace.newestEntries },
       clock,
       consumers: () => api.consumers.list(),
-      leaves: keepLocalMs !== undefined,
+      offloads: keepLocalMs !== undefined,
       isArchiveEnough: options.archiveAlone === true,
       isConnected: peerId => mesh.isConnected(peerId),
     })
-    const backups = startBackups({
+    const backups = startArchiveServices({
       self: mesh.peerId,
       clock,
       random: ports.random,
@@ -264,7 +264,7 @@ export async function startNode(
       parts,
       settings,
       archive,
-      oldHistory,
+      offloadedHistory,
       keysTo,
       boundOf,
       keepLocalMs,
@@ -299,9 +299,9 @@ export async function startNode(
       ending.onClose(releaseMemoryWhenIdle({ log, written }))
     }
     const { isServing } = ending
-    const isStoreAway = (): boolean => gate !== undefined && gate.problem() !== null
+    const isStoreDown = (): boolean => gate !== undefined && gate.problem() !== null
     const watch = watchReadiness({
-      ...{ clock, log, store, parts, queries: queries.status, isServing, isStoreAway },
+      ...{ clock, log, store, parts, queries: queries.status, isServing, isStoreDown },
       unknownHeads: () => heads?.unknown() ?? 0,
     })
     ending.onClose(watch.stop)
@@ -343,12 +343,12 @@ export async function startNode(
     ports.onStarted?.({ parts, queries })
     const telling = { processes: api.processes, clock, log, signal: closed.signal }
     tellProcess = process => {
-      if (canPark({ level: () => parts.state().level })) void tellAgain(process, telling)
+      if (canPark({ level: () => parts.state().level })) void retryAfterReload(process, telling)
     }
     for (const { name: process } of parts.reactions.processNames()) tellProcess(process)
     return { ...withDefinitions(api), control: null, http: null }
   } catch (error) {
-    await ending.giveUp()
+    await ending.abortStart()
     throw error
   }
 }
@@ -477,7 +477,7 @@ function attachStore(
           store,
           engine,
           logCopy,
-          feed: openingFeed(feed, erasure.cipher),
+          feed: decryptingFeed(feed, erasure.cipher),
           cipher: erasure.cipher,
           hasSubjects: type => aggregates.get(type)?.definition.subject !== undefined,
         }),

@@ -12,7 +12,7 @@ import type { RaftEngine } from '../partition/raft-engine.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { SharedFeed } from '../pubsub/shared-feed.ts'
 import type { Router } from '../registry/router.ts'
-import { readElsewhere } from '../store/read-elsewhere.ts'
+import { readWithFetch } from '../store/read-elsewhere.ts'
 import type { Append, AppendResult, SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
@@ -218,7 +218,7 @@ export function replicatedStoreOfNode(
         if (init.hasSubjects(aggregate.type)) continue
         const partition = partitionOf(aggregate)
         const range = { partition, fromSequence: sequence, limit: 1 }
-        const [last] = await readElsewhere(store, () =>
+        const [last] = await readWithFetch(store, () =>
           store.readAggregate(aggregate, { ...range, throughIndex: commitIndexOf(partition) }),
         )
         // Keep a snapshot only if this node holds its last event.

@@ -1,6 +1,6 @@
 // Exposes a feed as an async iterable of single events that reports its position.
 import type { EventEnvelope } from '../core/event.ts'
-import { parsePlace } from '../core/event-cursor.ts'
+import { parseCursor } from '../core/event-cursor.ts'
 import { formatToken, parseToken } from '../core/token.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { FeedBatch } from '../pubsub/feed-batch.ts'
@@ -86,7 +86,7 @@ export function subscribeToFeed(feed: Feed, init: FollowInit): FeedSubscription 
       if (isPassed) return `${formatToken(batch.after)}${batch.order}`
       const position = batch.places[count - 1]
       // Exclude an entry that is only partly delivered.
-      const whole = position === undefined ? batch.before : parseToken(parsePlace(position).token)
+      const whole = position === undefined ? batch.before : parseToken(parseCursor(position).token)
       return `${formatToken(whole)}${batch.order}`
     },
   }

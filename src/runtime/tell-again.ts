@@ -10,7 +10,7 @@ import { pause } from '../time/waiting.ts'
 const attemptsMax = 15
 
 /** Never rejects. */
-export async function tellAgain(
+export async function retryAfterReload(
   name: string,
   init: {
     readonly processes: Pick<ProcessesApi, 'refused' | 'retryRefused'>

@@ -1,8 +1,8 @@
 // Shares the verification of the archive between members: the writer sends its progress to all of them, so that the next writer continues
 // there, and they send it the damage that they find. Members of 0.4.0 do not know these calls, and are left out.
 import type { VerificationMembers } from '../backup/archive/check-archive.ts'
-import type { Place } from '../backup/archive/increment.ts'
-import { knownPlacesMax } from '../backup/archive/known-damage.ts'
+import type { IncrementRef } from '../backup/archive/increment.ts'
+import { trackedDamageMax } from '../backup/archive/known-damage.ts'
 import type { VerificationProgress } from '../backup/archive/verification-progress.ts'
 import { checkMember, members } from '../cluster/cluster-state.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -22,7 +22,7 @@ export function connectVerificationMembers(init: {
   readonly store: LocalStore
   readonly log: Log
   /** Called on the writer for each damaged object that another member reports. */
-  readonly onSuspect: (suspect: Place) => void
+  readonly onSuspect: (suspect: IncrementRef) => void
 }): VerificationMembers {
   const { parts, store, log } = init
   const { rpc } = parts
@@ -49,7 +49,8 @@ export function connectVerificationMembers(init: {
   rpc.serve(damageMethod, (from, body) => {
     checkMember(parts.state(), from)
     if (!parts.controller.isLeader()) return encodeJson(false)
-    for (const suspect of decodeJson<readonly Place[]>(body).slice(0, knownPlacesMax)) init.onSuspect(suspect)
+    for (const suspect of decodeJson<readonly IncrementRef[]>(body).slice(0, trackedDamageMax))
+      init.onSuspect(suspect)
     return encodeJson(true)
   })
 

@@ -13,8 +13,8 @@ import {
   type Caller,
   type Callers,
   callerOf,
-  checkLearning,
-  findLearning,
+  checkWithRefresh,
+  findWithRefresh,
   forbidden,
   setCaller,
   unnamed,
@@ -73,7 +73,8 @@ export async function checkAccess(request: FastifyRequest, access: Access): Prom
 /** Authorises the call after the body is read, because the body may name its target. Throws FORBIDDEN. */
 export async function checkRight(request: FastifyRequest, callers: Callers): Promise<void> {
   const { right = 'any' } = operationOf(request) ?? {}
-  if (right !== 'open' && right !== 'any') await checkLearning(callers, () => checkRightNow(request, right))
+  if (right !== 'open' && right !== 'any')
+    await checkWithRefresh(callers, () => checkRightNow(request, right))
 }
 
 function checkRightNow(request: FastifyRequest, right: Verb | typeof everything): void {
@@ -131,7 +132,7 @@ async function identify(request: FastifyRequest, { token, callers, tickets }: Ac
   // A node without a token accepts any local caller, even one that sends an unrelated token.
   if (token === undefined && supplied?.startsWith(secretPrefix) !== true) return onThisMachine
   const found = supplied?.startsWith(secretPrefix)
-    ? await findLearning(callers, () => callers.ofSecret(supplied))
+    ? await findWithRefresh(callers, () => callers.ofSecret(supplied))
     : null
   if (found !== null) return found
   throw new GlynError(
@@ -156,7 +157,7 @@ async function ofCertificate({ raw: { socket } }: FastifyRequest, callers: Calle
       `the client certificate is not valid here: ${String(socket.authorizationError)}; allowed: one of the authority in --http-client-ca`,
     )
   const name = [subject.CN ?? ''].flat()[0] ?? ''
-  const found = await findLearning(callers, () => callers.ofName(name))
+  const found = await findWithRefresh(callers, () => callers.ofName(name))
   if (found !== null) {
     found.caller.checkToken()
     return found.caller

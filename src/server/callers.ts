@@ -66,7 +66,7 @@ export interface Callers {
 }
 
 /** Calls `find`. On a miss, refreshes the tokens and tries again, because another node may just have changed them. */
-export async function findLearning<Found>(
+export async function findWithRefresh<Found>(
   { learn }: Pick<Callers, 'learn'>,
   find: () => Found | null,
 ): Promise<Found | null> {
@@ -77,7 +77,7 @@ export async function findLearning<Found>(
 }
 
 /** The same for a check that throws FORBIDDEN. */
-export async function checkLearning({ learn }: Pick<Callers, 'learn'>, check: () => void): Promise<void> {
+export async function checkWithRefresh({ learn }: Pick<Callers, 'learn'>, check: () => void): Promise<void> {
   try {
     check()
   } catch (error) {

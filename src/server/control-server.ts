@@ -12,7 +12,7 @@ import { GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import { mayBeRounded } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
 import type { Log } from '../core/log.ts'
-import { watchStandstill } from '../core/standstill.ts'
+import { startStallDetector } from '../core/standstill.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type Access, checkAccess, checkRight, isLoopback, isProbe } from './access.ts'
 import { addAggregateRoutes } from './aggregate-routes.ts'
@@ -117,7 +117,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
   let progress = 'the node is starting'
   const stop = new AbortController()
   const metrics = createMetrics(() => node)
-  const stallWatch = watchStandstill(systemClock, metrics.noteLoopDelay)
+  const stallWatch = startStallDetector(systemClock, metrics.noteLoopDelay)
   const callers = createCallers(() => context.node())
   const tickets = createTickets({ token: tcp?.token, callers })
   const audit = createAudit(log)

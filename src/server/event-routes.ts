@@ -3,12 +3,12 @@ import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
-import { eventStream, signOfLifeMs, streamHeaders } from '../api/media-types.ts'
+import { eventStream, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import { confirm, fromSent, streamParameters } from '../api/subscribe-options.ts'
 import { InvariantError } from '../core/assert.ts'
 import { GlynError, toErrorBody } from '../core/errors.ts'
 import type { EventBatch, EventEnvelope } from '../core/event.ts'
-import { parsePlace } from '../core/event-cursor.ts'
+import { parseCursor } from '../core/event-cursor.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import type { About } from '../core/rights.ts'
 import { parseToken } from '../core/token.ts'
@@ -39,7 +39,7 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     const maySee = eventsFor(callerOf(request), filter)
     const from = lastId ?? options.from ?? 'start'
     const isCursor = from !== 'start' && from !== 'now'
-    if (isCursor) parseToken(parsePlace(from).token)
+    if (isCursor) parseToken(parseCursor(from).token)
     const signal = AbortSignal.any([context.closing, createCallSignal(reply)])
     const events = node.subscribe({ ...options, from, signal })
     const begin = isCursor ? from : events.token()
@@ -101,7 +101,7 @@ async function stream(
     return `event: place\nid: ${sentCursor}\ndata: {}\n\n`
   }
   response.writeHead(200, streamHeaders(eventStream))
-  const heartbeat = setInterval(() => response.write(cursorMessage() || ':\n\n'), signOfLifeMs)
+  const heartbeat = setInterval(() => response.write(cursorMessage() || ':\n\n'), streamHeartbeatMs)
   try {
     const retry = isForBrowser ? `retry: ${reconnectMs}\n` : ''
     response.write(`event: ready\nid: ${begin}\n${retry}data: ${JSON.stringify(from.ready)}\n\n`)

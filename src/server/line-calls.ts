@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { inOrder, ndjson, prefers, signOfLifeMs, streamHeaders } from '../api/media-types.ts'
+import { inOrder, ndjson, prefers, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import type { CommandUnderWay, NodeApi } from '../api/node-api.ts'
 import { readLineGroups } from '../api/read-lines.ts'
 import { type ErrorBody, fromErrorBody, toErrorBody } from '../core/errors.ts'
@@ -11,7 +11,7 @@ import type { About } from '../core/rights.ts'
 import { checkItem } from './access.ts'
 import { traceparentOf } from './aggregate-routes.ts'
 import { createCallSignal } from './call-signal.ts'
-import { type Caller, callerOf, checkLearning } from './callers.ts'
+import { type Caller, callerOf, checkWithRefresh } from './callers.ts'
 import { createKeyedScheduler } from './keyed-scheduler.ts'
 import type { ServerContext } from './server-context.ts'
 
@@ -112,7 +112,7 @@ async function runLines(
   /** Returns the error response for an unauthorised line, or null. */
   const refuse = async ({ key, about }: LineCall): Promise<object | null> => {
     try {
-      await checkLearning({ learn }, () => checkItem(request, about))
+      await checkWithRefresh({ learn }, () => checkItem(request, about))
       return null
     } catch (error) {
       context.audit.refused(request, error)
@@ -206,7 +206,7 @@ function createAnswerWriter(response: ServerResponse, signal: AbortSignal): Answ
     }
   }
   // An empty line is a heartbeat.
-  const heartbeat = setInterval(() => response.write('\n'), signOfLifeMs)
+  const heartbeat = setInterval(() => response.write('\n'), streamHeartbeatMs)
   return {
     async write(answer) {
       if (lines === '') setImmediate(flush)

@@ -1,7 +1,7 @@
 // What the routes of one control server share.
 import type { NodeApi } from '../api/node-api.ts'
 import type { Log } from '../core/log.ts'
-import type { Standstill } from '../core/standstill.ts'
+import type { StallDetector } from '../core/standstill.ts'
 import type { Audit } from './audit.ts'
 import type { Callers } from './callers.ts'
 import type { Metrics } from './metrics.ts'
@@ -16,7 +16,7 @@ export interface ServerContext {
   readonly closing: AbortSignal
   readonly metrics: Metrics
   /** Refuses commands that waited too long because this process was stalled. */
-  readonly stallWatch: Pick<Standstill, 'refuseLate'>
+  readonly stallWatch: Pick<StallDetector, 'refuseLate'>
   readonly callers: Pick<Callers, 'learn'>
   readonly tickets: Pick<Tickets, 'create'>
   readonly audit: Audit

@@ -3,7 +3,7 @@
 import { createHmac, scrypt, timingSafeEqual } from 'node:crypto'
 import { promisify } from 'node:util'
 import { GlynError } from '../core/errors.ts'
-import { type Caller, type Callers, findLearning, unnamed } from './callers.ts'
+import { type Caller, type Callers, findWithRefresh, unnamed } from './callers.ts'
 
 const ticketMs = 60_000
 const withTicket = unnamed('a ticket of the token of the node')
@@ -35,7 +35,7 @@ export function createTickets(
     name: string | null,
   ): Promise<{ readonly caller: Caller; readonly key: Buffer | string } | null> => {
     if (name === null) return { caller: withTicket, key: await keyOfToken() }
-    const found = await findLearning(callers, () => callers.ofName(name))
+    const found = await findWithRefresh(callers, () => callers.ofName(name))
     return found === null ? null : { caller: found.caller, key: found.hash }
   }
   return {

@@ -1,23 +1,23 @@
 // The interface of a store that can offload old blocks. The store does not know the archive: its caller reads that and
 // decides what to offload.
-import type { ElsewhereBlock } from '../core/history-elsewhere.ts'
+import type { OffloadedBlock } from '../core/history-elsewhere.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { Block } from './block.ts'
 
 /** A block's location in the archive: the increment that holds its first entry. */
-export type ArchivePlace = Pick<ElsewhereBlock, 'series' | 'increment'>
+export type ArchivedBlockLocation = Pick<OffloadedBlock, 'series' | 'increment'>
 
 /** The compressed content of one block. */
 export type BlockText = Pick<Block, 'textBytes' | 'linesBytes' | 'text'>
 
 /** A block's range and final hash. */
-export interface BlockEnd extends Pick<ElsewhereBlock, 'number' | 'firstIndex' | 'lastIndex' | 'hash'> {
+export interface BlockEnd extends Pick<OffloadedBlock, 'number' | 'firstIndex' | 'lastIndex' | 'hash'> {
   /** True if the block's events are offloaded. */
   readonly isArchived: boolean
 }
 
 /** A block that may be offloaded, because this node has verified the archived entries against this hash. */
-export interface LeavingBlock extends ArchivePlace, Pick<ElsewhereBlock, 'number' | 'hash'> {}
+export interface OffloadableBlock extends ArchivedBlockLocation, Pick<OffloadedBlock, 'number' | 'hash'> {}
 
 export interface FetchedBlock extends BlockText {
   readonly number: number
@@ -30,7 +30,7 @@ export interface ArchivableBlocks {
     range: { readonly afterIndex: number; readonly throughIndex: number; readonly limit: number },
   ): readonly BlockEnd[]
   /** Offloads the blocks. This delays other writes, so pass only a few at a time. */
-  leave(blocks: readonly LeavingBlock[]): Promise<void>
+  offload(blocks: readonly OffloadableBlock[]): Promise<void>
   /** Returns the entries, with `removed` entries in place of those whose events this store has removed. */
   entriesLeft(entries: readonly Entry[]): readonly Entry[]
   /** Returns whether the block contained the command that a removed entry identifies. */
@@ -38,7 +38,7 @@ export interface ArchivableBlocks {
   /** Caches fetched blocks until they are evicted. */
   keep(blocks: readonly FetchedBlock[]): Promise<void>
   /** Sets the function that `LocalStore.fetch` delegates to. */
-  fetchWith(fetch: (blocks: readonly ElsewhereBlock[]) => Promise<void>): void
+  fetchWith(fetch: (blocks: readonly OffloadedBlock[]) => Promise<void>): void
   /** Returns the partition's last offloaded block. */
-  lastArchived(partition: number): (ArchivePlace & { readonly lastIndex: number }) | undefined
+  lastArchived(partition: number): (ArchivedBlockLocation & { readonly lastIndex: number }) | undefined
 }

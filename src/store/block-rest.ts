@@ -9,7 +9,7 @@ import { type Block, type CommandLine, eventsAt } from './block.ts'
  * Checkpoints of handlers and consumers, unique values and outcomes stay local. Process manager steps and cuts do not,
  * because they grow with the history.
  */
-export const staysHere = (aggregateType: string): boolean =>
+export const staysLocal = (aggregateType: string): boolean =>
   isSystemType(aggregateType) &&
   !aggregateType.startsWith(processPrefix) &&
   aggregateType !== cutsAggregate.type
@@ -18,7 +18,7 @@ export const staysHere = (aggregateType: string): boolean =>
  * Returns the block with 0 in place of each offloaded line, or null if every line stays. `openBlock` can read the
  * result, except through `entries`. Throws an Error if the text is incomplete.
  */
-export function restOf(block: Block): Block | null {
+export function localPartOf(block: Block): Block | null {
   const bytes = inflateSync(block.text, { maxOutputLength: Math.max(block.textBytes, 1) })
   if (bytes.length !== block.textBytes)
     throw new Error(`its text has ${bytes.length} bytes, not ${block.textBytes}`)
@@ -29,7 +29,7 @@ export function restOf(block: Block): Block | null {
   const lines = (JSON.parse(bytes.toString('utf8', 0, block.linesBytes)) as readonly unknown[]).map(line => {
     if (!Array.isArray(line)) return line
     const [type] = line as unknown as CommandLine
-    if (!staysHere(type)) {
+    if (!staysLocal(type)) {
       hasOffloaded = true
       return 0
     }

@@ -11,7 +11,7 @@ import type { AggregateKey } from '../core/command.ts'
 import type { CommandRecord, RecordedEvent, StoredEvent } from '../core/record.ts'
 import type { Entry, EntryKind, HashEntry } from '../raft/entry.ts'
 import { decodeRecord, encodeRecord, isWithNext } from './record-codec.ts'
-import { isWithinRun, memoryIn, memoryOf, withinRun } from './removed-entry.ts'
+import { isWithinRun, shortDigestIn, shortDigestOf, withinRun } from './removed-entry.ts'
 
 /** The size at which a block is full. Larger blocks save little space and make reading a single event slower. */
 export const blockCharactersDefault = 32 * 1024
@@ -207,7 +207,7 @@ export function openBlock(block: Block): OpenBlock {
       return events
     },
     remembers: (aggregate, commandId) =>
-      text.includes(`\n{"kind":"removed","payload":"${memoryIn(memoryOf(aggregate, commandId))}`),
+      text.includes(`\n{"kind":"removed","payload":"${shortDigestIn(shortDigestOf(aggregate, commandId))}`),
     memories: () =>
       all().flatMap(line => (!Array.isArray(line) && line.kind === 'removed' ? [bytesOf(line.payload)] : [])),
     entries(previousHash, hashEntry) {

@@ -87,7 +87,7 @@ export function openRow(keys: Pick<KeyReader, 'find'>, row: StoredEvent): Stored
 export function sealState(
   keys: Pick<KeyReader, 'find'>,
   state: string,
-  identity: StatePlace & { readonly keys: readonly string[] },
+  identity: StateIdentity & { readonly keys: readonly string[] },
 ): string | undefined {
   const found = liveKeys(keys, identity.keys)
   return found === undefined ? undefined : seal(state, found, boundToState(identity))
@@ -97,7 +97,7 @@ export function sealState(
 export function openState(
   keys: Pick<KeyReader, 'find'>,
   state: string,
-  identity: StatePlace,
+  identity: StateIdentity,
 ): { readonly state: string; readonly keys: readonly string[] } | undefined {
   const sealed = parseSealed(state)
   if (sealed === undefined) return { state, keys: [] }
@@ -108,7 +108,7 @@ export function openState(
   return opened === undefined ? undefined : { state: opened, keys: sealed.keys }
 }
 
-export interface StatePlace {
+export interface StateIdentity {
   readonly aggregate: AggregateKey
   readonly sequence: number
   readonly definition: string
@@ -171,5 +171,5 @@ const boundTo = (identity: {
   return JSON.stringify(['event', aggregate.type, aggregate.id, sequence, type, version, commandId])
 }
 
-const boundToState = ({ aggregate, sequence, definition }: StatePlace): string =>
+const boundToState = ({ aggregate, sequence, definition }: StateIdentity): string =>
   JSON.stringify(['state', aggregate.type, aggregate.id, sequence, definition])

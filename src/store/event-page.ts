@@ -50,7 +50,7 @@ export function firstEntries(
  * Checks that a page of a committed range made progress. Otherwise throws UNAVAILABLE, because the partition has moved
  * away or entries are missing.
  */
-export function mustGoOn(
+export function requireProgress(
   page: EventPage,
   { partition, afterIndex }: { readonly partition: number; readonly afterIndex: number },
 ): EventPage {
@@ -77,7 +77,7 @@ export function firstEvent(
 ): StoredEvent | undefined {
   const { throughIndex } = range
   for (let { afterIndex } = range; afterIndex < throughIndex; ) {
-    const page = mustGoOn(readPage(partition, { afterIndex, throughIndex, limit: 1 }), {
+    const page = requireProgress(readPage(partition, { afterIndex, throughIndex, limit: 1 }), {
       partition,
       afterIndex,
     })

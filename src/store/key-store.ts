@@ -48,8 +48,8 @@ export interface KeyStore extends KeyReader {
   /** Returns up to `limit` keys and `limit` erased subjects after `after`, in order. */
   bucket(bucket: number, range: { readonly after: string; readonly limit: number }): KnownKeys
   /** Returns the destroyed keys whose erasure is not known to be recorded in their aggregate's log. */
-  untold(): readonly SubjectKey[]
-  markTold(ids: readonly string[]): Promise<void>
+  unrecorded(): readonly SubjectKey[]
+  markRecorded(ids: readonly string[]): Promise<void>
   /** Waits for pending operations. It is idempotent. */
   close(): Promise<void>
 }

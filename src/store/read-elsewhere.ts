@@ -1,6 +1,6 @@
 // Runs a read that may need offloaded events. It fetches them and retries the read.
 import { GlynError } from '../core/errors.ts'
-import { HistoryElsewhere } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-elsewhere.ts'
 import type { LocalStore } from './store.ts'
 
 /**
@@ -15,7 +15,7 @@ type Fetching = Pick<LocalStore, 'fetch'>
  * Returns synchronously if `read` does and all events are local. Fails with the errors of `read`, or with UNAVAILABLE
  * while the archive cannot be read.
  */
-export function readElsewhere<Result>(
+export function readWithFetch<Result>(
   store: Fetching,
   read: () => Result | Promise<Result>,
 ): Result | Promise<Result> {
@@ -23,7 +23,7 @@ export function readElsewhere<Result>(
     const result = read()
     return result instanceof Promise ? result.catch(error => fetchAndRead(store, read, error)) : result
   } catch (error) {
-    if (!(error instanceof HistoryElsewhere) || store.fetch === undefined) throw error
+    if (!(error instanceof HistoryOffloaded) || store.fetch === undefined) throw error
     return fetchAndRead(store, read, error)
   }
 }
@@ -35,7 +35,7 @@ async function fetchAndRead<Result>(
 ): Promise<Result> {
   let last = first
   for (let fetches = 0; fetches < fetchesMax; fetches += 1) {
-    if (!(last instanceof HistoryElsewhere) || store.fetch === undefined) throw last
+    if (!(last instanceof HistoryOffloaded) || store.fetch === undefined) throw last
     await store.fetch(last.blocks)
     try {
       return await read()

@@ -20,17 +20,17 @@ export const commandDigest = ({ type, id }: AggregateKey, commandId: string): Bu
   hash('sha256', `${type}\u0000${id}\u0000${commandId}`, 'buffer')
 
 /** Returns the truncated digest that a removed entry stores for this command. */
-export const memoryOf = (aggregate: AggregateKey, commandId: string): Uint8Array =>
+export const shortDigestOf = (aggregate: AggregateKey, commandId: string): Uint8Array =>
   commandDigest(aggregate, commandId).subarray(0, digestBytes)
 
 export const removedEntry = (entry: Entry, { aggregate, commandId }: CommandRecord): Entry => ({
   ...entry,
   kind: 'removed',
-  payload: Uint8Array.from([...memoryOf(aggregate, commandId), ...entry.hash]),
+  payload: Uint8Array.from([...shortDigestOf(aggregate, commandId), ...entry.hash]),
 })
 
 /** Returns the stored digest as a string, for a store's command id column. */
-export const memoryIn = (payload: Uint8Array): string =>
+export const shortDigestIn = (payload: Uint8Array): string =>
   Buffer.from(payload.subarray(0, digestBytes)).toString('base64')
 
 export const hashIn = (payload: Uint8Array): Uint8Array =>

@@ -79,7 +79,7 @@ export interface SharedLog {
   /** Like `refresh`, but also checks this partition for a loss if it has not shrunk. */
   verify(partition: number): Promise<number>
   /** Refreshes the last indexes and verifies one partition, a different one on each call. */
-  look(): void
+  poll(): void
   /**
    * Reads the entries after an index. Throws HISTORY_TRUNCATED if the entry at that index was replaced, UNAVAILABLE if
    * the store returns neither it nor a later one, and any error of the store.
@@ -277,7 +277,7 @@ export function createSharedLog(init: {
     learn,
     refresh,
     verify,
-    look() {
+    poll() {
       const partitions = init.partitions()
       turn += 1
       const partition = partitions[turn % partitions.length]

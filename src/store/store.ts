@@ -2,7 +2,7 @@
 // memory/ and sqlite/.
 import type { AggregateKey } from '../core/command.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
-import type { ElsewhereBlock } from '../core/history-elsewhere.ts'
+import type { OffloadedBlock } from '../core/history-elsewhere.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { ConfigurationEntry } from '../raft/configuration.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -168,7 +168,7 @@ export interface LocalStore {
   /** Absent if the store cannot offload events. */
   readonly archivable?: ArchivableBlocks
   /** Resolves when a read that threw `HistoryOffloaded` can be retried. Rejects with UNAVAILABLE. */
-  fetch?(blocks: readonly ElsewhereBlock[]): Promise<void>
+  fetch?(blocks: readonly OffloadedBlock[]): Promise<void>
   /** The durable log of one partition, for consensus. */
   log(partition: number): LogReader
   /**

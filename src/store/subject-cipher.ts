@@ -2,7 +2,7 @@
 import { invariant } from '../core/assert.ts'
 import type { AggregateKey } from '../core/command.ts'
 import type { CommandRecord, StoredEvent } from '../core/record.ts'
-import type { StatePlace } from './event-cipher.ts'
+import type { StateIdentity } from './event-cipher.ts'
 
 /** The result of `seal`. `keys` has one key id per event, and is empty if nothing was encrypted. */
 export interface SealedRecord {
@@ -31,10 +31,10 @@ export interface SubjectCipher {
    */
   prepare(partition: number, aggregate: AggregateKey, subjects: readonly string[]): Promise<void>
   /** See the functions of the same names in `event-cipher.ts`. */
-  sealState(state: string, identity: StatePlace & { readonly keys: readonly string[] }): string | undefined
+  sealState(state: string, identity: StateIdentity & { readonly keys: readonly string[] }): string | undefined
   openState(
     state: string,
-    identity: StatePlace,
+    identity: StateIdentity,
   ): { readonly state: string; readonly keys: readonly string[] } | undefined
 }
 

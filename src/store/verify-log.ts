@@ -1,6 +1,6 @@
 // Verifies a partition's hash chain and reports the first damaged entry.
 import { isGlynError } from '../core/errors.ts'
-import { type ElsewhereBlock, HistoryElsewhere } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded, type OffloadedBlock } from '../core/history-elsewhere.ts'
 import { type Entry, genesisHash, type HashEntry, unknownHash } from '../raft/entry.ts'
 import type { LogReader } from '../raft/raft.ts'
 
@@ -59,7 +59,7 @@ export function* verifyLog(log: LogReader, options: VerifyOptions): Generator<nu
 
 type Step =
   /** The entries are offloaded. They were verified in the archive before that. */
-  | { readonly type: 'elsewhere'; readonly block: ElsewhereBlock }
+  | { readonly type: 'elsewhere'; readonly block: OffloadedBlock }
   | { readonly type: 'entries'; readonly entries: readonly Entry[] }
   | ({ readonly type: 'fault' } & LogFault)
 
@@ -79,7 +79,7 @@ function readStep(log: LogReader, range: { readonly from: number; readonly to: n
     try {
       return read(from, 1)
     } catch (cause) {
-      const [block] = cause instanceof HistoryElsewhere ? cause.blocks : []
+      const [block] = cause instanceof HistoryOffloaded ? cause.blocks : []
       if (block !== undefined) return { type: 'elsewhere', block }
       return { type: 'fault', index: from, reason: cause instanceof Error ? cause.message : String(cause) }
     }

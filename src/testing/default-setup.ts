@@ -142,12 +142,12 @@ const names = ['x', 'y', 'z']
 
 export async function takeNames(client: SimulatedClient): Promise<void> {
   const { dice } = client
-  if (dice.chance(0.3)) return await addLookAndAsk(client)
+  if (dice.chance(0.3)) return await addLoadAndQuery(client)
   const command = { type: 'Name', data: { names: names.filter(() => dice.chance(0.4)) } }
   await client.execute('member', dice.pick(ids), command, { attempts: dice.pick([1, 2, 10]) })
 }
 
-export const addLookAndAsk = (client: SimulatedClient): Promise<void> => workWith(ids, client)
+export const addLoadAndQuery = (client: SimulatedClient): Promise<void> => workWith(ids, client)
 
 /** Sends some commands with `after`, so that they must follow an earlier command in the global order. */
 export async function addEverywhere(client: SimulatedClient): Promise<void> {

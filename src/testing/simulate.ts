@@ -9,7 +9,7 @@ import type { AnyHandler } from '../reaction/define-handler.ts'
 import type { AnyProcess } from '../reaction/define-process.ts'
 import {
   addEverywhere,
-  addLookAndAsk,
+  addLoadAndQuery,
   clerk,
   counter,
   echo,
@@ -173,7 +173,7 @@ function queriesOf({ ordered, ends }: SimulationPlan): readonly AnyQuery[] {
 }
 
 function workloadOf({ claims, ordered, ends, forgets }: SimulationPlan): SimulationInit['workload'] {
-  const adding = ordered ? addEverywhere : addLookAndAsk
+  const adding = ordered ? addEverywhere : addLoadAndQuery
   const others = claims ? takeNames : adding
   return client => {
     if (forgets && client.dice.chance(0.5)) return confide(client)

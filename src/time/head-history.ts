@@ -11,7 +11,7 @@ export interface HeadHistory {
   /** Reports that the heads have advanced. */
   advance(): void
   /** Returns the clock time at which a head beyond `index` was first seen, or null if that predates this history. */
-  heardSince(partition: number, index: number): number | null
+  firstSeenAt(partition: number, index: number): number | null
   /** The clock time at which this history started. */
   readonly since: number
 }
@@ -36,7 +36,7 @@ export function createHeadHistory(init: {
       const last = samples.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY
       if (clock.now() - last >= sampleMs) take()
     },
-    heardSince(partition, index) {
+    firstSeenAt(partition, index) {
       const at = samples.findIndex(({ heads }) => (heads.get(partition) ?? 0) > index)
       if (at === 0) return null
       // A head that arrived after the last sample is younger than that sample.

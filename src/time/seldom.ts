@@ -23,7 +23,7 @@ const historyByLog = new WeakMap<Log, Map<string, LastLogged>>()
  * and must not include attempt counts or partitions. The next logged line reports the number of suppressed ones as
  * `repeated`. The interval resets if a message stays absent for twice its pause after becoming due.
  */
-export function seldom(log: Log, clock: Pick<Clock, 'now'>, key: string): Pick<Log, 'warn' | 'error'> {
+export function throttledLog(log: Log, clock: Pick<Clock, 'now'>, key: string): Pick<Log, 'warn' | 'error'> {
   const history = historyByLog.get(log) ?? new Map<string, LastLogged>()
   historyByLog.set(log, history)
   const nowMs = clock.now()

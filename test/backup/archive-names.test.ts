@@ -4,9 +4,9 @@ import {
   type ArchiveObject,
   chainOf,
   gapsIn,
-  nextJoin,
   objectName,
   objectsWith,
+  planNextMerge,
   sortObjects,
 } from '../../src/backup/archive/archive-names.ts'
 import { isArchiveLocation } from '../../src/backup/archive/open-object-store.ts'
@@ -51,16 +51,16 @@ t.test('the chain takes the largest objects, and ends before a gap', async t => 
 })
 
 t.test('eight neighbours are joined, then eight of those, up to a size', async t => {
-  t.equal(nextJoin(objectsOf(...singles(1, 7)), 100), null)
-  t.match(nextJoin(objectsOf(...singles(1, 17)), 100), { span: { first: 1, last: 8 }, isMade: false })
-  t.match(nextJoin(objectsOf([1, 8], ...singles(9, 17)), 100), { span: { first: 9, last: 16 } })
+  t.equal(planNextMerge(objectsOf(...singles(1, 7)), 100), null)
+  t.match(planNextMerge(objectsOf(...singles(1, 17)), 100), { span: { first: 1, last: 8 }, isMade: false })
+  t.match(planNextMerge(objectsOf([1, 8], ...singles(9, 17)), 100), { span: { first: 9, last: 16 } })
   const eights = Array.from({ length: 8 }, (_, place) => [place * 8 + 1, place * 8 + 8, 8] as const)
-  t.match(nextJoin(objectsOf(...eights), 100), { span: { first: 1, last: 64 } })
-  t.equal(nextJoin(objectsOf(...eights), 63), null, 'the result would be too large')
+  t.match(planNextMerge(objectsOf(...eights), 100), { span: { first: 1, last: 64 } })
+  t.equal(planNextMerge(objectsOf(...eights), 63), null, 'the result would be too large')
 })
 
 t.test('what a joined object holds already only has to go', async t => {
-  const next = nextJoin(objectsOf([1, 8], [9, 9], [10, 10], [9, 16], [3, 3], ...singles(17, 24)), 100)
+  const next = planNextMerge(objectsOf([1, 8], [9, 9], [10, 10], [9, 16], [3, 3], ...singles(17, 24)), 100)
   t.match(next, { span: { first: 1, last: 8 }, isMade: true })
   t.strictSame(next?.parts.map(spanOf), [[3, 3]])
 })
@@ -84,10 +84,10 @@ t.test(
     const objects = objectsOf(...singles(1, 16))
     const [first, ...rest] = objects as [ArchiveObject, ...ArchiveObject[]]
     const later = { span: { first: 9, last: 16 } }
-    t.match(nextJoin([first, { ...first, name: `${first.name}.17` }, ...rest], 100), later)
-    t.match(nextJoin([{ ...first, coldClass: 'GLACIER' }, ...rest], 100), later)
-    t.match(nextJoin(objects, 100, new Set([first.name])), later)
-    t.match(nextJoin(rest, 100), later)
+    t.match(planNextMerge([first, { ...first, name: `${first.name}.17` }, ...rest], 100), later)
+    t.match(planNextMerge([{ ...first, coldClass: 'GLACIER' }, ...rest], 100), later)
+    t.match(planNextMerge(objects, 100, new Set([first.name])), later)
+    t.match(planNextMerge(rest, 100), later)
   },
 )
 
@@ -100,7 +100,7 @@ t.test('260,000 unmerged objects are sorted, checked and planned', async t => {
   const objects = sortObjects(names).get(cluster)?.get(1) ?? []
   t.equal(objects.length, 260_000)
   t.strictSame(gapsIn(objects, 260_000), [])
-  t.equal(nextJoin(objects, 10), null)
+  t.equal(planNextMerge(objects, 10), null)
 })
 
 t.test('a busy year is some hundred objects', async t => {
@@ -110,9 +110,9 @@ t.test('a busy year is some hundred objects', async t => {
   for (let number = 1; number <= 8640; number += 1) {
     objects = [...objects, { name: `${number}`, bytes: 2000, first: number, last: number }]
     for (
-      let next = number % 8 === 0 ? nextJoin(objects, bytesMax) : null;
+      let next = number % 8 === 0 ? planNextMerge(objects, bytesMax) : null;
       next !== null;
-      next = nextJoin(objects, bytesMax)
+      next = planNextMerge(objects, bytesMax)
     ) {
       const { span, parts } = next
       const bytes = parts.reduce((sum, part) => sum + part.bytes, 0)

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { readLayout } from '../../src/backup/archive/archive-layout.ts'
 import { ignoreDamage, readArchive } from '../../src/backup/archive/archive-series.ts'
-import type { LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
+import type { OffloadLimit } from '../../src/backup/archive/leave-blocks.ts'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
 import { archiveAsBackup } from '../../src/backup/archive/read-archive.ts'
 import { repairObject } from '../../src/backup/archive/repair-object.ts'
@@ -16,7 +16,7 @@ import { silentLog } from '../../src/core/log.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import type { Entry } from '../../src/raft/entry.ts'
-import { readElsewhere } from '../../src/store/read-elsewhere.ts'
+import { readWithFetch } from '../../src/store/read-elsewhere.ts'
 import { decodeRecord } from '../../src/store/record-codec.ts'
 import { removedEntry } from '../../src/store/removed-entry.ts'
 import { createChain } from '../store/entries.ts'
@@ -72,9 +72,9 @@ t.test('what has left comes back from an object that was written again, with oth
   writeFileSync(join(folder, second), '')
   check()
   await until(() => isRepaired(folder, second))
-  const middle = await readElsewhere(store, () => store.log(1).entries(250, 260, 1e9))
+  const middle = await readWithFetch(store, () => store.log(1).entries(250, 260, 1e9))
   t.strictSame(middle, entries.get(1)?.slice(249, 260))
-  t.strictSame(await readElsewhere(store, () => store.log(1).entries(1, 1e6, 1e9)), entries.get(1))
+  t.strictSame(await readWithFetch(store, () => store.log(1).entries(1, 1e6, 1e9)), entries.get(1))
 })
 
 t.test('a disk of the archive that fails while damage is looked at ends no node, and is logged', async t => {
@@ -103,17 +103,17 @@ t.test('a disk of the archive that fails while damage is looked at ends no node,
 
 t.test('events go on leaving after a new series has begun before the last that left', async t => {
   let throughIndex = 200
-  const boundOf = async (): Promise<LeavingBound> => ({ throughIndex, heldUpBy: null })
+  const boundOf = async (): Promise<OffloadLimit> => ({ throughIndex, heldUpBy: null })
   const { store, place, entries, leaving, archiver } = await nodeWithArchive(t, { boundOf })
   await leaving.work()
   const folder = join(place, clusterId, '0001')
   for (const object of readdirSync(folder).sort().slice(1)) rmSync(join(folder, object))
-  archiver.goOnFrom({ series: 1, number: 8 }, 1)
+  archiver.forkSeries({ series: 1, number: 8 }, 1)
   await archiver.work()
   throughIndex = 1e6
   await leaving.work()
   t.ok(archivedIn(store) > 560, `${archivedIn(store)} entries`)
-  t.strictSame(await readElsewhere(store, () => store.log(1).entries(1, 1e6, 1e9)), entries.get(1))
+  t.strictSame(await readWithFetch(store, () => store.log(1).entries(1, 1e6, 1e9)), entries.get(1))
 })
 
 t.test('damage is mended wherever it is, also where nothing follows it, or another series does', async t => {
@@ -130,7 +130,7 @@ t.test('damage is mended wherever it is, also where nothing follows it, or anoth
       const hasFork = fork !== null
       const { place, archive, archiver, check } = await nodeWithArchive(t, { events: 240 })
       const { token } = await restored(archive)
-      if (hasFork) archiver.goOnFrom({ series: 1, number: fork }, 1)
+      if (hasFork) archiver.forkSeries({ series: 1, number: fork }, 1)
       await archiver.work()
       const folder = join(place, clusterId, '0001')
       const objects = readdirSync(folder).sort()

@@ -5,8 +5,8 @@ import type { Rpc } from '../../src/mesh/rpc.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { createLogApi, type LogApi } from '../../src/runtime/log-api.ts'
 import type { NodeParts } from '../../src/runtime/parts/node-parts.ts'
-import { backupFrom, createCopies } from '../../src/runtime/removal/copies.ts'
-import { startRemovals } from '../../src/runtime/removal/start-removals.ts'
+import { backupFrom, createRunningCopies } from '../../src/runtime/removal/copies.ts'
+import { startRetention } from '../../src/runtime/removal/start-removals.ts'
 import { gather } from '../support/gather.ts'
 import { atLevel, startMember } from '../support/steering.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
@@ -49,7 +49,7 @@ async function copyInGap<Part>(
   const [leader] = nodes.map(({ peerId: self, parts, store }) => {
     const rpc = rpcOf(parts)
     const init = { self, rpc, parts, clock, log: silentLog, closed: closed.signal }
-    const copies = createCopies({
+    const copies = createRunningCopies({
       ...{ ...init, checkMember() {} },
       clock: {
         ...clock,
@@ -68,8 +68,8 @@ async function copyInGap<Part>(
     })
     // This is what happens if the copy cannot reach the deleting node and stops waiting for it.
     const known = isUnnoticed ? {} : { copies }
-    apis.set(self, createLogApi({ ...init, ...known, settings, elsewhere: null, followed: new Set() }))
-    return startRemovals({
+    apis.set(self, createLogApi({ ...init, ...known, settings, sharedLocation: null, followed: new Set() }))
+    return startRetention({
       ...{ ...init, store, copies, aggregates: new Map() },
       here: { queries: async () => [], archive: () => null },
       consumersApi: { list: async () => [], parked: async () => [] },
@@ -165,7 +165,7 @@ t.test('a copy begins with a warning when who has asked is gone, and asks nobody
   const asked: string[] = []
   const warnings: unknown[] = []
   const log = { ...silentLog, warn: (...all: unknown[]) => void warnings.push(all) }
-  const copies = createCopies({
+  const copies = createRunningCopies({
     ...{ self: 'b', log, clock: { ...systemClock, now: () => nowMs }, checkMember() {} },
     rpc: {
       serve() {},
@@ -191,7 +191,7 @@ for (const what of ['backup', 'export'] as const)
     onVirtualTime(t, async world => {
       const { parts } = await startMember(world, 'a', { partitions: 1, replicas: 1 })
       const aborting = new AbortController()
-      const copies = createCopies({
+      const copies = createRunningCopies({
         ...{ self: 'a', rpc: rpcOf(parts), checkMember() {} },
         log: { ...silentLog, warn: () => void t.fail('nobody gets this copy') },
         clock: {
@@ -210,7 +210,7 @@ for (const what of ['backup', 'export'] as const)
       const closed = new AbortController().signal
       const api = createLogApi({
         ...{ parts, clock: world.clock, closed, copies, settings },
-        ...{ elsewhere: null, followed: new Set() },
+        ...{ sharedLocation: null, followed: new Set() },
       })
       const { signal } = aborting
       if (what === 'backup') await t.rejects(gather(api.backup({ signal })))

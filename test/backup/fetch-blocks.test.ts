@@ -7,7 +7,7 @@ import { createBlockFetch } from '../../src/backup/archive/fetch-blocks.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import type { Entry } from '../../src/raft/entry.ts'
-import { readElsewhere } from '../../src/store/read-elsewhere.ts'
+import { readWithFetch } from '../../src/store/read-elsewhere.ts'
 import { decodeRecord } from '../../src/store/record-codec.ts'
 import { removedEntry, withinRun } from '../../src/store/removed-entry.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
@@ -17,7 +17,7 @@ import { fetchedOf, isRepaired, nodeWithArchive, until } from './node-with-archi
 import { clusterId, startArchiver } from './some-archive.ts'
 
 const entriesOf = async (store: LocalStore, to = 1e6): Promise<readonly Entry[]> =>
-  await readElsewhere(store, () => store.log(1).entries(1, to, 1e9))
+  await readWithFetch(store, () => store.log(1).entries(1, to, 1e9))
 
 for (const kind of ['not filled yet', 'of a copy of the cluster'])
   t.test(`a series ${kind} does not hide the block within which it turns off`, async t => {
@@ -189,7 +189,7 @@ for (const [table, what] of [
       t.teardown(() => store.close())
       const place = { series: 1, increment: 1, textBytes: 1, linesBytes: 1, text: Uint8Array.of(1) }
       const blocks = ends.map(end => ({ ...end, ...place }))
-      await t.rejects(async () => await store.archivable?.[what === 'leaving' ? 'leave' : 'keep'](blocks), {
+      await t.rejects(async () => await store.archivable?.[what === 'leaving' ? 'offload' : 'keep'](blocks), {
         code: 'STORE_CORRUPT',
         message: /glyn\.db: the file is damaged/,
       })

@@ -3,12 +3,12 @@ import { readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, 
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
-import type { LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
+import type { OffloadLimit } from '../../src/backup/archive/leave-blocks.ts'
 import { createNode } from '../../src/runtime/create-node.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { openBlock } from '../../src/store/block.ts'
 import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
-import { readElsewhere } from '../../src/store/read-elsewhere.ts'
+import { readWithFetch } from '../../src/store/read-elsewhere.ts'
 import { archivedIn, fetchedOf, nodeWithArchive, until } from './node-with-archive.ts'
 import { clusterId, growingLog, startArchiver } from './some-archive.ts'
 
@@ -29,9 +29,9 @@ t.test('what has left is refused, and comes back as it was for each kind of read
   t.throws(() => store.readAggregate(aggregate, range), elsewhere)
   t.throws(() => store.log(2).entries(1, 9, 1e9), elsewhere)
   t.strictSame(store.readCommand(aggregate, command), [], 'that a command id is new is known without it')
-  t.strictSame(await readElsewhere(store, () => store.readAggregate(aggregate, range)), before[1])
-  t.strictSame(await readElsewhere(store, () => store.readPartition(1, everything)), before[0])
-  t.strictSame(await readElsewhere(store, () => store.log(2).entries(1, 1e6, 1e9)), entries.get(2))
+  t.strictSame(await readWithFetch(store, () => store.readAggregate(aggregate, range)), before[1])
+  t.strictSame(await readWithFetch(store, () => store.readPartition(1, everything)), before[0])
+  t.strictSame(await readWithFetch(store, () => store.log(2).entries(1, 1e6, 1e9)), entries.get(2))
   await leaving.work()
   t.equal(leaving.state().heldUpBy, null)
 })
@@ -44,7 +44,7 @@ t.test('an archive that is away, or has lost something, means UNAVAILABLE, and n
   t.equal(archivedIn(store), 0)
   renameSync(`${place}-away`, place)
   await leaving.work()
-  const read = async () => await readElsewhere(store, () => store.log(1).entries(1, 1e6, 1e9))
+  const read = async () => await readWithFetch(store, () => store.log(1).entries(1, 1e6, 1e9))
   renameSync(place, `${place}-away`)
   await t.rejects(read(), { code: 'UNAVAILABLE', message: /archive file:.*there is no folder/ })
   t.match(problem(), /there is no folder/)
@@ -63,7 +63,7 @@ t.test('what came back makes room for others, and a page that needs more than fi
   const { store, path, entries, leaving } = await nodeWithArchive(t, { events: 200, fetchedBytesMax: 3000 })
   await leaving.work()
   const read = async (from: number, to: number) =>
-    await readElsewhere(store, () => store.log(2).entries(from, to, 1e9))
+    await readWithFetch(store, () => store.log(2).entries(from, to, 1e9))
   for (let from = 1; from < 190; from += 8)
     t.strictSame(await read(from, from + 7), entries.get(2)?.slice(from - 1, from + 7))
   const database = new Database(path, { readonly: true })
@@ -79,7 +79,7 @@ t.test('nothing leaves that is new, or that somebody has not read, and status ca
   const young = await nodeWithArchive(t, { events: 60, keepMs: 1e13 })
   await young.leaving.work()
   t.equal(archivedIn(young.store), 0)
-  const boundOf = async (partition: number): Promise<LeavingBound> =>
+  const boundOf = async (partition: number): Promise<OffloadLimit> =>
     partition === 1
       ? { throughIndex: 30, heldUpBy: 'query balance' }
       : { throughIndex: 1, heldUpBy: 'handler mail' }
@@ -151,7 +151,7 @@ t.test('a block that a reader has open is written anew and leaves: it reads no l
   await leaving.work()
   t.ok(archivedIn(store) > 60)
   t.strictSame(
-    (await readElsewhere(store, () => store.readPartition(1, everything))).events,
+    (await readWithFetch(store, () => store.readPartition(1, everything))).events,
     before.filter(({ aggregateId }) => aggregateId !== gone.id),
   )
 })
@@ -161,11 +161,11 @@ t.test('deleted events that the archive still has are not read, kept or sent to 
     const { store, path, leaving } = await nodeWithArchive(t, { events: 60 })
     const command = { partition: 1, commandId: 'command-1-1-4', throughIndex: 1e6 }
     await leaving.work()
-    const read = async () => (await readElsewhere(store, () => store.readPartition(1, everything))).events
+    const read = async () => (await readWithFetch(store, () => store.readPartition(1, everything))).events
     if (isFetchedBefore)
-      await readElsewhere(store, () => store.readBlocks?.(1, { afterIndex: 0, bytesMax: 1 }))
+      await readWithFetch(store, () => store.readBlocks?.(1, { afterIndex: 0, bytesMax: 1 }))
     await store.removeEvents(1, [{ aggregate: gone, throughSequence: 11 }])
-    const sent = await readElsewhere(store, () => store.readBlocks?.(1, { afterIndex: 0, bytesMax: 1 }))
+    const sent = await readWithFetch(store, () => store.readBlocks?.(1, { afterIndex: 0, bytesMax: 1 }))
     const ids = (sent?.blocks ?? []).flatMap(block =>
       openBlock(block)
         .events({ partition: 1, ...everything })
@@ -175,11 +175,11 @@ t.test('deleted events that the archive still has are not read, kept or sent to 
     const left = (await read()).filter(({ aggregateId }) => aggregateId === gone.id)
     t.match(left, { length: 1, 0: { sequence: 12 } })
     t.equal(
-      (await readElsewhere(store, () => store.log(1).entries(1, 60, 1e9))).length,
+      (await readWithFetch(store, () => store.log(1).entries(1, 60, 1e9))).length,
       60,
       'with their chain',
     )
-    const again = await readElsewhere(store, () => store.readCommand(gone, command))
+    const again = await readWithFetch(store, () => store.readCommand(gone, command))
     t.notOk(again.some(({ sequence }) => sequence === 1))
     t.same(fetchedOf(path, ['p1-2', gone.id]), ['p1-2'])
   }

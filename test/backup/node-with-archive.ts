@@ -5,10 +5,10 @@ import { pathToFileURL } from 'node:url'
 import { inflateSync } from 'node:zlib'
 import Database from 'better-sqlite3'
 import type { Test } from 'tap'
-import { takeTurns } from '../../src/backup/archive/archive-turns.ts'
+import { queueReads } from '../../src/backup/archive/archive-turns.ts'
 import { type ArchiveCheck, startArchiveCheck } from '../../src/backup/archive/check-archive.ts'
 import { createBlockFetch } from '../../src/backup/archive/fetch-blocks.ts'
-import { createLeaving, type LeavingBound } from '../../src/backup/archive/leave-blocks.ts'
+import { createOffloader, type OffloadLimit } from '../../src/backup/archive/leave-blocks.ts'
 import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
@@ -41,7 +41,7 @@ export async function nodeWithArchive(
   }: {
     readonly events?: number
     readonly fetchedBytesMax?: number
-    readonly boundOf?: (partition: number) => Promise<LeavingBound>
+    readonly boundOf?: (partition: number) => Promise<OffloadLimit>
     readonly keepMs?: number
     /** Before the first command. */
     readonly elections?: number
@@ -80,16 +80,16 @@ export async function nodeWithArchive(
   const ending = new AbortController()
   t.teardown(() => ending.abort(new Error('the test is over')))
   const closed = ending.signal
-  const reading = takeTurns(archive, { clock: systemClock, msMax: 5000 })
+  const reading = queueReads(archive, { clock: systemClock, msMax: 5000 })
   const shared = { archive: reading, clock: systemClock, log: silentLog, cluster: () => clusterId, closed }
   const { fetch, problem } = createBlockFetch({
     ...shared,
     blocks: store.archivable,
     waitMsMax: 60_000,
-    againMs: 20,
+    retryMs: 20,
   })
   store.archivable.fetchWith(fetch)
-  const leaving = createLeaving({
+  const leaving = createOffloader({
     ...{ ...shared, keepMs, boundOf, blocks: store.archivable, readPartition: store.readPartition },
     partitions: () => [1, 2],
   })
@@ -102,7 +102,7 @@ export async function nodeWithArchive(
       blockEnds: store.archivable.ends,
       paceMs: 1,
       partitions: () => [1, 2],
-      goOnFrom: archiver.goOnFrom,
+      forkSeries: archiver.forkSeries,
       copy: {
         has: async (partition, { index }) => index <= (entries.get(partition)?.length ?? 0),
         head: async partition => entries.get(partition)?.length ?? 0,

@@ -5,10 +5,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import {
   type ArchiveReader,
-  backwards,
   ignoreDamage,
   pathOf,
   readArchive,
+  readIncrementsBackward,
 } from '../../src/backup/archive/archive-series.ts'
 import { openFolderStore } from '../../src/backup/archive/folder-store.ts'
 import type { Increment } from '../../src/backup/archive/increment.ts'
@@ -67,7 +67,8 @@ export async function createChaosArchive(folder: string): Promise<ChaosArchive> 
   async function increments(): Promise<readonly Increment[]> {
     const archive = await open()
     const end = (await pathOf(archive)).at(-1)
-    const found = end === undefined ? [] : await gather(backwards(archive, end, { isStrict: true }))
+    const found =
+      end === undefined ? [] : await gather(readIncrementsBackward(archive, end, { isStrict: true }))
     return found.map(({ increment }) => increment).reverse()
   }
 

@@ -9,7 +9,7 @@ import { isSystemType, type Removed, removedEventType } from '../../src/core/sys
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { isKnownHash } from '../../src/raft/entry.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'
-import { readElsewhere } from '../../src/store/read-elsewhere.ts'
+import { readWithFetch } from '../../src/store/read-elsewhere.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { verifyLog } from '../../src/store/verify-log.ts'
@@ -115,7 +115,7 @@ export async function readDisk(
       const log = store.log(partition)
       const hashes: string[] = []
       while (hashes.length < lastIndex) {
-        const entries = await readElsewhere(store, () =>
+        const entries = await readWithFetch(store, () =>
           log.entries(hashes.length + 1, lastIndex, readBytesMax),
         )
         if (entries.length === 0) break
@@ -153,7 +153,7 @@ async function readEvents(
   const events: StoredEvent[] = []
   for (let afterIndex = 0; ; ) {
     const range = { afterIndex, throughIndex, limit: pageEvents }
-    const page = await readElsewhere(store, () => store.readPartition(partition, range))
+    const page = await readWithFetch(store, () => store.readPartition(partition, range))
     events.push(...page.events)
     if (page.throughIndex <= afterIndex) return events
     afterIndex = page.throughIndex

@@ -1,12 +1,14 @@
 // Whether the others say that a node is lost to them, and after how long: each promise has its time.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { watchedPromises } from '../../src/diagnosis/promises.ts'
+import { healthChecks } from '../../src/diagnosis/promises.ts'
 import type { ChaosNode } from './chaos-node.ts'
 
 /** A node that is gone, or cut off, is missed; one that is frozen does not answer. Without it there may be no majority. */
 const promises = ['members', 'commands', 'answers']
 export const toldMsMax = Math.max(
-  ...watchedPromises.filter(({ name }) => promises.includes(name)).map(({ toldWithinMs }) => toldWithinMs),
+  ...healthChecks
+    .filter(({ name }) => promises.includes(name))
+    .map(({ reportedWithinMs: toldWithinMs }) => toldWithinMs),
 )
 /** Busy machines are no finding. */
 const graceMs = 5000

@@ -5,7 +5,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { judge } from '../../src/cli/demo/compare.ts'
-import type { DemoNews } from '../../src/cli/demo/demo-news.ts'
+import type { DemoUpdate } from '../../src/cli/demo/demo-news.ts'
 import { createDemoReport } from '../../src/cli/demo/demo-report.ts'
 import { parentVariable, processIo } from '../../src/cli/io.ts'
 import { eventually } from '../e2e/real-node.ts'
@@ -24,11 +24,11 @@ async function start(t: Test, argv: readonly string[]) {
   let [out, err] = ['', '']
   demo.stdout.on('data', chunk => (out += String(chunk)))
   demo.stderr.on('data', chunk => (err += String(chunk)))
-  const news = (): DemoNews[] =>
+  const news = (): DemoUpdate[] =>
     out
       .split('\n')
       .slice(0, -1)
-      .map(line => JSON.parse(line) as DemoNews)
+      .map(line => JSON.parse(line) as DemoUpdate)
   const pids = (): Set<number> =>
     new Set(
       news()
@@ -122,14 +122,14 @@ t.test('what is missing or too much is an end with 1, and is named', async t => 
   t.match(books(11, 12, 2), { ok: false, text: /but the nodes do not agree\.$/ })
 })
 
-const picture = (acknowledged: number): DemoNews => ({
+const picture = (acknowledged: number): DemoUpdate => ({
   event: 'picture',
   seconds: acknowledged,
   acknowledged,
   perSecond: 1,
   nodes: [{ name: 'node-1', state: 'up', pid: 7, leads: 32, sum: acknowledged }],
 })
-const result: DemoNews = { event: 'result', phase: 'start', text: 'It runs.', figures: {} }
+const result: DemoUpdate = { event: 'result', phase: 'start', text: 'It runs.', figures: {} }
 
 t.test('a terminal shows one picture, below what stays; a file gets lines', async t => {
   const terminal = createMemoryIo('/', { isTTY: true, env: { NO_COLOR: '1' } })

@@ -1,6 +1,6 @@
 // When a disk counts as slow: not for one long sync, nor because the process was paused; and not as good again for every better moment.
 import t from 'tap'
-import { createDiskPace, lookMs, paceLimits } from '../../src/cluster/disk-pace.ts'
+import { createDiskPace, paceLimits, sampleIntervalMs } from '../../src/cluster/disk-pace.ts'
 import { createSyncCounter } from '../../src/store/sync-times.ts'
 
 function watched() {
@@ -14,18 +14,18 @@ function watched() {
       const untilMs = nowMs + forMs
       let beganMs = nowMs
       while (nowMs < untilMs) {
-        nowMs += lookMs
+        nowMs += sampleIntervalMs
         while (beganMs + syncMs <= nowMs) {
           counter.took(syncMs)
           beganMs += Math.max(everyMs, syncMs)
         }
-        pace.look(counter.times(Math.max(0, nowMs - beganMs)))
+        pace.sample(counter.times(Math.max(0, nowMs - beganMs)))
       }
     },
     /** Neither the process nor its looks go on meanwhile, and a sync is under way. */
     pause(forMs: number): void {
       nowMs += forMs
-      pace.look(counter.times(forMs))
+      pace.sample(counter.times(forMs))
       counter.took(forMs)
     },
   }

@@ -192,7 +192,7 @@ t.test('nobody forms a cluster beside a node that has not said yet whether it ha
     () => {},
   )
   const look = async () =>
-    (await gathering.look({ peers: () => ['busy'], hasTriedAll: () => true })).isFounder
+    (await gathering.poll({ peers: () => ['busy'], hasTriedAll: () => true })).isFounder
   const silences = ['TIMEOUT', 'OVERLOADED', 'OUTCOME_UNKNOWN', 'PEER_UNREACHABLE', 'SHUTTING_DOWN'] as const
   for (code of silences) t.equal(await look(), false, code)
   code = 'UNAVAILABLE'

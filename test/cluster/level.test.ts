@@ -98,7 +98,7 @@ function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, n
         state = applyControllerCommand(state, command)
       },
     },
-    heard: peerId => running[peerId] ?? undefined,
+    reportedLevel: peerId => running[peerId] ?? undefined,
     ask: async peerId => running[peerId] ?? null,
   })
   raiser.start()

@@ -79,7 +79,7 @@ t.test('all learn at once that two have lost each other, and that it is over', a
   cut('a', 'b')
   await clock.advance(0)
   for (const name of 'abcd') t.same(of(name).lostLinks(), [['a', 'b']], name)
-  t.same([...of('a').hearersOf('b')].sort(), ['c', 'd'])
+  t.same([...of('a').reachedBy('b')].sort(), ['c', 'd'])
   t.ok(of('a').isThere('b'))
   await clock.advance(60_000)
   for (const name of 'abcd') t.same(of(name).lostLinks(), [['a', 'b']], `${name}, a minute later`)
@@ -181,7 +181,7 @@ t.test('a short gap does not become a long one because its end is told late', as
 t.test('members that have never met have more time for it, and a way around meanwhile', async t => {
   const { clock, of, lossesAt } = start('abc', { notMet: 'ab' })
   await clock.advance(9000)
-  t.same(of('a').hearersOf('b'), ['c'])
+  t.same(of('a').reachedBy('b'), ['c'])
   t.same(lossesAt('c'), [0, 0, 0])
   await clock.advance(2000)
   t.same(lossesAt('c'), [1, 1, 0])

@@ -137,10 +137,10 @@ t.test('a node that is still starting is notified again until it confirms', asyn
     node: { ...nodeOf('stays'), addresses: ['/ip4/127.0.0.1/tcp/4001', '/ip4/10.0.0.1/tcp/4001'] },
     replaced: { peerId: 'gone', name: 'gone', topic: 'test' },
   }
-  t.match(newer.heard(hello), { code: 'UNAVAILABLE' }, 'it does not know yet whether it is alone')
+  t.match(newer.onHello(hello), { code: 'UNAVAILABLE' }, 'it does not know yet whether it is alone')
   t.equal(newer.refusal(), null)
   state = stateOf('comes')
-  t.match(newer.heard(hello), { code: 'CLUSTER_MISMATCH' })
+  t.match(newer.onHello(hello), { code: 'CLUSTER_MISMATCH' })
   const message = /--bootstrap \/ip4\/10\.0\.0\.1\/tcp\/4001\./
   t.match(newer.refusal(), { code: 'CLUSTER_MISMATCH', message }, 'an address for other machines')
 })

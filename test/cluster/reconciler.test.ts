@@ -278,9 +278,9 @@ t.test('a newcomer that cannot catch up holds up the moves to no other', async t
   })
   await clock.advance(110)
   t.same(changes, [{ partition: 10, change: { type: 'add-learner', id: idOf('e') } }])
-  t.same(reconciler.standing(), [])
+  t.same(reconciler.stalled(), [])
   await clock.advance(60_000)
-  const standing = reconciler.standing()
+  const standing = reconciler.stalled()
   t.match(standing[0], { partition: 1, step: 'promote', peerId: 'd', waitsFor: 'copy' })
   t.match(
     standing.find(({ partition }) => partition === 9),
@@ -316,18 +316,18 @@ t.test('a move stands still when it does not come closer to its end for a minute
     await clock.advance(50_000)
     copied(match)
   }
-  t.same(reconciler.standing(), [], 'it is slow, but it moves')
+  t.same(reconciler.stalled(), [], 'it is slow, but it moves')
   await clock.advance(70_000)
-  t.match(reconciler.standing(), [{ partition: 1, step: 'promote', peerId: 'd', waitsFor: 'copy' }])
-  t.ok((reconciler.standing()[0]?.standsMs ?? 0) >= 60_000)
+  t.match(reconciler.stalled(), [{ partition: 1, step: 'promote', peerId: 'd', waitsFor: 'copy' }])
+  t.ok((reconciler.stalled()[0]?.standsMs ?? 0) >= 60_000)
   copied(500_000)
   await clock.advance(200)
-  t.same(reconciler.standing(), [])
+  t.same(reconciler.stalled(), [])
   await clock.advance(70_000)
-  t.equal(reconciler.standing().length, 1)
+  t.equal(reconciler.stalled().length, 1)
   status = statusOf(place('abd'))
   await clock.advance(200)
-  t.same(reconciler.standing(), [], 'it has arrived')
+  t.same(reconciler.stalled(), [], 'it has arrived')
 })
 
 t.test('a group that is in its place is looked at again when its leadership has changed', async t => {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Clock } from '../../src/core/clock.ts'
-import { watchStandstill } from '../../src/core/standstill.ts'
+import { startStallDetector } from '../../src/core/standstill.ts'
 
 /** A process that runs, or stands still: then time passes, and its timers are late. */
 function createProcess() {
@@ -40,7 +40,7 @@ const late = { code: 'TIMEOUT', message: /stood still for 1\d\d\d ms, and the re
 t.test('what may have waited longer than it may take is refused, whoever wakes up first', async t => {
   for (const first of ['the timer', 'the socket']) {
     const process = createProcess()
-    const { refuseLate } = watchStandstill(process.clock)
+    const { refuseLate } = startStallDetector(process.clock)
     process.run(730)
     t.doesNotThrow(() => refuseLate(1))
     process.standStill(1000)
@@ -57,7 +57,7 @@ t.test('what may have waited longer than it may take is refused, whoever wakes u
 
 t.test('a process that stands still again before it has read everything waited all the time', async t => {
   const process = createProcess()
-  const { refuseLate } = watchStandstill(process.clock)
+  const { refuseLate } = startStallDetector(process.clock)
   process.standStill(600)
   process.run(20)
   process.standStill(600)
@@ -69,7 +69,7 @@ t.test('a process that stands still again before it has read everything waited a
 
 t.test('a busy process does not stand still, and a watch that was stopped leaves no timer', async t => {
   const process = createProcess()
-  const { refuseLate, stop } = watchStandstill(process.clock)
+  const { refuseLate, stop } = startStallDetector(process.clock)
   for (let round = 0; round < 20; round += 1) {
     process.standStill(150)
     process.run(1)

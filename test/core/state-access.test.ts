@@ -110,7 +110,7 @@ t.test(`a lent state becomes what a copy would become (SEED=${seed})`, async t =
 t.test('what `handle` does with a large state, and returns of it, is its own', async t => {
   const state = newState()
   const text = JSON.stringify(state)
-  const answer = onLoan({}).look(state, '', given => {
+  const answer = onLoan({}).read(state, '', given => {
     const { numbers, lines, list } = given as State
     numbers['a1'] = 1000
     delete numbers['a2']
@@ -135,7 +135,7 @@ t.test('a large object is not copied for each command', async t => {
   let state: unknown = newState()
   const { lines } = state as State
   for (let round = 0; round < 500; round += 1) {
-    onLoan({}).look(state, '', given => (given as State).numbers['a5'])
+    onLoan({}).read(state, '', given => (given as State).numbers['a5'])
     state = onLoan(bases).change(state, '', apply)
     bases.add(((state as State).numbers as unknown as ChangedObject).base)
   }

@@ -1,10 +1,10 @@
 // Who has wanted backups hears when they stop, and nobody else does.
 import t from 'tap'
 import type { BackupNote, ClusterNode } from '../../src/cluster/cluster-state.ts'
-import { ofArchive, ofOtherArchives } from '../../src/diagnosis/watchers/archive.ts'
-import { ofBackups } from '../../src/diagnosis/watchers/backups.ts'
-import { ofKeyCopy } from '../../src/diagnosis/watchers/key-copies.ts'
-import { ofOldEvents } from '../../src/diagnosis/watchers/old-events.ts'
+import { checkArchiveLag, checkArchiveLocations } from '../../src/diagnosis/watchers/archive.ts'
+import { checkBackupAge } from '../../src/diagnosis/watchers/backups.ts'
+import { checkKeyCopyHealth } from '../../src/diagnosis/watchers/key-copies.ts'
+import { checkOffloadedEvents } from '../../src/diagnosis/watchers/old-events.ts'
 import { archiving, node, nowMs, sources, stateOf } from './some-sources.ts'
 
 const hourMs = 60 * 60 * 1000
@@ -23,7 +23,7 @@ function told(nodes: readonly ClusterNode[], backups: readonly BackupNote[], bor
   const state = stateOf(nodes, ['a'])
   const clusterId = `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000`
   const settings = { topic: 't', scope: 's', partitions: 1, replicas: 3, clusterId }
-  const [found] = ofBackups(sources({ state: { ...state, settings, backups } }))
+  const [found] = checkBackupAge(sources({ state: { ...state, settings, backups } }))
   return found === undefined ? 'nothing' : `${found.tone ?? 'late'}: ${found.what}`
 }
 
@@ -43,23 +43,27 @@ t.test(
     t.match(told(machines, [at(9 * dayMs, false)]), /^late/)
     t.equal(told(machines, [], 2 * dayMs), 'nothing')
     t.match(told(machines, []), /^note: this cluster was never told of a backup/)
-    t.same(ofBackups(sources({ state: { ...stateOf(machines, []), backups: [] } })), [], 'of no known age')
+    t.same(
+      checkBackupAge(sources({ state: { ...stateOf(machines, []), backups: [] } })),
+      [],
+      'of no known age',
+    )
   },
 )
 
 t.test('a shared store has backups of its own', async t => {
   const store = { type: 'shared' as const, location: 'postgres://', bytes: 0, problem: null }
   const state = { ...stateOf(machines, []), backups: [at(9 * dayMs)] }
-  t.same(ofBackups(sources({ state, store })), [])
+  t.same(checkBackupAge(sources({ state, store })), [])
 })
 
 t.test(
   'an archive is the backup: how far it is behind counts, and not when somebody made a file',
   async t => {
     const state = { ...stateOf(machines, []), backups: [at(9 * dayMs)] }
-    t.same(ofBackups(sources({ state, running: [archiving('a')] })), [])
+    t.same(checkBackupAge(sources({ state, running: [archiving('a')] })), [])
     const found = (partial: object, hasKeys = false): string =>
-      [ofArchive, ofKeyCopy]
+      [checkArchiveLag, checkKeyCopyHealth]
         .flatMap(find => find(sources({ running: [archiving('a', partial)], hasKeys })))
         .map(({ tone, what }) => `${tone ?? 'lost'}: ${what}`)
         .join()
@@ -85,7 +89,7 @@ t.test(
 t.test('a member that could not go on with the archive is named', async t => {
   const state = stateOf([node('a'), node('b')], [])
   const found = (archive: Parameters<typeof archiving>[1]): string =>
-    ofOtherArchives(sources({ state, running: [archiving('a'), archiving('b', archive)] }))
+    checkArchiveLocations(sources({ state, running: [archiving('a'), archiving('b', archive)] }))
       .map(({ what, because = '' }) => `${what} ${because}`)
       .join()
   t.equal(found({}), '')
@@ -100,13 +104,13 @@ t.test('a member that could not go on with the archive is named', async t => {
   )
   t.match(found({ problem: 'there is no folder' }), /node b could not continue .* there is no folder/)
   const silent = [{ peerId: 'peer-b', name: 'b', why: 'older' as const }]
-  t.match(ofOtherArchives(sources({ state, silent, running: [archiving('a', { isWriter: false })] })), [
+  t.match(checkArchiveLocations(sources({ state, silent, running: [archiving('a', { isWriter: false })] })), [
     { what: /^nothing is copied to the archive .* node b runs an earlier release/ },
   ])
-  t.same(ofOtherArchives(sources({ state, silent, running: [archiving('a')] })), [])
+  t.same(checkArchiveLocations(sources({ state, silent, running: [archiving('a')] })), [])
   const older = { peerId: 'peer-b', name: 'b', runs: [] }
-  t.same(ofOtherArchives(sources({ state, running: [archiving('a'), older] })), [])
-  t.same(ofOtherArchives(sources({ state, running: [archiving('a', null), archiving('b', null)] })), [])
+  t.same(checkArchiveLocations(sources({ state, running: [archiving('a'), older] })), [])
+  t.same(checkArchiveLocations(sources({ state, running: [archiving('a', null), archiving('b', null)] })), [])
 })
 
 t.test(
@@ -114,7 +118,7 @@ t.test(
   t => {
     const left = { entries: 9, heldUpBy: null, problem: null }
     const found = (partial: object): string =>
-      ofOldEvents(sources({ running: [archiving('a', partial)] }))
+      checkOffloadedEvents(sources({ running: [archiving('a', partial)] }))
         .map(({ tone, what }) => `${tone ?? 'lost'}: ${what}`)
         .join()
     t.equal(found({ damage: null, left }), '')

@@ -3,7 +3,7 @@ import { problemWords } from '../../src/api/problem-words.ts'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { createOthers, type Told, tellOnce } from '../../src/diagnosis/cluster-problems.ts'
+import { createMemberPoller, type MemberReport, mergeProblems } from '../../src/diagnosis/cluster-problems.ts'
 import { createProblemWatch } from '../../src/diagnosis/problem-watch.ts'
 import type { RpcHandler } from '../../src/mesh/rpc.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
@@ -30,11 +30,11 @@ t.test('a problem that several nodes have is told once, with those who have it a
   )
   const seen = (given: Parameters<typeof sources>[0]) => {
     const watch = createProblemWatch({ clock, log: silentLog, sources: () => sources(given) })
-    const problems = watch.look(sources({ state: four, ...given }))
+    const problems = watch.check(sources({ state: four, ...given }))
     watch.stop()
     return problems
   }
-  const told = (name: string, given: Parameters<typeof sources>[0]): Told => ({
+  const told = (name: string, given: Parameters<typeof sources>[0]): MemberReport => ({
     ...{ peerId: `peer-${name}`, name, runs: [] },
     problems: seen({ self: `peer-${name}`, ...given }).map(({ promise, ...problem }) => ({
       ...{ ...problem, promise: promise.name, kind: promise.kind, severity: promise.severity },
@@ -42,7 +42,7 @@ t.test('a problem that several nodes have is told once, with those who have it a
   })
   const failing = { queries: [query({ name: 'sum', state: 'failed' })] }
   const own = { peerId: 'peer-a', name: 'a', problems: seen({ gone: 'd' }) }
-  const all = tellOnce(own, [
+  const all = mergeProblems(own, [
     told('b', { ...failing, gone: 'd' }),
     told('c', { ...failing, failure: new Error('no space left') }),
   ])
@@ -72,13 +72,14 @@ t.test('who has a problem is said, though its name begins that of the node in it
     todo: null,
     sinceMs: 0,
   } as const
-  const told = (what: string): Told => ({
+  const told = (what: string): MemberReport => ({
     peerId: 'b',
     name: 'node-1',
     runs: [],
     problems: [{ ...problem, what }],
   })
-  const textOf = (what: string) => tellOnce({ peerId: 'a', name: 'a', problems: [] }, [told(what)])[0]?.text
+  const textOf = (what: string) =>
+    mergeProblems({ peerId: 'a', name: 'a', problems: [] }, [told(what)])[0]?.text
   t.equal(textOf('node node-10 is far away'), 'on node-1: node node-10 is far away')
   t.equal(textOf('node node-1 is far away'), 'node node-1 is far away')
   t.end()
@@ -113,7 +114,7 @@ t.test('members are asked together and seldom, and silence is no answer', async 
       throw new GlynError('INVALID_ARGUMENT', 'rpc method is "node.problems"; served here: none')
     },
   }
-  const ask = createOthers({
+  const ask = createMemberPoller({
     ...{ self: 'peer-a', clock, log: silentLog, state: () => state, here: () => nothing },
     isThere: peerId => peerId !== 'peer-e',
     levelOf: peerId => (peerId === 'peer-c' ? 3 : 4),
@@ -144,7 +145,7 @@ t.test('a node answers members only, from one look a second', async t => {
   const clock = createManualClock()
   let looks = 0
   let answer: RpcHandler = () => new Uint8Array()
-  createOthers({
+  createMemberPoller({
     ...{ self: 'peer-a', clock, log: silentLog, state: () => state, levelOf: () => 4 },
     isThere: () => true,
     here() {
@@ -208,7 +209,7 @@ t.test('an archive that fails is told at once, as a loss after a minute', async 
   const clock = createManualClock()
   const running = [archiving('a', { completeUntil: null, problem: 'the disk is full' })]
   const watch = createProblemWatch({ clock, log: silentLog, sources: () => sources({ running }) })
-  const told = () => watch.look(sources({ running }))
+  const told = () => watch.check(sources({ running }))
   t.match(told(), [
     { tone: 'passing', text: /is not confirmed to be complete: the disk is full; it is tried again/ },
   ])

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import type { EventFilter } from '../../src/core/event-filter.ts'
-import { oddNames } from '../../src/diagnosis/filter-names.ts'
+import { findFilterNameIssues } from '../../src/diagnosis/filter-names.ts'
 import type { EventKind } from '../../src/store/store.ts'
 
 const account = defineAggregate({
@@ -29,7 +29,7 @@ const unasked = (): never => {
 
 /** `name` for one that nothing has, `name?nearest`, and `former>now`. */
 function oddOf(filter: EventFilter, kinds: (() => readonly EventKind[]) | null = () => [stored]): string {
-  const found = oddNames([{ kind: 'query', name: 'q', filter }], { aggregates, kinds })
+  const found = findFilterNameIssues([{ kind: 'query', name: 'q', filter }], { aggregates, kinds })
   return found
     .flatMap(({ unknown, former }) => [
       ...unknown.map(({ name, nearest }) => (nearest === null ? name : `${name}?${nearest}`)),
@@ -50,7 +50,11 @@ t.test('a name is known to a file, to the history, or to nobody', async t => {
   t.equal(oddOf({ aggregateTypes: ['order'], eventTypes: ['Opened'] }), 'Opened', 'another aggregate has it')
   const filter = { aggregateTypes: ['x'] }
   const query = { kind: 'query', name: 'q', filter } as const
-  t.same(oddNames([query], { aggregates: new Map(), kinds: unasked }), [], 'without files nobody knows')
+  t.same(
+    findFilterNameIssues([query], { aggregates: new Map(), kinds: unasked }),
+    [],
+    'without files nobody knows',
+  )
 })
 
 t.test('a former name is known, with the one of now', async t => {
@@ -63,7 +67,11 @@ t.test('a former name is known, with the one of now', async t => {
   const visit = defineAggregate({ ...account, type: 'visit', events: ['Begun'], upcast: {} })
   const more = new Map([...aggregates, ['visit', { definition: visit }]])
   const query = { kind: 'query', name: 'q', filter: { eventTypes: ['Begun'] } } as const
-  t.same(oddNames([query], { aggregates: more, kinds: unasked }), [], 'another aggregate has it now')
+  t.same(
+    findFilterNameIssues([query], { aggregates: more, kinds: unasked }),
+    [],
+    'another aggregate has it now',
+  )
 })
 
 t.test('where the history cannot be listed, files alone can say that nothing has a name', async t => {

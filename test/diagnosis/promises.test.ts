@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { problemsOf } from '../../src/diagnosis/problems.ts'
-import { testedPromises, watchedPromises } from '../../src/diagnosis/promises.ts'
+import { healthChecks, testedGuarantees } from '../../src/diagnosis/promises.ts'
 import { archiving, consumer, leads, node, nowMs, query, sources, stateOf } from './some-sources.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const all = [...watchedPromises, ...testedPromises]
+const all = [...healthChecks, ...testedGuarantees]
 
 /** By promise: what a node sees when it does not hold. A new row needs a line here. */
 const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
@@ -25,13 +25,13 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
   clocks: { clockOffsetOf: peerId => (peerId === 'peer-b' ? 35_000 : 0) },
   releases: {
     state: { ...stateOf([node('a', { level: 2 }), node('b', { level: 2 })], []), level: 2 },
-    heardLevel: peerId => (peerId === 'peer-b' ? 1 : undefined),
+    announcedLevel: peerId => (peerId === 'peer-b' ? 1 : undefined),
   },
   copies: {
     state: stateOf([node('a'), node('b'), node('c', { state: 'removed' })], ['abc', 'abc']),
   },
   placement: {
-    standing: [{ partition: 1, peerId: 'peer-b', step: 'promote', waitsFor: 'copy', standsMs: 60_000 }],
+    stalledMoves: [{ partition: 1, peerId: 'peer-b', step: 'promote', waitsFor: 'copy', standsMs: 60_000 }],
   },
   replicas: {
     statuses: {
@@ -87,17 +87,17 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       ],
     },
   },
-  certificate: { certificateEndsMs: nowMs + 13 * 86_400_000 },
+  certificate: { certificateExpiresMs: nowMs + 13 * 86_400_000 },
   'ends-allowed': {
-    needingQueries: [{ name: 'revenue', form: 'definition', types: ['order'], mayLack: false }],
+    retentionBlockingQueries: [{ name: 'revenue', form: 'definition', types: ['order'], mayLack: false }],
   },
   ends: {
-    heldUp: [
+    blockedRemovals: [
       { owner: 'order', id: 'o-1', by: [{ text: 'a backup is being made', nodes: ['a'] }], sinceMs: nowMs },
     ],
   },
   'claimed-once': {
-    twiceHeld: [
+    duplicateClaims: [
       {
         type: 'member',
         count: 1,
@@ -111,7 +111,7 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
     ],
   },
   filters: {
-    oddNames: [
+    filterNameIssues: [
       { kind: 'query', name: 'balance', unknown: [{ name: 'bnak_account', nearest: null }], former: [] },
     ],
   },
@@ -131,7 +131,7 @@ t.test('a whole cluster breaks no promise', async t => {
   t.same(problemsOf(sources()), [])
 })
 
-for (const { name, toldWithinMs, patienceMs = 0 } of watchedPromises) {
+for (const { name, reportedWithinMs: toldWithinMs, gracePeriodMs: patienceMs = 0 } of healthChecks) {
   t.test(`a loss is told: ${name}`, async t => {
     const found = problemsOf(sources(losses[name])).filter(({ promise }) => promise.name === name)
     t.ok(found.length > 0, `losses of this test has ${name}, and its watcher finds it`)
@@ -144,7 +144,7 @@ for (const { name, toldWithinMs, patienceMs = 0 } of watchedPromises) {
 }
 
 t.test('a test that a promise names is there', async t => {
-  for (const { name, tests } of testedPromises) {
+  for (const { name, tests } of testedGuarantees) {
     t.ok(tests.length > 0, name)
     for (const path of tests) t.ok(existsSync(join(root, path)), `${name}: ${path}`)
   }

@@ -2,7 +2,7 @@
 import type { ArchiveState } from '../../src/api/archive-status.ts'
 import { type ClusterNode, type ClusterState, emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { createCallCounts } from '../../src/diagnosis/call-counts.ts'
-import type { Running, StatusSources } from '../../src/diagnosis/status-sources.ts'
+import type { MemberWorkload, StatusSources } from '../../src/diagnosis/status-sources.ts'
 import type { FollowerProgress, RaftStatus } from '../../src/raft/raft.ts'
 import { missingReplicas } from '../../src/runtime/parts/missing-replicas.ts'
 
@@ -85,8 +85,8 @@ export function sources(
     table: { leaderOf, learn() {}, forget() {}, changed() {}, onChange() {}, revision: () => 0 },
     statusOf: partition => statuses[partition] ?? leads('a', 'abc'),
     contacts,
-    lastWordsOf: () => null,
-    heardLevel: () => undefined,
+    shutdownReasonOf: () => null,
+    announcedLevel: () => undefined,
     clockOffsetOf: () => 0,
     missingOf: () =>
       missingReplicas({
@@ -111,10 +111,10 @@ export function sources(
     silent: [],
     running: [],
     hasKeys: false,
-    certificateEndsMs: null,
-    oddNames: [],
-    twiceHeld: [],
-    standing: [],
+    certificateExpiresMs: null,
+    filterNameIssues: [],
+    duplicateClaims: [],
+    stalledMoves: [],
     unordered: null,
     stuckTimers: [],
     reactions: [],
@@ -129,7 +129,7 @@ export function sources(
 }
 
 /** What a member says of its archive; a copies. Null: it has none. */
-export const archiving = (name: string, partial: Partial<ArchiveState> | null = {}): Running => ({
+export const archiving = (name: string, partial: Partial<ArchiveState> | null = {}): MemberWorkload => ({
   ...{ peerId: `peer-${name}`, name, runs: [] },
   archive: partial && {
     ...{

@@ -3,7 +3,7 @@ import type { MultiaddrConnection, Stream, StreamMuxer } from '@libp2p/interface
 import { multiaddrConnectionPair } from '@libp2p/utils'
 import t, { type Test } from 'tap'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { sturdyYamux } from '../../src/mesh/libp2p/patches/yamux.ts'
+import { patchedYamux } from '../../src/mesh/libp2p/patches/yamux.ts'
 import { until } from './real-clock.ts'
 
 const kibibyte = 1024
@@ -16,7 +16,7 @@ interface Side {
 }
 
 function sideOn(connection: MultiaddrConnection, lookMs?: number): Side {
-  const muxer = sturdyYamux(
+  const muxer = patchedYamux(
     { streamOptions: { maxReadBufferLength: 8 * kibibyte * kibibyte } },
     lookMs,
   )().createStreamMuxer(connection)

@@ -110,7 +110,7 @@ t.test('it takes all blocks, and says to the leader how far it is', async t => {
   t.notOk(isDropped(201), 'nobody has answered yet')
   await clock.advance(15)
   t.ok(isDropped(201), 'until it is through')
-  for (let turn = 0; turn < 500 && transfer.isUnderWay(partition); turn += 1) await clock.advance(50)
+  for (let turn = 0; turn < 500 && transfer.isInProgress(partition); turn += 1) await clock.advance(50)
   t.notOk(isDropped(201))
   const { lastIndex = 0 } = source.readBlocks?.(partition, { afterIndex: 0, bytesMax: 0 }) ?? {}
   t.ok(lastIndex > 180)
@@ -134,14 +134,14 @@ t.test('it takes all blocks, and says to the leader how far it is', async t => {
 t.test('where no member has blocks to give, the entries of the leader count again', async t => {
   const { clock, asked, store, transfer, isDropped } = await setting({ leader: 'older', other: 'silent' })
   t.notOk(isDropped(201))
-  t.strictSame([transfer.isUnderWay(partition), asked], [true, ['leader']])
+  t.strictSame([transfer.isInProgress(partition), asked], [true, ['leader']])
   await clock.advance(50)
   t.notOk(isDropped(201))
-  t.notOk(transfer.isUnderWay(partition), 'it does not ask again at once')
+  t.notOk(transfer.isInProgress(partition), 'it does not ask again at once')
   t.strictSame(store.log(partition).entries(1, 999, 1e9), [])
   await clock.advance(30_000)
   t.notOk(isDropped(201))
-  t.ok(transfer.isUnderWay(partition))
+  t.ok(transfer.isInProgress(partition))
 })
 
 t.test('a member that does not answer is waited for once, and not before each piece', async t => {
@@ -153,7 +153,7 @@ t.test('a member that does not answer is waited for once, and not before each pi
     third: slices,
   })
   t.notOk(isDropped(201))
-  for (let turn = 0; turn < 500 && transfer.isUnderWay(partition); turn += 1) await clock.advance(50)
+  for (let turn = 0; turn < 500 && transfer.isInProgress(partition); turn += 1) await clock.advance(50)
   t.ok(raft.lastIndex > 160, 'the leader sends the rest')
   t.ok(asked.filter(peer => peer === 'third').length > 5, 'there were many pieces')
   t.equal(asked.filter(peer => peer === 'other').length, 1)
@@ -168,7 +168,7 @@ t.test('who was removed may have gone on with a history of its own, and is not a
     'other',
   )
   t.notOk(isDropped(201))
-  for (let turn = 0; turn < 500 && transfer.isUnderWay(partition); turn += 1) await clock.advance(50)
+  for (let turn = 0; turn < 500 && transfer.isInProgress(partition); turn += 1) await clock.advance(50)
   t.ok(raft.lastIndex > 160)
   t.strictSame(
     store.log(partition).entries(1, raft.lastIndex, 1e9),
@@ -195,7 +195,7 @@ t.test('when this node has made a block by itself since it asked, it asks again'
     },
   }))
   t.notOk(isDropped(201))
-  for (let turn = 0; turn < 500 && transfer.isUnderWay(partition); turn += 1) await clock.advance(50)
+  for (let turn = 0; turn < 500 && transfer.isInProgress(partition); turn += 1) await clock.advance(50)
   t.ok(isPacked)
   t.ok(raft.lastIndex > 160, 'the leader sends the rest')
 })
@@ -211,7 +211,7 @@ t.test('damaged blocks are not taken, and strangers get none', async t => {
   const { clock, served, store, raft, transfer, isDropped } = await setting({ leader: damaged })
   t.notOk(isDropped(201))
   for (let turn = 0; turn < 20; turn += 1) await clock.advance(50)
-  t.notOk(transfer.isUnderWay(partition))
+  t.notOk(transfer.isInProgress(partition))
   t.strictSame(store.log(partition).entries(1, 999, 1e9), [])
   t.ok(raft.takeCommitted(), 'it may write again')
   const question = new TextEncoder().encode(JSON.stringify({ partition, afterIndex: 0 }))

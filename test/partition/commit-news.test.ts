@@ -1,6 +1,6 @@
 // How the followers of all groups of a node learn what is committed, with as few frames as possible.
 import t from 'tap'
-import { createCommitNews } from '../../src/partition/commit-news.ts'
+import { createCommitIndexNotifier } from '../../src/partition/commit-news.ts'
 import type { RaftGroup } from '../../src/partition/raft-groups.ts'
 import type { Raft } from '../../src/raft/raft.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
@@ -10,7 +10,7 @@ function setting() {
   /** What leaves, by itself or with a frame. */
   const told: string[] = []
   let receivers: readonly string[] = []
-  const news = createCommitNews({
+  const news = createCommitIndexNotifier({
     clock,
     outbox: {
       receivers: () => receivers,
@@ -27,7 +27,7 @@ function setting() {
       get hasNewCommitIndex() {
         return unaware.size > 0
       },
-      commitNewsFor: to =>
+      commitUpdateFor: to =>
         unaware.delete(to) ? { type: 'commit-news', from: 'a/s', to, term: 1, commit: 1 } : null,
       sendCommitIndex: () => unaware.clear(),
       hasReady: () => true,
@@ -35,12 +35,12 @@ function setting() {
     const made = { partition, raft: raft as Raft } as Partial<RaftGroup> as RaftGroup
     return () => {
       for (const id of ['b/s', 'c/s']) unaware.add(id)
-      news.tellSoon(made)
+      news.notifySoon(made)
     }
   }
   const sendFrames = (...to: readonly string[]): void => {
     receivers = to
-    news.tellAlong()
+    news.piggyback()
   }
   return { clock, told, group, sendFrames }
 }

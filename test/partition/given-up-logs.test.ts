@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t from 'tap'
-import { createGivenUpLogs } from '../../src/partition/given-up-logs.ts'
+import { createDroppedLogs } from '../../src/partition/given-up-logs.ts'
 import type { RecoveredPartition } from '../../src/store/store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { batchOf, createChain } from '../store/entries.ts'
@@ -21,20 +21,20 @@ t.test('a log that ends in a damaged block is neither taken back nor opened, and
   t.ok(other.prepare("update blocks set text = x'00'").run().changes > 0)
   other.close()
   const clock = createManualClock()
-  const logs = createGivenUpLogs({ store, clock })
+  const logs = createDroppedLogs({ store, clock })
   const left = (): RecoveredPartition => {
     const [recovered] = store.recover()
     if (recovered === undefined) throw new Error('the partition is not there')
     return recovered
   }
   t.notOk(logs.isUnusable(left()))
-  const isGone = logs.giveUp(left())
+  const isGone = logs.drop(left())
   await clock.advance(50)
   t.equal(left().lastIndex, 13)
-  t.equal(logs.takeBack(1), undefined)
-  t.ok(createGivenUpLogs({ store, clock }).isUnusable(left()), 'after a restart')
+  t.equal(logs.reclaim(1), undefined)
+  t.ok(createDroppedLogs({ store, clock }).isUnusable(left()), 'after a restart')
   await clock.advance(100)
   await isGone
   t.equal(left().lastIndex, 0)
-  t.match(logs.takeBack(1), { lastIndex: 0 })
+  t.match(logs.reclaim(1), { lastIndex: 0 })
 })

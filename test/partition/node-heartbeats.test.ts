@@ -32,7 +32,7 @@ function setting({ self = 'a/s', members = [] as readonly string[] } = {}) {
     let isQuiescent = true
     const raft: Partial<Raft> = {
       quiescentWith: () => (isQuiescent ? trusted : null),
-      unheard(id, ticks) {
+      reportUnreachable(id, ticks) {
         isQuiescent = false
         woken.push(`${partition}: ${id} for ${ticks}`)
       },
@@ -67,7 +67,7 @@ t.test('the groups that trust a node are told when it is not heard for an electi
   heartbeats.follow(group(3, ['c/s']))
   for (let tick = 1; tick < electionTicks; tick += 1) heartbeats.tick()
   t.same(woken, [])
-  heartbeats.heard('c/s', undefined)
+  heartbeats.received('c/s', undefined)
   heartbeats.tick()
   t.same(woken, ['1: b/s for 8', 'scheduled 1', '2: b/s for 8', 'scheduled 2'])
   greeted.length = 0
@@ -90,7 +90,7 @@ t.test('a group that works again, or is none of this node any more, trusts nobod
   const [one, two] = [group(1, ['b/s']), group(2, ['c/s'])]
   heartbeats.follow(one)
   heartbeats.follow(two)
-  one.raft.unheard('b/s', 0)
+  one.raft.reportUnreachable('b/s', 0)
   heartbeats.follow(one)
   heartbeats.forget(two)
   heartbeats.tick()
@@ -104,7 +104,7 @@ const says = (nextTicks: number) => ({ nextTicks, silent: [] })
 t.test('two nodes watch this one, and the others hear from it now and then', async t => {
   const { heartbeats, told, group } = setting({ self: 'h2/s' })
   heartbeats.follow(group(1, eight))
-  for (const id of eight) heartbeats.heard(id, says(16))
+  for (const id of eight) heartbeats.received(id, says(16))
   heartbeats.tick()
   heartbeats.tick()
   const watchers = ['i/s', 'b/s']
@@ -121,11 +121,11 @@ t.test('who watches a node tells all members when it is not heard', async t => {
   const { heartbeats, told, woken, group } = setting({ members: ['b/s', 'c/s', 'x/s'] })
   heartbeats.follow(group(1, ['b/s']))
   heartbeats.follow(group(2, ['c/s']))
-  heartbeats.heard('b/s', says(2))
-  heartbeats.heard('c/s', says(16))
+  heartbeats.received('b/s', says(2))
+  heartbeats.received('c/s', says(16))
   for (let tick = 1; tick < electionTicks; tick += 1) heartbeats.tick()
   t.same(woken, [])
-  heartbeats.heard('c/s', says(16))
+  heartbeats.received('c/s', says(16))
   heartbeats.tick()
   t.same(woken, ['1: b/s for 8', 'scheduled 1'])
   t.same(
@@ -138,12 +138,12 @@ t.test('groups go on when a watcher says that their node is silent, or that may 
   const { heartbeats, woken, group } = setting()
   for (const [place, id] of ['b/s', 'c/s', 'd/s', 'e/s'].entries()) {
     heartbeats.follow(group(place + 1, [id]))
-    heartbeats.heard(id, says(16))
+    heartbeats.received(id, says(16))
   }
   for (let tick = 1; tick <= electionTicks; tick += 1) heartbeats.tick()
-  heartbeats.heard('c/s', says(16))
-  heartbeats.heard('e/s', { nextTicks: 0, silent: ['b/s', 'c/s'] })
-  heartbeats.heard('c/s', undefined)
+  heartbeats.received('c/s', says(16))
+  heartbeats.received('e/s', { nextTicks: 0, silent: ['b/s', 'c/s'] })
+  heartbeats.received('c/s', undefined)
   t.same(woken, [], 'it is heard until the next tick, or not')
   heartbeats.tick()
   t.same(woken, ['1: b/s for 8', 'scheduled 1', '3: d/s for 0', 'scheduled 3'])
@@ -152,7 +152,7 @@ t.test('groups go on when a watcher says that their node is silent, or that may 
 t.test('a node of which nobody says that it is silent is missed in the end', async t => {
   const { heartbeats, woken, group } = setting()
   heartbeats.follow(group(1, ['b/s']))
-  heartbeats.heard('b/s', says(16))
+  heartbeats.received('b/s', says(16))
   for (let tick = 1; tick < 48; tick += 1) heartbeats.tick()
   t.same(woken, [])
   heartbeats.tick()
@@ -162,7 +162,7 @@ t.test('a node of which nobody says that it is silent is missed in the end', asy
 t.test('who comes back as an older release gets its frame every other tick again', async t => {
   const { heartbeats, greeted, group, changePeer } = setting()
   heartbeats.follow(group(1, eight))
-  for (const id of eight) heartbeats.heard(id, says(16))
+  for (const id of eight) heartbeats.received(id, says(16))
   changePeer('f')
   heartbeats.follow(group(2, ['f/s']))
   for (let tick = 1; tick < electionTicks; tick += 1) heartbeats.tick()

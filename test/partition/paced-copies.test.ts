@@ -17,7 +17,7 @@ function setting() {
   /** A group whose leader copies to these, each of whom lacks so many entries. */
   function group(partition: number, to: Readonly<Record<string, number>>, isDamaged = false) {
     const copies = new Map<string, Copy>(
-      Object.entries(to).map(([id, entriesLeft]) => [id, { to: id, entriesLeft, isUnderWay: false }]),
+      Object.entries(to).map(([id, entriesLeft]) => [id, { to: id, entriesLeft, isInFlight: false }]),
     )
     const raft: Partial<Raft> = {
       get isCopying() {
@@ -37,7 +37,7 @@ function setting() {
         const copy = copies.get(id)
         if (copy === undefined) throw new Error(`nothing is copied to ${id}`)
         if (isDamaged) throw new GlynError('STORE_CORRUPT', 'a block is damaged')
-        copies.set(id, { ...copy, isUnderWay: true })
+        copies.set(id, { ...copy, isInFlight: true })
         sent.push(`${partition} to ${id[0]} at ${clock.now()}${bytesMax > 200_000 ? ', much' : ''}`)
       },
     }
@@ -47,7 +47,7 @@ function setting() {
       /** It has answered, and lacks so much now. */
       answer(id: string, entriesLeft: number) {
         if (entriesLeft === 0) copies.delete(id)
-        else copies.set(id, { to: id, entriesLeft, isUnderWay: false })
+        else copies.set(id, { to: id, entriesLeft, isInFlight: false })
         paces.follow(made)
       },
     }

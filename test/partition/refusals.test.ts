@@ -10,14 +10,14 @@ t.test('what was forgotten does not come back with a restart', async t => {
   const envelope = { aggregate, commandId: 'c', command: { type: 'Admit' } } as unknown as CommandEnvelope
   const before = create()
   before.note(envelope, { type: 'rejected', code: 'no_bed', message: 'no bed for Ann Lee' } as Outcome)
-  const written = before.toKeep() ?? ''
+  const written = before.serialize() ?? ''
   t.match(written, 'Ann Lee')
-  t.equal(before.toKeep(), null)
+  t.equal(before.serialize(), null)
 
   // Its aggregates have a subject by now.
   const now = create()
   now.recall(written)
   t.match(now.of(aggregate), [{ message: 'no bed for Ann Lee' }])
   now.forget([aggregate])
-  t.equal(now.toKeep(), '[]')
+  t.equal(now.serialize(), '[]')
 })

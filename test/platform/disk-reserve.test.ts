@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } f
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { silentLog } from '../../src/core/log.ts'
-import { freeReserve, keepReserve, reserveName, waitForRoom } from '../../src/platform/disk-reserve.ts'
+import { freeReserve, keepReserve, reserveName, waitForDiskSpace } from '../../src/platform/disk-reserve.ts'
 import { diskOf } from '../../src/platform/disk-space.ts'
 import { lockDirectory } from '../../src/store/directory-lock.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
@@ -59,7 +59,7 @@ t.test('a start waits for room, says so, and takes none', { skip: noMount }, asy
   const clock = createManualClock()
   const told: string[] = []
   const start = (signal = new AbortController().signal) =>
-    waitForRoom(directory, { clock, log: silentLog, signal, onProgress: text => void told.push(text) })
+    waitForDiskSpace(directory, { clock, log: silentLog, signal, onProgress: text => void told.push(text) })
   await start()
   t.same(told, [], 'there is room')
   fill(2 * mib)

@@ -43,7 +43,7 @@ t.test('memory is released once nothing is written any more, and not again until
       if (isBusy) written += 1
       return written
     },
-    lookMs: 50,
+    pollIntervalMs: 50,
   })
   t.teardown(stop)
   makeGarbage()

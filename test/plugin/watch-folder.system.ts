@@ -102,7 +102,7 @@ t.test('a file that never comes to rest does not hold up the others; nothing is 
   clearInterval(timer)
   await until(() => views.at(-1)?.files.find(({ file }) => file.endsWith('restless.ts')) !== undefined)
   const told = views.length
-  watch.look()
+  watch.rescan()
   writeFileSync(join(folder, 'end.ts'), '1')
   await until(() => names().includes('end.ts'))
   t.ok(views.length <= told + 2)

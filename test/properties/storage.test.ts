@@ -113,7 +113,7 @@ property(
     const bytes = Buffer.concat([backupMagic, ...frames.map(({ kind, body }) => encodeFrame(kind, body))])
     const found = await gather(readFrames(inChunks(bytes, sizes)))
     assertSame(
-      found.map(({ kind, body, isGood }) => ({ kind, body, isGood })),
+      found.map(({ kind, body, isChecksumValid: isGood }) => ({ kind, body, isGood })),
       frames.map(frame => ({ ...frame, isGood: true })),
     )
   },

@@ -4,11 +4,11 @@ import * as fc from 'fast-check'
 import t from 'tap'
 import { parseDuration } from '../../src/cli/parse-arguments.ts'
 import { parseDelay } from '../../src/core/delay.ts'
-import { formatOpen, parsePlace } from '../../src/core/event-cursor.ts'
+import { formatOpen, parseCursor } from '../../src/core/event-cursor.ts'
 import type { Positions } from '../../src/core/position.ts'
 import { eventIdOf, parseEventId } from '../../src/core/record.ts'
 import { createMovingToken, formatToken, packToken, parseToken } from '../../src/core/token.ts'
-import { parseSchedule, turnAfter, type Weekday } from '../../src/reaction/schedule.ts'
+import { nextOccurrence, parseSchedule, type Weekday } from '../../src/reaction/schedule.ts'
 import { checkMoment, latestMomentMs, parseMoment } from '../../src/time/moment.ts'
 import { damaged } from './damage.ts'
 import { attempt, property, refused, withDeadline } from './property.ts'
@@ -99,7 +99,7 @@ const cursor = fc.record({
 })
 
 property(t, 'a stream cursor parses to its token and its open entries', cursor, value => {
-  assertSame(parsePlace(value.token + formatOpen(value.open)), value)
+  assertSame(parseCursor(value.token + formatOpen(value.open)), value)
 })
 
 property(
@@ -107,7 +107,7 @@ property(
   'a mistyped stream cursor gives valid entries or a GlynError',
   mistyped(cursor.map(({ open }) => `1:1${formatOpen(open)}`)),
   async text => {
-    const found = await parse(() => parsePlace(text))
+    const found = await parse(() => parseCursor(text))
     if (found === refused) return
     for (const entry of found.open.values()) assert.ok(Object.values(entry).every(Number.isSafeInteger))
   },
@@ -215,7 +215,7 @@ property(
   fc.tuple(fc.integer({ min: 1, max: 1_000_000 }), fc.nat(2 ** 41), fc.nat(2 ** 41)),
   ([seconds, lastMs, afterMs]) => {
     const everyMs = seconds * 1000
-    const turnMs = turnAfter(parseSchedule(`${seconds}s`, {}), afterMs, lastMs)
+    const turnMs = nextOccurrence(parseSchedule(`${seconds}s`, {}), afterMs, lastMs)
     assert.equal((turnMs - lastMs) % everyMs, 0)
     assert.ok(turnMs > Math.max(afterMs, lastMs) && turnMs - everyMs <= Math.max(afterMs, lastMs))
   },
@@ -281,9 +281,9 @@ property(
       const shownMs = localMs(timeZone, turnMs)
       return shownMs % dayMs === minutes * minuteMs ? shownMs : localMs(timeZone, turnMs - dayMs) + dayMs
     }
-    const firstMs = turnAfter(stored, afterMs, 0)
+    const firstMs = nextOccurrence(stored, afterMs, 0)
     assert.ok(firstMs > afterMs)
-    assert.equal(turnAfter(stored, firstMs - 1, 0), firstMs)
+    assert.equal(nextOccurrence(stored, firstMs - 1, 0), firstMs)
     assert.equal(plannedMs(firstMs) % dayMs, minutes * minuteMs)
     assert.ok(isChosen(new Date(plannedMs(firstMs))))
     // If the clocks show the time twice, the first one counts.
@@ -291,7 +291,7 @@ property(
       assert.notEqual(localMs(timeZone, firstMs - shiftMs), localMs(timeZone, firstMs))
     let expectedMs = plannedMs(firstMs) + dayMs
     while (!isChosen(new Date(expectedMs))) expectedMs += dayMs
-    assert.equal(plannedMs(turnAfter(stored, firstMs, firstMs)), expectedMs)
+    assert.equal(plannedMs(nextOccurrence(stored, firstMs, firstMs)), expectedMs)
   },
   {
     runs: 200,
@@ -327,7 +327,7 @@ property(
     const found = await parse(() => parseSchedule(when, options as Parameters<typeof parseSchedule>[1]))
     if (found === refused) return
     const nowMs = Date.UTC(2026, 0, 31)
-    const turnMs = turnAfter(JSON.parse(JSON.stringify(found)) as typeof found, nowMs, nowMs)
+    const turnMs = nextOccurrence(JSON.parse(JSON.stringify(found)) as typeof found, nowMs, nowMs)
     assert.ok(Number.isSafeInteger(turnMs) && turnMs > nowMs)
   },
   // No month has a day 0, and February 2026 has no day 29.

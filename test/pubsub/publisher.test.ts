@@ -61,7 +61,7 @@ async function setting({
     log: silentLog,
     topic,
     clusterId: () => 'c1',
-    isTold,
+    learnsThroughRaft: isTold,
     entries(_, { from, to, bytesMax }) {
       reads += 1
       const entries: Entry[] = []

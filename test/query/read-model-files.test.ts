@@ -8,7 +8,7 @@ import { openReadModel, type ReadModelIdentity } from '../../src/query/thread/re
 import {
   listReadModels,
   moveReadModel,
-  placesOf,
+  readModelPaths,
   settleReadModels,
 } from '../../src/query/thread/read-model-files.ts'
 
@@ -46,7 +46,7 @@ function seen(path: string, identity: ReadModelIdentity): readonly [number | und
 function folderOf(t: Test) {
   const folder = join(t.testdir(), 'queries')
   mkdirSync(folder)
-  return placesOf(folder, 'sum')
+  return readModelPaths(folder, 'sum')
 }
 
 t.test(

@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { queryState } from '../../src/api/query-schemas.ts'
 import {
-  describeStanding,
-  isStill,
-  standstillOf,
+  describeQueryStall,
+  describeQueryState,
+  isQueryStalled,
   versionStatus,
 } from '../../src/query/host/version-status.ts'
 import type { QueryStatus } from '../../src/query/query.ts'
@@ -59,12 +59,12 @@ const states = cases.map(([is]) => statusOf(is).state)
 
 t.test('the first thing that is in its way is the answer', async t => {
   for (const [is, answer] of cases) {
-    t.equal(describeStanding(version(is)), answer)
+    t.equal(describeQueryState(version(is)), answer)
     const status = statusOf(is)
     const { state, reason } = status
     t.equal(reason === undefined ? state : `${state}: ${reason}`, answer, 'so says its status')
-    t.equal(standstillOf(status) !== null, isStill(status), 'who stands still is a problem')
-    t.equal(standstillOf(status)?.because, reason)
+    t.equal(describeQueryStall(status) !== null, isQueryStalled(status), 'who stands still is a problem')
+    t.equal(describeQueryStall(status)?.because, reason)
   }
   t.same(new Set(states), new Set(queryState.options), 'there are no other states')
 })
@@ -72,9 +72,12 @@ t.test('the first thing that is in its way is the answer', async t => {
 t.test('a version that is built beside it is told of when it fails', async t => {
   const build = { version: 2, contentHash: null, ratePerSecond: 0, progress: { done: 0, total: 1 } }
   const building = { ...build, state: 'failed', reason: 'a typo', lastError: failed('a typo') } as const
-  t.match(standstillOf({ ...statusOf({}), building }), { because: 'a typo', todo: /the old one goes on/ })
+  t.match(describeQueryStall({ ...statusOf({}), building }), {
+    because: 'a typo',
+    todo: /the old one goes on/,
+  })
   const { reason: _, ...fine } = building
-  t.equal(standstillOf({ ...statusOf({}), building: { ...fine, state: 'catching-up' } }), null)
+  t.equal(describeQueryStall({ ...statusOf({}), building: { ...fine, state: 'catching-up' } }), null)
 })
 
 t.test('README.md has these states, in this order', async t => {

@@ -96,7 +96,7 @@ class Script {
         if (this.#options.pacesCopies !== undefined) this.#options = { ...this.#options, pacesCopies: true }
         break
       case 'copies':
-        for (const { to, entriesLeft, isUnderWay } of this.#raft(first).copies())
+        for (const { to, entriesLeft, isInFlight: isUnderWay } of this.#raft(first).copies())
           this.#say(`to ${to}: ${entriesLeft} left${isUnderWay ? ', under way' : ''}`)
         break
       case 'copy':
@@ -115,7 +115,7 @@ class Script {
         this.#raft(first).leaderDisconnected()
         break
       case 'unheard':
-        this.#raft(first).unheard(second, Number(third))
+        this.#raft(first).reportUnreachable(second, Number(third))
         break
       case 'campaign':
         this.#raft(first).campaign()

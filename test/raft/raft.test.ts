@@ -225,14 +225,14 @@ t.test('news of a commit for one follower names what it holds, and comes once', 
   single.raft.propose(Buffer.from('x'))
   settle(single)
   t.match(single.raft.status(), { commitIndex: 3 })
-  t.equal(single.raft.commitNewsFor('c'), null, 'nothing is known of its log')
+  t.equal(single.raft.commitUpdateFor('c'), null, 'nothing is known of its log')
   for (const [id, index] of [
     ['b', 3],
     ['c', 2],
   ] as const) {
     single.raft.step({ type: 'append-response', from: id, to: 'a', term: 2, ...answer, index })
-    t.match(single.raft.commitNewsFor(id), { type: 'commit-news', to: id, term: 2, commit: index })
-    t.equal(single.raft.commitNewsFor(id), null)
+    t.match(single.raft.commitUpdateFor(id), { type: 'commit-news', to: id, term: 2, commit: index })
+    t.equal(single.raft.commitUpdateFor(id), null)
   }
   t.notOk(single.raft.hasNewCommitIndex)
   t.end()

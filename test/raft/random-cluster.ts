@@ -225,7 +225,7 @@ class RandomCluster {
         for (const id of raft.quiescentWith() ?? []) {
           const isSilent = this.#replicas.some(other => other.id === id && other.raft === null)
           if (isSilent || this.#blocked.has(`${id}>${replica.id}`) || this.#chance(this.#chances.campaign))
-            raft.unheard(id, this.#options.electionTicks)
+            raft.reportUnreachable(id, this.#options.electionTicks)
         }
         raft.tick()
       },
@@ -544,7 +544,7 @@ class RandomCluster {
         this.#invariants.readConfirmed(context, index)
       }
       if (hasNewCommitIndex) this.#tellCommitIndex(raft)
-      for (const { to, isUnderWay } of raft.isCopying ? raft.copies() : [])
+      for (const { to, isInFlight: isUnderWay } of raft.isCopying ? raft.copies() : [])
         if (!isUnderWay && (this.#isHealed || this.#chance(0.5))) raft.sendCopy(to, this.#pick([1, 300]))
       if (role?.role === 'leader' && !role.canServe) this.#counts.elections += 1
       if (role !== null) this.#trace(`${replica.id} is ${role.role} in term ${role.term}: ${role.reason}`)
@@ -556,7 +556,7 @@ class RandomCluster {
   #tellCommitIndex(raft: Raft): void {
     const { commitIndex, progress } = raft.status()
     if (commitIndex % 2 === 0) raft.sendCommitIndex()
-    else for (const { id } of progress) this.#send([raft.commitNewsFor(id)].filter(news => news !== null))
+    else for (const { id } of progress) this.#send([raft.commitUpdateFor(id)].filter(news => news !== null))
   }
 
   #finishWrite(replica: SimulatedReplica): void {

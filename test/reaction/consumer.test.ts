@@ -104,7 +104,7 @@ function lead(
     positions: position === undefined ? {} : { 'consumer/mail/1': position },
     commitIndex: () => facts.rows.at(-1)?.index ?? 0,
     signal: over.signal,
-    onNews() {},
+    onChange() {},
   })
   return { consumer, clock: manual, kept, facts, over }
 }
@@ -144,7 +144,7 @@ t.test('events come in order, to one at a time, and the place is stored before t
   })
   await consumer.settle(third.lease, { type: 'ack' })
   t.match(await consumer.status(), { lag: 0, isLeased: false })
-  t.equal(await consumer.look(), Number.POSITIVE_INFINITY)
+  t.equal(await consumer.poll(), Number.POSITIVE_INFINITY)
 })
 
 t.test('it is as late as the first event that is not done, whoever has it', async t => {
@@ -178,7 +178,7 @@ t.test(
   async t => {
     const { consumer, clock, facts } = lead('a1 b1 a2 b2')
     const first = await pull(consumer)
-    t.equal(await consumer.look(), clock.now() + leaseMs, 'who waits looks again when the lease ends')
+    t.equal(await consumer.poll(), clock.now() + leaseMs, 'who waits looks again when the lease ends')
     await clock.advance(leaseMs - 1)
     await consumer.settle(first.lease, { type: 'extend', leaseMs })
     await clock.advance(leaseMs - 1)
@@ -210,7 +210,7 @@ t.test(
       await consumer.settle(lease, { type: 'nack', event: idOf('b1'), error: 'no ink' })
       t.match(await consumer.status(), { isRetrying: pauseMs > 0, lastError: { message: 'no ink' } })
       if (pauseMs === 0) break
-      t.equal(await consumer.look(), clock.now() + pauseMs)
+      t.equal(await consumer.poll(), clock.now() + pauseMs)
       t.match(await pull(consumer), { events: undefined })
       await clock.advance(pauseMs)
     }
@@ -226,7 +226,7 @@ t.test(
     const is = (id: string) => (parked: ParkedEvent) => parked.event === id
     t.equal(await consumer.handleParked('retry', is('none')), 0)
     t.equal(await consumer.handleParked('retry', is(idOf('b1'))), 1)
-    t.equal(await consumer.look(), 0)
+    t.equal(await consumer.poll(), 0)
     t.match(await pull(consumer, 1), { events: 'b1', attempt: 4 })
     await clock.advance(leaseMs)
     t.equal(await consumer.handleParked('retry', is(idOf('b1'))), 1, 'who had it is gone')
@@ -350,7 +350,7 @@ t.test('a store that cannot be read is asked again, and the status says so', asy
   t.match(await pull(consumer), { events: undefined })
   t.match(await consumer.status(), { lag: 1, lastError: { message: 'the store is away' } })
   facts.isReadable = true
-  t.equal(await consumer.look(), clock.now() + 1000)
+  t.equal(await consumer.poll(), clock.now() + 1000)
   await clock.advance(1000)
   t.match(await pull(consumer), { events: 'a1' })
 })

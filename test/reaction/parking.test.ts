@@ -16,7 +16,7 @@ import {
   type ParkedChange,
   parkedKey,
   parkedMax,
-  parkedPlaceOf,
+  parseParkedListId,
   type StoredParkedEvent,
 } from '../../src/reaction/parked-events.ts'
 import { processReactions } from '../../src/reaction/process-reactions.ts'
@@ -87,7 +87,7 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
     partition: 3,
     restores: restoresIn([]),
     environment,
-    parked: createParkedEvents({ environment, place: { owner: 'handler/mail', partition: 3 }, term: 1 }),
+    parked: createParkedEvents({ environment, listId: { owner: 'handler/mail', partition: 3 }, term: 1 }),
     position,
     commitIndex: () => facts.rows.at(-1)?.index ?? 0,
     signal: over.signal,
@@ -267,6 +267,6 @@ t.test('lists of consumers keep the names of earlier releases, and no other owne
     ['process/welcome/in', 'process/welcome/in#7'],
   ] as const) {
     t.equal(parkedKey({ owner, partition: 7 }).id, id)
-    t.strictSame(parkedPlaceOf(id), { owner, partition: 7 })
+    t.strictSame(parseParkedListId(id), { owner, partition: 7 })
   }
 })

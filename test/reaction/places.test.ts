@@ -6,8 +6,8 @@ import type { Outcome } from '../../src/core/outcome.ts'
 import { checkpointKey, emptyCheckpoint } from '../../src/reaction/checkpoint-aggregate.ts'
 import { createCheckpointer } from '../../src/reaction/checkpointer.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
-import type { ReactionEnvironment, ReactionPlaces } from '../../src/reaction/reaction.ts'
-import { createReactionPlaces } from '../../src/runtime/parts/reaction-places.ts'
+import type { PositionStore, ReactionEnvironment } from '../../src/reaction/reaction.ts'
+import { createCheckpointNotes } from '../../src/runtime/parts/reaction-places.ts'
 import type { StoreBatch } from '../../src/store/store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { add, leaderOf, required, startCluster } from '../support/steering.ts'
@@ -27,7 +27,7 @@ function createReplicas(names: readonly string[]) {
     const own = new Map<string, Served>()
     served.set(self, own)
     const facts = { term: 1, hash: (index: number): number | undefined => (index > 0 ? index : undefined) }
-    const places = createReactionPlaces({
+    const places = createCheckpointNotes({
       self,
       isConnected: peerId => !away.has(peerId),
       checkMember() {},
@@ -163,7 +163,7 @@ t.test('what cannot be kept beside the log goes into it', async t => {
   t.teardown(() => over.abort())
   const kept: unknown[] = []
   const logged: unknown[] = []
-  let answer: ReactionPlaces['keep'] = async () => true
+  let answer: PositionStore['keep'] = async () => true
   const environment = {
     clock,
     log: silentLog,

@@ -3,14 +3,14 @@ import t from 'tap'
 import { every, send } from '../../src/reaction/actions.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import { processAggregate } from '../../src/reaction/process-aggregate.ts'
-import { parseSchedule, turnAfter } from '../../src/reaction/schedule.ts'
+import { nextOccurrence, parseSchedule } from '../../src/reaction/schedule.ts'
 import { givenProcess } from '../../src/testing/index.ts'
 
 /** The next turns after a moment. */
 function turns(schedule: ReturnType<typeof parseSchedule>, after: string, count: number): string[] {
   const found: string[] = []
   for (let lastMs = Date.parse(after); found.length < count; ) {
-    lastMs = turnAfter(schedule, lastMs, lastMs)
+    lastMs = nextOccurrence(schedule, lastMs, lastMs)
     found.push(new Date(lastMs).toISOString().slice(0, 16))
   }
   return found
@@ -46,7 +46,7 @@ t.test('days of the week and of the month, and intervals', async t => {
     '2026-03-01T08:00',
   ])
   const [lastMs, nowMs] = [Date.parse('2026-01-01'), Date.parse('2026-01-01T10:50Z')]
-  const next = turnAfter(parseSchedule('15m', {}), nowMs, lastMs)
+  const next = nextOccurrence(parseSchedule('15m', {}), nowMs, lastMs)
   t.equal(new Date(next).toISOString(), '2026-01-01T11:00:00.000Z', 'missed ones are passed over')
 })
 

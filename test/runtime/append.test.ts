@@ -65,7 +65,7 @@ t.test('every event is written once and in order, although a leader dies', t =>
         { aggregateId: 'a', sequence: 1, partition: partitionOf({ type: 'counter', id: 'a' }, partitions) },
       ],
     })
-    t.equal(appender.underWay(), 0)
+    t.equal(appender.pendingCount(), 0)
   }),
 )
 
@@ -116,7 +116,7 @@ t.test('without a leader an append fails at its deadline, and the caller can abo
     await t.rejects(appender.append([given('v', 1)], { timeoutMs: 300 }), { code: 'UNAVAILABLE' })
     controller.abort()
     await t.rejects(waiting, { code: 'TIMEOUT' })
-    await world.until(() => appender.underWay() === 0, 'nothing waits')
+    await world.until(() => appender.pendingCount() === 0, 'nothing waits')
   }),
 )
 

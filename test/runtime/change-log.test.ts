@@ -7,7 +7,7 @@ import { createManualClock } from '../mesh/manual-clock.ts'
 type Member = ClusterView['members'] extends ReadonlyMap<string, infer M> ? M : never
 const member = (name: string, partial: Partial<Member> = {}): [string, Member] => [
   name,
-  { name, state: 'active', role: 'full', isConnected: true, lastWords: null, ...partial },
+  { name, state: 'active', role: 'full', isConnected: true, shutdownReason: null, ...partial },
 ]
 const view = (partial: Partial<ClusterView> = {}): ClusterView => ({
   isListed: true,
@@ -51,7 +51,7 @@ t.test('members: joined, lost, back, leaving, removed', async t => {
     'info cluster: in contact with d',
   ])
   const why = 'store x: the disk is full'
-  t.same(await told({ members: new Map([b, c, member('d', { isConnected: false, lastWords: why })]) }), [
+  t.same(await told({ members: new Map([b, c, member('d', { isConnected: false, shutdownReason: why })]) }), [
     'warn cluster: lost contact with d: store x: the disk is full',
   ])
   t.same(await told({ members: new Map([b, c, member('d', { isConnected: false })]) }, 11_000), [])

@@ -4,7 +4,7 @@ import type { AggregateKey, CommandEnvelope } from '../../src/core/command.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { defineAggregate } from '../../src/index.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
-import { createClaimRules } from '../../src/runtime/parts/claim-rules.ts'
+import { createClaimReservations } from '../../src/runtime/parts/claim-rules.ts'
 
 const reader = defineAggregate({
   type: 'reader',
@@ -33,7 +33,7 @@ function cluster(readers: number, { from = 0, entries = readers }: { from?: numb
       left = count
     },
     start() {
-      const rules = createClaimRules({
+      const rules = createClaimReservations({
         ...{ clock: systemClock, random: Math.random, log: silentLog },
         aggregates: new Map([['reader', { definition: reader }]]) as never,
         store: {

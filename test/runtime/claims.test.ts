@@ -163,7 +163,7 @@ t.test('duplicate holders from before the type had claims are named', t =>
     t.equal(codeOf(await setEmail(node, '3', 'ann')), 'claimed')
     t.match(errors, [/^member: 1 unique values have two holders: member\/[12] and member\/[12]\. Change one/])
     t.notMatch(errors.join(), /email:/)
-    const twice = (): readonly object[] => node.parts.twiceHeld()
+    const twice = (): readonly object[] => node.parts.duplicateClaims()
     await world.until(() => twice().length === 1, 'status names them')
     t.match(twice(), [{ type: 'member', count: 1, holders: [[{ type: 'member' }, { type: 'member' }]] }])
     await setEmail(node, '2', 'bob')

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { closeInReverse } from '../../src/platform/close-in-reverse.ts'
-import { createNodeEnding } from '../../src/runtime/node-ending.ts'
+import { createNodeShutdown } from '../../src/runtime/node-ending.ts'
 
 t.test('everything is closed, last opened first, also when something fails', async t => {
   const closed: string[] = []
@@ -24,7 +24,7 @@ t.test('everything is closed, last opened first, also when something fails', asy
 })
 
 t.test('a start that something fatal has ended is over when everything is closed', async t => {
-  const ending = createNodeEnding({
+  const ending = createNodeShutdown({
     log: silentLog,
   })
   let isClosed = false
@@ -33,6 +33,6 @@ t.test('a start that something fatal has ended is over when everything is closed
     isClosed = true
   })
   ending.fail(new Error('the disk is gone'))
-  await ending.giveUp()
+  await ending.abortStart()
   t.ok(isClosed)
 })

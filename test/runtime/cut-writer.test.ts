@@ -30,7 +30,7 @@ t.test('a node that has just started asks the leaders how far the old history go
       list: () => 'list',
       isOn: () => true,
     })
-    writer.look()
+    writer.poll()
     const { reaches } = (await written.promise) as { readonly reaches: readonly [number, number][] }
     t.same([...new Map(reaches)].sort(), [...ends])
     writer.stop()
@@ -62,14 +62,14 @@ t.test('there is a cut each second, and twenty while somebody waits for them', a
     const before = cuts
     for (let ms = 0; ms < 2000; ms += 10) {
       heads.set(2, (heads.get(2) ?? 0) + 1)
-      writer.look()
+      writer.poll()
       await clock.advance(10)
     }
     return cuts - before
   }
   await count()
   t.equal(await count(), 2)
-  writer.awaited()
+  writer.markAwaited()
   t.equal(await count(), 40)
   await count()
   await count()

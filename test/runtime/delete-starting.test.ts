@@ -4,7 +4,7 @@ import t from 'tap'
 import type { Clock } from '../../src/core/clock.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createDeleteAggregate } from '../../src/runtime/removal/delete-aggregate.ts'
-import type { Holders } from '../../src/runtime/removal/holders.ts'
+import type { BlockerFinder } from '../../src/runtime/removal/holders.ts'
 import { add, startMember } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
@@ -28,7 +28,7 @@ t.test('a leader that is still starting is named as the blocker', t =>
       },
       clock: world.clock,
       parts: { ...parts, router: { ...parts.router, route } },
-      holders: {} as Holders,
+      blockerFinder: {} as BlockerFinder,
       copies: { deleting: attempt => attempt() },
     }
     const remove = createDeleteAggregate(init)

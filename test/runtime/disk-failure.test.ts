@@ -48,7 +48,7 @@ t.test('a node with a full disk hands over its leaderships before it exits, and 
     t.same(ledAtExit, [[]], 'it leads nothing when it begins to close')
     t.equal(node.parts.failure(), diskFull)
     await world.until(
-      () => required(others[0]).parts.membership.lastWordsOf(node.peerId) === diskFull.message,
+      () => required(others[0]).parts.membership.shutdownReasonOf(node.peerId) === diskFull.message,
       'others know why',
     )
     for (const id of ids) {

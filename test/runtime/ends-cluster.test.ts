@@ -8,7 +8,7 @@ import { end, send } from '../../src/reaction/actions.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
-import { remove } from '../../src/runtime/removal/delete-aggregate.ts'
+import { markRemoved } from '../../src/runtime/removal/delete-aggregate.ts'
 import { type RetentionState, retentionKey } from '../../src/runtime/removal/retention-aggregate.ts'
 import {
   leaderOf,
@@ -200,7 +200,7 @@ t.test('wall clocks that jump a year expire nothing, because only the running ti
     )
     await settle(world)
     // By themselves they look once a minute.
-    await parts.removalMarks.tell(1, shop.leader().parts.engine.status(1)?.commitIndex ?? 0)
+    await parts.removalMarks.notify(1, shop.leader().parts.engine.status(1)?.commitIndex ?? 0)
     t.same(both(), [[gone], [`${gone} Carried`]], 'new replicas have what is left')
     t.match(await shop.send('account', 'a', 'Deposit', 'next'), { sequence: 4 })
   }),
@@ -274,8 +274,8 @@ t.test('an earlier end is not mistaken for the outcome of a deletion', t =>
     await shop.send('order', 'o1', 'Delivered')
     const { host } = shop.leader().parts
     const last = { aggregate: { type: 'order', id: 'o1' }, partition: 1, sequence: 1 }
-    t.equal(await remove(host, last, { reason: 'ended' }), true)
-    t.equal(await remove(host, last, {}), false)
+    t.equal(await markRemoved(host, last, { reason: 'ended' }), true)
+    t.equal(await markRemoved(host, last, {}), false)
   }),
 )
 

@@ -6,7 +6,7 @@ import { defineQuery } from '../../src/query/define-query.ts'
 import { after, again, end, send } from '../../src/reaction/actions.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
 import { defineProcess } from '../../src/reaction/define-process.ts'
-import { placesOfQueries } from '../../src/runtime/removal/holders.ts'
+import { progressOfQueries } from '../../src/runtime/removal/holders.ts'
 import { gather } from '../support/gather.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 import { accountKeptFor, orderKeptFor, till } from './shop.ts'
@@ -88,7 +88,7 @@ t.test('a query needs ended aggregates by default', async t => {
     reads: () => Object.entries(said).map(([name, needsEnded]) => ({ name, needsEnded })),
   } as never
   t.same(
-    (await placesOfQueries(host, 1)).map(({ needsEnded }) => needsEnded),
+    (await progressOfQueries(host, 1)).map(({ needsEnded }) => needsEnded),
     [true, true, false],
   )
 })

@@ -2,9 +2,9 @@
 import t from 'tap'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { decodeJson, encodeJson } from '../../src/core/json.ts'
-import { createLeavingBounds } from '../../src/runtime/leaving-bounds.ts'
+import { createOffloadBounds } from '../../src/runtime/leaving-bounds.ts'
 
-type Init = Parameters<typeof createLeavingBounds>[0]
+type Init = Parameters<typeof createOffloadBounds>[0]
 
 /** What the voter `a` answers, which keeps all of its 9000 entries. */
 function keptBy(wanted: readonly string[]): number {
@@ -15,7 +15,7 @@ function keptBy(wanted: readonly string[]): number {
   }
   const status = { role: 'follower', commitIndex: 9000, configuration: { voters: ['a/s', 'b/s', 'c/s'] } }
   let answer = (_from: string, body: Uint8Array): Uint8Array => body
-  createLeavingBounds({
+  createOffloadBounds({
     ...{ self: 'a', leaves: false, isArchiveEnough: false, queries: { status: () => [] } },
     rpc: {
       serve(_method: string, handler: typeof answer) {

@@ -1,6 +1,6 @@
 // A node that reaches no member logs a warning with advice, at growing intervals.
 import t from 'tap'
-import { createNoContact } from '../../src/runtime/parts/no-contact.ts'
+import { createIsolationWarning } from '../../src/runtime/parts/no-contact.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { membersOf, settle, startCluster, startMember } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
@@ -9,11 +9,11 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
   const clock = createManualClock()
   const told: number[] = []
   let contacts: readonly string[] = []
-  const noContact = createNoContact({
+  const noContact = createIsolationWarning({
     clock,
     others: () => ['b', 'c'],
     isConnected: peerId => contacts.includes(peerId),
-    tell: () => told.push(Math.round(clock.now() / 1000)),
+    warn: () => told.push(Math.round(clock.now() / 1000)),
   })
   noContact.start()
   await clock.advance(29_000)
@@ -46,11 +46,11 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
 
 t.test('a single node never warns', async t => {
   const clock = createManualClock()
-  const noContact = createNoContact({
+  const noContact = createIsolationWarning({
     clock,
     others: () => [],
     isConnected: () => false,
-    tell: text => t.fail(text),
+    warn: text => t.fail(text),
   })
   noContact.start()
   await clock.advance(3_600_000)
@@ -76,7 +76,7 @@ t.test('a node whose known members were all replaced warns, and rejoins with a b
       world.logs.find(line => / away warn cluster: this node has no contact/.test(line))
     await world.until(() => warning() !== undefined, 'it warns')
     t.match(warning(), /no contact with the one member that it knows, for \d+ s, since it was started/)
-    t.match(back.parts.noContact(), /--bootstrap <address of a member>$/)
+    t.match(back.parts.isolationWarning(), /--bootstrap <address of a member>$/)
 
     await world.stop('away')
     const rejoined = await startMember(world, 'away', { role: 'query', bootstrap: ['/memory/node-2'] })
@@ -85,6 +85,6 @@ t.test('a node whose known members were all replaced warns, and rejoins with a b
       'it receives the log of the controller',
     )
     await world.advance(40_000)
-    t.equal(rejoined.parts.noContact(), null)
+    t.equal(rejoined.parts.isolationWarning(), null)
   }),
 )

@@ -5,7 +5,7 @@ import { planRecovery, type Survivor } from '../../src/backup/recovery-plan.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { controllerPartition } from '../../src/core/partition-of.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
-import { createOlderCopyWatch, isOlderCopy } from '../../src/partition/older-copy.ts'
+import { createStaleDirectoryWatch, isStaleDirectory } from '../../src/partition/older-copy.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { copyOf } from '../../src/testing/simulator/simulated-disk.ts'
@@ -53,7 +53,7 @@ t.test('what two of three nodes acknowledged survives when one of them is reset 
     await startMember(world, 'b')
     await settle(world)
     await world.until(
-      () => isOlderCopy({ peerId: 'b', store: older }, { peerId: 'c', store: c }),
+      () => isStaleDirectory({ peerId: 'b', store: older }, { peerId: 'c', store: c }),
       'c knows that b has written more',
     )
     world.kill('c')
@@ -123,7 +123,10 @@ t.test('the leader recognizes a copy that is only moments old', t =>
     world.kill(follower.peerId)
     t.match(await failureOn(world, follower.peerId, older), { code: 'STORE_OUTDATED' })
     const stranger = { peerId: 'd', store: createMemoryStore() }
-    t.ok(isOlderCopy({ peerId: follower.peerId, store: older }, stranger), 'the copy is now marked as stale')
+    t.ok(
+      isStaleDirectory({ peerId: follower.peerId, store: older }, stranger),
+      'the copy is now marked as stale',
+    )
   }),
 )
 
@@ -134,13 +137,13 @@ t.test('members of the first release, which lack the check, count as agreeing', 
     if (mesh === undefined || old === undefined) throw new Error('two')
     createRpc({ mesh: old, clock: world.clock })
     const failures: unknown[] = []
-    const watch = createOlderCopyWatch({
+    const watch = createStaleDirectoryWatch({
       mesh,
       rpc: createRpc({ mesh, clock: world.clock }),
       store: createMemoryStore(),
       clock: world.clock,
       log: silentLog,
-      tellMs: 10,
+      notifyMs: 10,
       members: () => ['old'],
       maySpeak: () => true,
       isLedWithout: () => true,

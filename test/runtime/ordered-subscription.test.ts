@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { SubscribeOptions } from '../../src/api/node-api.ts'
 import type { EventEnvelope } from '../../src/core/event.ts'
-import { parsePlace } from '../../src/core/event-cursor.ts'
+import { parseCursor } from '../../src/core/event-cursor.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import { formatToken, orderOf } from '../../src/core/token.ts'
 import { createLiveTail } from '../../src/pubsub/live-tail.ts'
@@ -78,7 +78,7 @@ t.test('all readers see the same order, from any position in it and from a plain
 
     for (const at of [0, 57, 100, 233, 401, 598]) {
       const from = places[at] ?? ''
-      t.not(orderOf(parsePlace(from).token), '', `place ${from} says its order`)
+      t.not(orderOf(parseCursor(from).token), '', `place ${from} says its order`)
       t.same(await gather(follow(other, { from, until })), all.slice(at + 1), `after event ${at + 1}`)
       t.same(await gather(follow(one, { until: from })), all.slice(0, at + 1), `until event ${at + 1}`)
     }

@@ -70,7 +70,7 @@ function watch(t: Test, store = createMemoryStore()) {
     queries: () => facts.queries.map((state, place) => ({ name: `q${place}`, state, lag: 7 }) as never),
     unknownHeads: () => facts.unknownHeads,
     isServing: () => facts.isServing,
-    isStoreAway: () => facts.isStoreAway,
+    isStoreDown: () => facts.isStoreAway,
   })
   t.teardown(stop)
   facts.isServing = true

@@ -9,9 +9,9 @@ import { peerIdOf } from '../../src/core/replica-id.ts'
 import { foldController } from '../../src/platform/fold-controller.ts'
 import {
   clusterSettingsRow,
+  logRecoveryAudit,
   readClusterSettings,
   readHistory,
-  tellRecovery,
 } from '../../src/platform/node-settings.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
@@ -104,7 +104,7 @@ t.test('two survivors of five keep their events, copy them to new nodes, and exc
     await recover(plan, survivors, { timeMs: 0, caller: 'ann' })
     const said: string[] = []
     const log = { ...silentLog, warn: (_: object, text: string) => void said.push(text) }
-    for (let start = 0; start < 2; start += 1) await tellRecovery(survivor(stores, 'a').store, log)
+    for (let start = 0; start < 2; start += 1) await logRecoveryAudit(survivor(stores, 'a').store, log)
     t.match(said, [/^audit: ann recovered this cluster .* at 1970/], 'the node logs the recovery once')
     t.equal(said.length, 1)
     t.match(

@@ -61,7 +61,7 @@ t.test('so is what was committed before it was written here', t =>
     const hardState = { term: 1, vote: null, commit: 2 }
     await store.write(batchOf({ partitions: [{ partition: 1, hardState, entries: chain.entries }] }))
     durableIndex = 2
-    await marks.look(1)
+    await marks.scan(1)
     const { events } = store.readPartition(1, { afterIndex: 0, throughIndex: 2, limit: 9 })
     t.same(
       events.map(({ type }) => type),

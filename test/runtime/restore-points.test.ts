@@ -90,7 +90,7 @@ t.test('a local partition that cannot be closed does not block the restore point
       table: { leaderOf: () => ({ leader: 'a', term: 1 }) },
       router: { route: async () => 'a' } as never,
       // As with a disk that does not answer.
-      reactions: { hold: () => () => {}, logPlaces: () => new Promise(() => {}) },
+      reactions: { hold: () => () => {}, logPositions: () => new Promise(() => {}) },
       ...{ host: {} as never, checkMember() {} },
     })
     t.match(await points.make([1], signal), {

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { placementChanges } from '../../src/cluster/wanted-placement.ts'
 import type { Placement } from '../../src/core/placement.ts'
-import { tellOnce, toStatus } from '../../src/diagnosis/cluster-problems.ts'
+import { mergeProblems, toStatus } from '../../src/diagnosis/cluster-problems.ts'
 import { savedBytes } from '../../src/diagnosis/disk.ts'
 import { explanationOf, type PartitionView } from '../../src/diagnosis/explain.ts'
 import { nodeStatus, partitionStatuses } from '../../src/diagnosis/node-status.ts'
@@ -66,7 +66,7 @@ const cases: readonly (readonly [
   ['nobody is in contact for long', { noContact: 'this node has no contact' }, /^this node has no contact$/],
   [
     'a node that said why it stopped',
-    { gone: 'b', lastWordsOf: () => 'the disk is full' },
+    { gone: 'b', shutdownReasonOf: () => 'the disk is full' },
     /^node b .* for 35 s \(it said: the disk is full\): start it again/,
   ],
   [
@@ -106,7 +106,7 @@ const cases: readonly (readonly [
   [
     'a move stands still, and another one waits for a node that is gone',
     {
-      standing: [3, 7].map(partition => ({
+      stalledMoves: [3, 7].map(partition => ({
         ...{ partition, peerId: 'peer-b', step: 'promote', waitsFor: 'copy', standsMs: 720_000 },
       })),
     },
@@ -239,7 +239,7 @@ const cases: readonly (readonly [
         ),
         level: 2,
       },
-      heardLevel: peerId => (peerId === 'peer-b' ? 1 : undefined),
+      announcedLevel: peerId => (peerId === 'peer-b' ? 1 : undefined),
     },
     /^node b \(peer-b\) went back to a release that cannot read .* start it with the release of the others$/,
   ],
@@ -270,7 +270,10 @@ t.test('one or two nodes that never had more are told how to have copies, and ha
     t.match(found, [{ tone: 'note', text: pattern }])
     t.equal(found.length, 1)
     const { problems, notes, promises } = toStatus(
-      tellOnce({ peerId: 'peer-a', name: 'a', problems: found.map(one => ({ ...one, sinceMs: 0 })) }, []),
+      mergeProblems(
+        { peerId: 'peer-a', name: 'a', problems: found.map(one => ({ ...one, sinceMs: 0 })) },
+        [],
+      ),
     )
     t.match({ problems, notes }, { problems: [], notes: [pattern] })
     t.ok(promises.every(({ lost }) => lost === 0))

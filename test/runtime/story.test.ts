@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
-import { type Story, storyWords, visibleStory } from '../../src/api/story-api.ts'
+import { type Story, summarizeStory, visibleStory } from '../../src/api/story-api.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { parseEventId } from '../../src/core/record.ts'
 import { defineHandler } from '../../src/reaction/define-handler.ts'
@@ -10,10 +10,10 @@ import { createNode } from '../../src/runtime/create-node.ts'
 import { timeOfId } from '../../src/runtime/story/find-events.ts'
 import { findText } from '../../src/runtime/story/find-text.ts'
 import {
-  askingOnce,
+  buildStory,
   type StorySources,
+  skippingLeaderless,
   stepOfCommand,
-  tellStory,
 } from '../../src/runtime/story/tell-story.ts'
 import { eventually } from '../support/eventually.ts'
 import { testTiming } from '../support/test-timing.ts'
@@ -69,7 +69,7 @@ t.test('an order tells what became of it, and what comes next', async t => {
       ['process fulfilment', 'aggregate order/o-300', 'aggregate stock/gadget'],
     )
     t.match(
-      storyWords(story, () => '14:05'),
+      summarizeStory(story, () => '14:05'),
       ['Last, 14:05: OrderPlaced.', 'It waits for payment: at 14:05, CancelOrder goes to order/o-300.'],
     )
   })
@@ -160,7 +160,7 @@ t.test('what a process does says nothing of events that somebody may not read', 
     ['p/a/1', 'p/a/2'],
   )
   t.same(seen.boxes[0]?.timers, [timer], 'a timer that asks the process again has no commands')
-  t.match(storyWords(seen, () => '9:00').at(-1), 'at 9:00, its process is asked again.')
+  t.match(summarizeStory(seen, () => '9:00').at(-1), 'at 9:00, its process is asked again.')
   t.same(
     visibleStory(story, () => true),
     story,
@@ -194,13 +194,13 @@ t.test('of an event that led to thousands, only what is told is read', async t =
       effects: async () => ({ of: id => (id === 'campaign/a/1' ? effects : []), lookedBackTo: null }),
       byId: async () => ({ ids: [], lookedBackTo: '2026-01-31T08:00:00.000Z' }),
     },
-    silent: new Map(),
+    unreachable: new Map(),
   }
-  const story = await tellStory(sources, 'campaign/a', { nowMs: 0 })
+  const story = await buildStory(sources, 'campaign/a', { nowMs: 0 })
   t.equal(story?.boxes.length, 300)
   t.equal(read, 300)
   t.match(story?.notes, [/more than 300 steps/])
-  await t.rejects(tellStory(sources, 'cart-7', { nowMs: 0 }), {
+  await t.rejects(buildStory(sources, 'cart-7', { nowMs: 0 }), {
     code: 'TIMEOUT',
     message: /ask again to go on/,
   })
@@ -225,7 +225,7 @@ t.test('where nobody leads, the rest is told, and who could not be asked', async
     metadata: { 'glyn.causationId': 'stock/gadget/7' },
   }
   const sources = () =>
-    askingOnce(
+    skippingLeaderless(
       {
         events: aggregate => answer(aggregate, aggregate.type === 'order' ? [event] : []),
         sequenceOf: aggregate => answer(aggregate, aggregate.type === 'order' ? 1 : 0),
@@ -240,24 +240,24 @@ t.test('where nobody leads, the rest is told, and who could not be asked', async
       },
       ({ type }) => (type === 'order' ? 1 : 2),
     )
-  const story = await tellStory(sources(), 'order/a', { nowMs: 0 })
+  const story = await buildStory(sources(), 'order/a', { nowMs: 0 })
   t.same(
     story?.boxes.map(({ title }) => title),
     ['OrderPlaced'],
   )
   t.match(story?.notes, [/stock\/gadget, stock\/other could not be asked, because no leader/])
-  await t.rejects(tellStory(sources(), 'stock/gadget', { nowMs: 0 }), {
+  await t.rejects(buildStory(sources(), 'stock/gadget', { nowMs: 0 }), {
     code: 'UNAVAILABLE',
     message: /^stock\/gadget could not be asked, because no leader can be reached$/,
   })
   asked.length = 0
-  await tellStory(sources(), 'stock/gadget', { nowMs: 0 }).catch(() => {})
+  await buildStory(sources(), 'stock/gadget', { nowMs: 0 }).catch(() => {})
   t.same(asked, ['stock'], 'a partition without a leader holds up the story once')
 })
 
 t.test('the search names what it could not ask, and tells what it found', async t => {
   const sources = () =>
-    askingOnce(
+    skippingLeaderless(
       {
         ...({} as StorySources),
         sequenceOf: async ({ type, id }) => {
@@ -268,7 +268,7 @@ t.test('the search names what it could not ask, and tells what it found', async 
       },
       ({ type }) => (type === 'order' ? 1 : 2),
     )
-  const names = { types: ['order', 'stock'], kinds: [], beginningWith: () => [] }
+  const names = { types: ['order', 'stock'], kinds: [], findByPrefix: () => [] }
   t.same(await findText(sources(), 'a', names), {
     found: [{ kind: 'aggregate', aggregate: { type: 'order', id: 'a' } }],
     notAsked: [{ type: 'stock', id: 'a' }],

@@ -623,9 +623,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/raft/election.ts',
-        find: 'if (mayStand(state) && !isWaitingForDisk) becomePreCandidate(state, reason)',
+        find: 'if (mayCampaign(state) && !isWaitingForDisk) becomePreCandidate(state, reason)',
         replace:
-          'if (mayStand(state) && !isWaitingForDisk) becomeCandidate(state, { transfer: false, reason })',
+          'if (mayCampaign(state) && !isWaitingForDisk) becomeCandidate(state, { transfer: false, reason })',
       },
     ],
   },
@@ -808,7 +808,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/partition/node-heartbeats.ts',
-        find: 'group.raft.unheard(id, silentTicks)',
+        find: 'group.raft.reportUnreachable(id, silentTicks)',
         replace: '',
       },
     ],
@@ -1158,7 +1158,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/runtime/removal/sweeper.ts',
-        find: '(scan.held[0]?.event.index ?? scan.scanned + 1) - 1',
+        find: '(scan.blocked[0]?.event.index ?? scan.scanned + 1) - 1',
         replace: 'scan.scanned',
       },
     ],

@@ -12,5 +12,5 @@ const writes = [1, 2].map(partition => {
   return { partition, hardState: null, truncateFrom: null, entries: chain.entries }
 })
 writer.commit({ writes, snapshots: [], settings: [] })
-for (let step = 0; step < Number(steps) && writer.foldOn(1); step += 1) writeSync(1, 'folded\n')
+for (let step = 0; step < Number(steps) && writer.foldStep(1); step += 1) writeSync(1, 'folded\n')
 process.kill(process.pid, 'SIGKILL')

@@ -85,11 +85,11 @@ export async function testKeyStore(t: Test, open: () => Promise<KeyStore>): Prom
     const store = await open()
     const key = createSubjectKey(subject('ann'), account('1'))
     await store.join({ keys: [key], forgotten: [] })
-    t.same(store.untold(), [])
+    t.same(store.unrecorded(), [])
     await store.join({ keys: [], forgotten: [subject('ann')] })
-    t.same(store.untold(), [{ ...key, key: null }])
-    await store.markTold([key.id])
-    t.same(store.untold(), [])
+    t.same(store.unrecorded(), [{ ...key, key: null }])
+    await store.markRecorded([key.id])
+    t.same(store.unrecorded(), [])
   })
 
   await t.test(

@@ -69,7 +69,7 @@ t.test('it is there again after a restart, with what is forgotten and untold', a
   t.equal(created, 1)
   t.same(second.find(ann.id), ann)
   t.same(second.find(bob.id), { ...bob, key: null })
-  t.same(second.untold(), [{ ...bob, key: null }])
+  t.same(second.unrecorded(), [{ ...bob, key: null }])
   t.ok(second.isForgotten(bob.subject))
   t.same(second.fingerprints(), fingerprints)
 })

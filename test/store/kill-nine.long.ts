@@ -128,7 +128,7 @@ t.test(`kills while entries move into blocks leave each of them in one place (SE
     return { partition: place + 1, hardState, truncateFrom: null, entries: chain.entries }
   })
   writer.commit({ writes, snapshots: [], settings: [] })
-  while (writer.foldOn(1));
+  while (writer.foldStep(1));
   writer.close()
 
   const found: number[] = []

@@ -4,5 +4,5 @@ import { openSqliteWriter } from '../../src/store/sqlite/sqlite-writer.ts'
 
 const [path = ''] = process.argv.slice(2)
 const writer = openSqliteWriter(path, { packing: { newestEvents: 0, charactersMin: 1000 } })
-while (writer.packOn()) writeSync(1, 'packed\n')
+while (writer.packStep()) writeSync(1, 'packed\n')
 writeSync(1, 'done\n')

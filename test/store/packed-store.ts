@@ -2,7 +2,7 @@
 import { inflateSync } from 'node:zlib'
 import type { Database } from 'better-sqlite3'
 import { GlynError } from '../../src/core/errors.ts'
-import { HistoryElsewhere } from '../../src/core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../src/core/history-elsewhere.ts'
 import type { ArchivableBlocks, BlockText } from '../../src/store/archivable.ts'
 import { levelSetting } from '../../src/store/check-write.ts'
 import { blocksLevel } from '../../src/store/sqlite/block-tables.ts'
@@ -31,7 +31,7 @@ export function unpackFor(connection: Database): void {
 }
 
 export function packAll(writer: SqliteWriter): void {
-  while (writer.foldOn(1) || writer.eraseOn() || writer.packOn());
+  while (writer.foldStep(1) || writer.eraseStep() || writer.packStep());
 }
 
 /** `commandBits`: of the hashes that lead to commands; with few, most are those of others, too. */
@@ -57,7 +57,7 @@ export function openPackedStore(
     entriesLeft: reader.entriesLeft,
     hadCommand: reader.archived.hadCommand,
     lastArchived: reader.archived.last,
-    leave: async blocks => writer.leaveBlocks(blocks),
+    offload: async blocks => writer.offloadBlocks(blocks),
     keep: async blocks => writer.keepFetched(blocks),
     fetchWith(fetch) {
       fetching = fetch
@@ -73,7 +73,7 @@ export function openPackedStore(
       )
       .all()
     for (const { number, ...text } of rows) texts.set(number, text)
-    writer.leaveBlocks(rows.map(({ number, hash }) => ({ number, hash, series: 1, increment: 1 })))
+    writer.offloadBlocks(rows.map(({ number, hash }) => ({ number, hash, series: 1, increment: 1 })))
   }
   /** At once, where others wait. */
   function whole<Result>(read: () => Result): Result {
@@ -81,7 +81,7 @@ export function openPackedStore(
       try {
         return read()
       } catch (error) {
-        if (options.leaves !== true || !(error instanceof HistoryElsewhere)) throw error
+        if (options.leaves !== true || !(error instanceof HistoryOffloaded)) throw error
         writer.keepFetched(
           error.blocks.flatMap(({ number }) => {
             const text = texts.get(number)

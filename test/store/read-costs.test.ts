@@ -58,7 +58,7 @@ t.test(
     const { snapshots } = batchOf({})
     const writes = [{ partition: 1, hardState: null, truncateFrom: null, entries: chain.entries }]
     writer.commit({ writes, snapshots, settings: [] })
-    while (writer.foldOn(1));
+    while (writer.foldStep(1));
     const { connection, counted } = openCounting(t, path)
     const reader = createSqliteReader(connection, path)
     const stepsTo = (id: string, commandId: string, found: readonly number[]): number => {

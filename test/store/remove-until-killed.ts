@@ -9,7 +9,7 @@ const writer = openSqliteWriter(path, { packing: { newestEvents: 300, characters
 for (const { partition, id, throughSequence } of accounts) {
   writer.removeEvents(partition, [{ aggregate: { type: 'bank_account', id }, throughSequence }])
   writeSync(1, `removed ${partition} ${id}\n`)
-  for (let step = 0; step < 3; step += 1) writer.packOn()
+  for (let step = 0; step < 3; step += 1) writer.packStep()
 }
-while (writer.packOn());
+while (writer.packStep());
 writeSync(1, 'done\n')

@@ -42,7 +42,7 @@ t.test(`${killsMin} kills leave each account whole or gone (SEED=${seed})`, asyn
       return { partition: place + 1, hardState, truncateFrom: null, entries: chain.entries }
     })
     writer.commit({ writes, snapshots: [], settings: [] })
-    while (writer.foldOn(1) || writer.packOn());
+    while (writer.foldStep(1) || writer.packStep());
     writer.close()
     const connection = openReadConnection(path)
     const before = [1, 2].map(partition =>

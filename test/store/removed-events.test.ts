@@ -47,10 +47,10 @@ t.test('threads of queries and people find none of them, and copies in one piece
   append(200)
   packAll(writer)
   append(40)
-  while (writer.foldOn(1));
+  while (writer.foldStep(1));
   append(40)
   t.strictSame([inView('events'), inView('recent_events') > 20], [140, true])
-  while (writer.gatherOn(account('gone')));
+  while (writer.consolidateStep(account('gone')));
   const copies = connection.prepare('select count(*) from block_streams').pluck()
   t.ok(Number(copies.get()) > 0)
 
@@ -74,7 +74,7 @@ t.test('threads of queries and people find none of them, and copies in one piece
   const range = { partition: 1, fromSequence: 1, throughIndex: 999, limit: 999 }
   const events = reader.readAggregate(account('gone'), range)
   t.match([events.length, events[0]], [101, { sequence: 141, type: 'glyn.Removed' }])
-  while (writer.gatherOn(account('gone')));
+  while (writer.consolidateStep(account('gone')));
   t.ok(Number(copies.get()) > 0)
   t.strictSame(reader.readAggregate(account('gone'), range), events)
   t.match(reader.eventKinds(), [

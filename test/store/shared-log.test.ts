@@ -35,7 +35,7 @@ async function start() {
         /** As a node does it each second. */
         async look(seconds: number) {
           for (let second = 0; second < seconds; second += 1) {
-            log.look()
+            log.poll()
             await clock.advance(1000)
           }
         },

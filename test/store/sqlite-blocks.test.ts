@@ -110,7 +110,7 @@ t.test('what does not fit its hash stays in rows with all that follows, and is n
   const sound = writeHistory(writer, 2, 60)
   writeHistory(writer, 3, 60)
   writeHistory(writer, 4, 60)
-  while (writer.foldOn(1));
+  while (writer.foldStep(1));
   const other = new Database(path)
   t.equal(other.prepare("update log set data = '{}' where partition = 1 and idx = 20").run().changes, 1)
   t.equal(other.prepare('delete from log where partition = 3 and idx = 30').run().changes, 1)
@@ -141,7 +141,7 @@ t.test('a page of old events that cannot be read ends neither the writer nor the
   allowBlocks(before)
   writeHistory(before, 1, 300)
   const sound = writeHistory(before, 2, 60)
-  while (before.foldOn(1));
+  while (before.foldStep(1));
   before.wal.checkpoint()
   before.close()
   const other = new Database(path)
@@ -175,9 +175,9 @@ t.test('commits wait for a look at one partition, and not at all that have too l
   t.teardown(() => writer.close())
   allowBlocks(writer)
   for (const partition of [1, 2, 3]) writeHistory(writer, partition, 12)
-  while (writer.foldOn(1));
+  while (writer.foldStep(1));
   let looks = 0
-  while (looks < 9 && writer.packOn()) looks += 1
+  while (looks < 9 && writer.packStep()) looks += 1
   t.equal(looks, 3)
   t.end()
 })
@@ -189,9 +189,9 @@ t.test('a block without an event ends the packing no more than others', t => {
   t.teardown(() => writer.close())
   allowBlocks(writer)
   writeHistory(writer, 1, 12)
-  while (writer.foldOn(1));
-  t.ok(writer.packOn(), 'the first entry is a configuration')
-  t.ok(writer.packOn())
+  while (writer.foldStep(1));
+  t.ok(writer.packStep(), 'the first entry is a configuration')
+  t.ok(writer.packStep())
   t.end()
 })
 
@@ -358,7 +358,7 @@ t.test('an aggregate that was read from many blocks lies together, and reads the
   t.equal(reader.readAggregate(account, range).length, 133)
   t.ok(scattered.includes('p1-1'))
   let steps = 1
-  while (writer.gatherOn(account)) steps += 1
+  while (writer.consolidateStep(account)) steps += 1
   t.ok(steps > 1, 'some blocks at a time')
   const together = connection.prepare('select sum(last_sequence + 1 - sequence) from block_streams').pluck()
   const copied = Number(together.get())
@@ -366,7 +366,7 @@ t.test('an aggregate that was read from many blocks lies together, and reads the
   scattered.length = 0
   t.strictSame(read(), events)
   t.strictSame(scattered, [])
-  t.notOk(writer.gatherOn({ type: 'bank_account', id: 'unknown' }))
+  t.notOk(writer.consolidateStep({ type: 'bank_account', id: 'unknown' }))
 
   const other = new Database(path)
   t.ok(other.prepare("update block_streams set text = x'00' where sequence > 1").run().changes > 0)
@@ -405,7 +405,7 @@ t.test('a copy of scattered events is read page by page, and there is none of ev
       { partition: 1, fromSequence: 1, throughIndex: 999, limit: 99_999 },
     )
   const events = read('quiet')
-  for (const id of ['busy', 'quiet']) while (writer.gatherOn({ type: 'bank_account', id }));
+  for (const id of ['busy', 'quiet']) while (writer.consolidateStep({ type: 'bank_account', id }));
   const rows = connection
     .prepare(
       `select aggregate_id as id, last_sequence + 1 - sequence as events from block_streams
@@ -460,7 +460,7 @@ t.test('a power cut while blocks are made takes the last ones back, and no entry
   t.teardown(() => writer.close())
   allowBlocks(writer)
   const chain = writeHistory(writer, 1, 200)
-  while (writer.foldOn(1));
+  while (writer.foldStep(1));
   commit(writer, batchOf({ settings: { synced: 'yes' } }))
   const synced = statSync(`${path}-wal`).size
   packAll(writer)

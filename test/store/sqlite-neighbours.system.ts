@@ -131,11 +131,11 @@ t.test('a program that reads in one long transaction is named while the WAL grow
   await other.leave()
   t.same(lockHoldersOf(path, 'read'), [])
   const problems = createStoreProblems({ path, log: silentLog })
-  problems.heard({ type: 'wal-grows', bytes: 300 * 1024 ** 2, by: ['sqlite3 (process 4711)'] })
+  problems.record({ type: 'wal-grows', bytes: 300 * 1024 ** 2, by: ['sqlite3 (process 4711)'] })
   t.match(problems.list(), [
     { text: /glyn\.db-wal has grown to 300 MiB, because sqlite3 \(process 4711\) reads/, stopsWrites: false },
   ])
-  problems.heard({ type: 'wal-released' })
+  problems.record({ type: 'wal-released' })
   t.same(problems.list(), [])
 })
 

@@ -33,7 +33,7 @@ const commit = (writer: SqliteWriter, { partitions: writes, snapshots, settings 
 /** Folds whatever the tail has. Returns how many transactions it took. */
 function foldAll(writer: SqliteWriter): number {
   let steps = 0
-  while (writer.foldOn(1)) steps += 1
+  while (writer.foldStep(1)) steps += 1
   return steps
 }
 
@@ -204,8 +204,8 @@ async function readAtEveryStep(t: Test, packing: PackingOptions | undefined): Pr
   // Some seeds take longer until all has happened.
   const lacks = (): boolean => folds <= 10 || truncations <= 2 || (packing !== undefined && packs <= 3)
   for (let step = 1; step <= steps || (lacks() && step <= 5 * steps); step += 1) {
-    if (packing !== undefined && random() < 0.3) packs += Number(writer.packOn())
-    else if (random() < 0.6) folds += Number(writer.foldOn(1))
+    if (packing !== undefined && random() < 0.3) packs += Number(writer.packStep())
+    else if (random() < 0.6) folds += Number(writer.foldStep(1))
     else {
       const batch = batchOf({
         partitions: [...chains].filter(() => random() < 0.6).map(args => randomWrite(...args)),
@@ -225,7 +225,7 @@ t.test('a truncation reaches from the tail into the log, in the middle of a fold
   const { writer, reader, connection } = openDatabase(t, join(t.testdir(), 'glyn.db'))
   const chain = createChain()
   commit(writer, batchOf({ partitions: [{ partition: 1, entries: fill(chain, 500) }] }))
-  writer.foldOn(1)
+  writer.foldStep(1)
   commit(writer, batchOf({ partitions: [{ partition: 1, entries: fill(chain, 10) }] }))
   const inLog = Number(connection.prepare('select max(idx) from log').pluck().get())
   t.ok(inLog > 20 && inLog < 400, `the log ends at ${inLog}, the tail at 510`)
@@ -234,7 +234,7 @@ t.test('a truncation reaches from the tail into the log, in the middle of a fold
   const hardState = { term: 2, vote: null, commit: 0 }
   const entries = fill(chain, 5)
   commit(writer, batchOf({ partitions: [{ partition: 1, hardState, truncateFrom: 20, entries }] }))
-  for (let more = true; more; more = writer.foldOn(1)) {
+  for (let more = true; more; more = writer.foldStep(1)) {
     t.strictSame(reader.log(1).entries(1, 999, 1e9), chain.entries)
     t.match(reader.recover(), [{ lastIndex: 24, hardState }])
   }
@@ -295,7 +295,7 @@ t.test('a power cut takes slices of a fold, and nothing that was acknowledged', 
       ],
     }),
   )
-  writer.foldOn(1)
+  writer.foldStep(1)
   commit(writer, batchOf({ partitions: [{ partition: 1, entries: fill(chain, 10) }] }))
   const synced = statSync(`${path}-wal`).size
   const steps = foldAll(writer)

@@ -7,7 +7,7 @@ t.test('the age of an entry is known to a tenth, however old it is', async t => 
   const clock = createManualClock()
   const heads = new Map([[1, 0]])
   const history = createHeadHistory({ clock, heads: () => heads })
-  const agoMs = (index: number): number => clock.now() - (history.heardSince(1, index) ?? Number.NaN)
+  const agoMs = (index: number): number => clock.now() - (history.firstSeenAt(1, index) ?? Number.NaN)
   const hourMs = 3600_000
   // An entry each second for three hours, and one each minute for a month.
   const heardAt: number[] = []

@@ -1,7 +1,7 @@
 // A failure that goes on for a day leaves a page in the log, and a new one is told at once.
 import t from 'tap'
 import type { Log } from '../../src/core/log.ts'
-import { seldom } from '../../src/time/seldom.ts'
+import { throttledLog } from '../../src/time/seldom.ts'
 
 function createLog() {
   const lines: { readonly message: string; readonly repeated: unknown }[] = []
@@ -21,7 +21,7 @@ t.test('what fails every second for a day is told some thirty times', async t =>
   const { log, lines, hidden } = createLog()
   const day = 24 * 3600
   for (let second = 0; second < day; second += 1)
-    seldom(log, { now: () => second * 1000 }, 'boom').warn({}, `boom ${second}`)
+    throttledLog(log, { now: () => second * 1000 }, 'boom').warn({}, `boom ${second}`)
   t.ok(lines.length > 24 && lines.length < 32, String(lines.length))
   t.strictSame(lines.slice(0, 3), [
     { message: 'boom 0', repeated: undefined },
@@ -37,15 +37,15 @@ t.test('another failure, another log, and one that was gone for long are told at
   const { log, lines } = createLog()
   const other = createLog()
   const at = (ms: number) => ({ now: () => ms })
-  seldom(log, at(0), 'a').error({}, 'a')
-  seldom(log, at(1), 'b').error({}, 'b')
-  seldom(other.log, at(2), 'a').error({}, 'a')
-  seldom(log, at(3), 'a').error({}, 'a')
+  throttledLog(log, at(0), 'a').error({}, 'a')
+  throttledLog(log, at(1), 'b').error({}, 'b')
+  throttledLog(other.log, at(2), 'a').error({}, 'a')
+  throttledLog(log, at(3), 'a').error({}, 'a')
   t.equal(lines.length, 2)
   t.equal(other.lines.length, 1)
-  seldom(log, at(60_000), 'a').error({}, 'a')
-  seldom(log, at(1000_000), 'a').error({}, 'back')
-  seldom(log, at(1060_000), 'a').error({}, 'after the first pause')
+  throttledLog(log, at(60_000), 'a').error({}, 'a')
+  throttledLog(log, at(1000_000), 'a').error({}, 'back')
+  throttledLog(log, at(1060_000), 'a').error({}, 'after the first pause')
   t.strictSame(
     lines.map(({ message }) => message),
     ['a', 'b', 'a', 'back', 'after the first pause'],

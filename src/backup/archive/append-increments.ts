@@ -5,7 +5,7 @@ import { findDeletionAfter } from '../../runtime/removal/overlap.ts'
 import type { Inventory } from './archive-inventory.ts'
 import { type ArchiveObject, objectName, seriesPrefix, sortObjects } from './archive-names.ts'
 import { isCompletePoint, lagOf, staleTail, type Tail } from './archive-tail.ts'
-import { type Ends, encodeObject, frameOf, gatheredBytes, type Increment, pack } from './increment.ts'
+import { type Ends, encodeObject, frameOf, type Increment, incrementBytesTarget, pack } from './increment.ts'
 import { nextPoint } from './next-point.ts'
 import { removeIfAllowed } from './probe-location.ts'
 import type { WriterContext } from './writer-context.ts'
@@ -75,7 +75,7 @@ export async function appendIncrements(
       batch.frames.push(frame)
       batch.bytes += frame.length
       ends.set(partition, { index: last.index, hash: Uint8Array.from(last.hash) })
-      if (batch.bytes >= (context.limits?.gatheredBytes ?? gatheredBytes)) await flush(null)
+      if (batch.bytes >= (context.limits?.gatheredBytes ?? incrementBytesTarget)) await flush(null)
     }
     const end = ends.get(partition)
     if (hasRemoved && end !== undefined)

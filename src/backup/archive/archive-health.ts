@@ -4,9 +4,9 @@ import { messageOf } from '../../core/upcast.ts'
 import { backoffMs } from '../../time/waiting.ts'
 import type { Inventory } from './archive-inventory.ts'
 import { type ArchiveObject, gapsIn, objectName, objectsWith } from './archive-names.ts'
-import { type ArchiveReader, afterOf, ignoreDamage } from './archive-series.ts'
+import { type ArchiveReader, branchPointOf, ignoreDamage } from './archive-series.ts'
 import type { Tail } from './archive-tail.ts'
-import { decodeObject, type Place } from './increment.ts'
+import { decodeObject, type IncrementRef } from './increment.ts'
 import type { WriterContext } from './writer-context.ts'
 
 /** Checks run in rounds that are ten seconds apart, so these give one check per minute and one listing per hour at least. */
@@ -35,7 +35,7 @@ export interface ArchiveHealth {
 
 interface HealthState {
   /** The earlier series that a restore reads, the oldest first, each with the last increment that it needs. */
-  ancestors: readonly Place[]
+  ancestors: readonly IncrementRef[]
   failure: string | null
   readAtMs: number
   listedAtMs: number
@@ -46,7 +46,7 @@ interface HealthState {
 export function createArchiveHealth(
   context: WriterContext,
   inventory: Inventory,
-  onDamage: (ref: Place) => void,
+  onDamage: (ref: IncrementRef) => void,
 ): ArchiveHealth {
   const { store, clock, closed } = context
   const never = Number.NEGATIVE_INFINITY
@@ -186,9 +186,9 @@ export function createArchiveHealth(
 }
 
 /** Stops at a series that has no intact object. The check of its first object then fails. */
-async function ancestorsOf(archive: ArchiveReader, tail: Tail): Promise<readonly Place[]> {
-  const ancestors: Place[] = []
-  for (let ref = tail.after; ref !== null; ref = await afterOf(archive, ref.series).catch(ignoreDamage))
+async function ancestorsOf(archive: ArchiveReader, tail: Tail): Promise<readonly IncrementRef[]> {
+  const ancestors: IncrementRef[] = []
+  for (let ref = tail.after; ref !== null; ref = await branchPointOf(archive, ref.series).catch(ignoreDamage))
     ancestors.unshift(ref)
   return ancestors
 }

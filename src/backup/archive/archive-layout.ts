@@ -1,8 +1,8 @@
 // The shape of an archive, including its gaps: which increments each series should have, and which of them the newest restore point needs.
 import { invariant } from '../../core/assert.ts'
 import { objectName, objectsWith, type Span } from './archive-names.ts'
-import { type ArchiveReader, afterOf, ignoreDamage } from './archive-series.ts'
-import type { Increment, Place } from './increment.ts'
+import { type ArchiveReader, branchPointOf, ignoreDamage } from './archive-series.ts'
+import type { Increment, IncrementRef } from './increment.ts'
 
 /** The increments of one object, or of one gap between objects. */
 export interface Extent extends Span {
@@ -17,41 +17,42 @@ export interface ArchiveLayout {
    * Returns `ref`, or the start of the next series if `ref` is past the end of its own. Returns null past the end of
    * the archive.
    */
-  seek(ref: Place): Place | null
+  seek(ref: IncrementRef): IncrementRef | null
   /**
    * Returns the smallest object or the gap that covers an increment. The extent is cut where another series branches
    * off, because a repair must keep that boundary.
    */
-  extentAt(ref: Place): Extent
+  extentAt(ref: IncrementRef): Extent
   /**
    * Returns the preceding increment, null at the start of the history, or undefined if no object of the series can be
    * read.
    */
-  before(ref: Place): Place | null | undefined
+  before(ref: IncrementRef): IncrementRef | null | undefined
   /**
    * Returns the successors of an increment: the starts of the series that branch off there, then the next increment of
    * its own series.
    */
-  after(ref: Place): readonly Place[]
+  after(ref: IncrementRef): readonly IncrementRef[]
   /** True if the newest restore point does not need this increment. */
-  isSuperseded(ref: Place): boolean
+  isSuperseded(ref: IncrementRef): boolean
   /** True if every object that holds this increment is in a cold storage class. */
-  isCold(ref: Place): boolean
+  isCold(ref: IncrementRef): boolean
   /** Counts the objects from an increment onwards. An object and its repaired copy count once. */
-  countFrom(ref: Place): number
+  countFrom(ref: IncrementRef): number
 }
 
-export const firstPlace: Place = { series: 1, number: 1 }
+export const firstIncrementRef: IncrementRef = { series: 1, number: 1 }
 
-export const comparePlaces = (a: Place, b: Place): number => a.series - b.series || a.number - b.number
+export const compareIncrementRefs = (a: IncrementRef, b: IncrementRef): number =>
+  a.series - b.series || a.number - b.number
 
 /** Reads the beginning of one object of each series. */
 export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout> {
   const isColdObject = ({ name }: { readonly name: string }): boolean => archive.coldClass(name) !== undefined
-  const origins = new Map<number, Place | null | undefined>([[1, null]])
+  const origins = new Map<number, IncrementRef | null | undefined>([[1, null]])
   for (const series of archive.series()) {
     if (archive.objects(series).every(isColdObject)) continue
-    const origin = await afterOf(archive, series).catch(error => ignoreDamage(error) ?? undefined)
+    const origin = await branchPointOf(archive, series).catch(error => ignoreDamage(error) ?? undefined)
     if (origin !== undefined) origins.set(series, origin)
   }
   const newest = archive.series().at(-1) ?? 0
@@ -70,7 +71,7 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
       ...branchesOf(series).map(({ at }) => at),
     )
 
-  function gapAt({ series, number }: Place): Span & { readonly name: string } {
+  function gapAt({ series, number }: IncrementRef): Span & { readonly name: string } {
     const objects = archive.objects(series)
     const first = objects.reduce((most, { last }) => (last < number ? Math.max(most, last) : most), 0) + 1
     const next = objects.find(object => object.first > number)
@@ -124,7 +125,7 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
 }
 
 /** Throws FILE_DAMAGED. */
-export async function readIncrement(archive: ArchiveReader, ref: Place): Promise<Increment> {
+export async function readIncrement(archive: ArchiveReader, ref: IncrementRef): Promise<Increment> {
   const increment = (await archive.read(ref)).find(({ number }) => number === ref.number)
   invariant(increment !== undefined, () => `the object of increment ${ref.number} does not hold it`)
   return increment

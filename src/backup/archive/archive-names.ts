@@ -32,7 +32,7 @@ export const objectName = (of: Series, { first, last }: Span): string =>
   `${seriesPrefix(of)}${padded(first, 10)}-${padded(last, 10)}`
 
 /** The time of the latest repair among these objects, or 0 if there was none. */
-export const writtenAgainMs = (objects: readonly Pick<ArchiveObject, 'name'>[]): number =>
+export const lastRepairMs = (objects: readonly Pick<ArchiveObject, 'name'>[]): number =>
   objects.reduce((most, { name }) => Math.max(most, Number(/\.(\d+)$/.exec(name)?.[1] ?? 0)), 0)
 
 /** Orders by first increment, and puts a merged object before its parts. */
@@ -102,12 +102,12 @@ export function gapsIn(objects: readonly Span[], through: number): readonly Span
 }
 
 /** This many adjacent objects are merged into one. */
-export const joinCount = 8
+export const mergeGroupSize = 8
 
-export interface Join {
+export interface MergePlan {
   readonly span: Span
   /** The merged object exists already, and only its parts remain to be deleted. */
-  readonly isMade: boolean
+  readonly isWritten: boolean
   readonly parts: readonly ArchiveObject[]
 }
 
@@ -118,27 +118,27 @@ export interface Join {
  * Repaired, cold and damaged objects are never merged, and neither is anything that overlaps them: each may hold restore points that the
  * others lack. This leaves at most seven more objects per level of merging.
  */
-export function nextJoin(
+export function planNextMerge(
   objects: readonly ArchiveObject[],
   bytesMax: number,
   damaged: Pick<ReadonlySet<string>, 'has'> = new Set(),
-): Join | null {
+): MergePlan | null {
   const isPinned = (object: ArchiveObject): boolean =>
-    object.coldClass !== undefined || damaged.has(object.name) || writtenAgainMs([object]) > 0
+    object.coldClass !== undefined || damaged.has(object.name) || lastRepairMs([object]) > 0
   const mergeable: ArchiveObject[] = []
   for (const [outer, ...inner] of overlapping(objects)) {
     if (isPinned(outer) || inner.some(object => isPinned(object) || object.last > outer.last)) continue
     if (inner.length > 0)
-      return { span: { first: outer.first, last: outer.last }, isMade: true, parts: inner }
+      return { span: { first: outer.first, last: outer.last }, isWritten: true, parts: inner }
     mergeable.push(outer)
   }
-  for (let size = joinCount; size <= (mergeable.at(-1)?.last ?? 0); size *= joinCount) {
+  for (let size = mergeGroupSize; size <= (mergeable.at(-1)?.last ?? 0); size *= mergeGroupSize) {
     for (const [group, parts] of Map.groupBy(mergeable, ({ first }) => Math.floor((first - 1) / size))) {
       const span = { first: group * size + 1, last: (group + 1) * size }
       const count = parts.reduce((sum, { first, last }) => sum + last - first + 1, 0)
       const bytes = parts.reduce((sum, part) => sum + part.bytes, 0)
       const isFull = count === size && parts.at(-1)?.last === span.last
-      if (isFull && parts.length > 1 && bytes <= bytesMax) return { span, isMade: false, parts }
+      if (isFull && parts.length > 1 && bytes <= bytesMax) return { span, isWritten: false, parts }
     }
   }
   return null

@@ -1,7 +1,7 @@
 // Reads an archive: lists its objects, and iterates over the increments of its series in order.
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import { type ArchiveObject, chainOf, objectName, objectsWith, sortObjects } from './archive-names.ts'
-import { decodeObject, type Increment, type Place } from './increment.ts'
+import { decodeObject, type Increment, type IncrementRef } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
 
 /** This many bytes are enough for the first header of an object. */
@@ -20,16 +20,16 @@ export interface ArchiveReader {
    * Returns all increments of an intact object that holds the requested increment. If there is none, throws
    * FILE_DAMAGED with a reference to that increment (see {@link damagedIncrementOf}).
    */
-  read(ref: Place): Promise<readonly Increment[]>
+  read(ref: IncrementRef): Promise<readonly Increment[]>
   /** The first increment of an object, or of its repaired copy. Its entries may be missing. */
   first(series: number, object: ArchiveObject): Promise<Increment>
 }
 
 /** Returns the increment that a FILE_DAMAGED error of an archive reader refers to. */
-export const damagedPlaceOf = (error: unknown): Place | undefined =>
-  isGlynError(error) ? (error.details as { readonly place?: Place } | undefined)?.place : undefined
+export const damagedIncrementOf = (error: unknown): IncrementRef | undefined =>
+  isGlynError(error) ? (error.details as { readonly place?: IncrementRef } | undefined)?.place : undefined
 
-export const damagedAt = (ref: Place, error: GlynError): GlynError =>
+export const damagedAt = (ref: IncrementRef, error: GlynError): GlynError =>
   new GlynError('FILE_DAMAGED', error.message, { details: { ...(error.details as object), place: ref } })
 
 /**
@@ -69,7 +69,7 @@ export async function readArchive(
   await refresh()
   const objects = (series: number): readonly ArchiveObject[] => found.get(series) ?? []
 
-  async function readOne({ series, number }: Place): Promise<readonly Increment[] | GlynError> {
+  async function readOne({ series, number }: IncrementRef): Promise<readonly Increment[] | GlynError> {
     const single = objectName({ cluster, series }, { first: number, last: number })
     let fault = new GlynError(
       'FILE_DAMAGED',
@@ -93,7 +93,7 @@ export async function readArchive(
     return fault
   }
 
-  async function read(ref: Place): Promise<readonly Increment[]> {
+  async function read(ref: IncrementRef): Promise<readonly Increment[]> {
     const found = await readOne(ref)
     if (!(found instanceof GlynError)) return found
     // The object may have been merged since the listing.
@@ -136,13 +136,13 @@ export async function readArchive(
  * Yields increments backwards, starting at `from` and continuing into the series that it branched from. Damaged
  * increments are skipped, unless `isStrict` is set, in which case it throws.
  */
-export async function* backwards(
+export async function* readIncrementsBackward(
   archive: ArchiveReader,
-  from: Place,
+  from: IncrementRef,
   { isStrict = false }: { readonly isStrict?: boolean } = {},
-): AsyncGenerator<{ readonly ref: Place; readonly increment: Increment }, void, undefined> {
-  for (let ref: Place | null = from; ref !== null && ref.number > 0; ) {
-    const { series, number }: Place = ref
+): AsyncGenerator<{ readonly ref: IncrementRef; readonly increment: Increment }, void, undefined> {
+  for (let ref: IncrementRef | null = from; ref !== null && ref.number > 0; ) {
+    const { series, number }: IncrementRef = ref
     let increments: readonly Increment[]
     try {
       increments = await archive.read(ref)
@@ -172,7 +172,7 @@ export async function newestTime(archive: ArchiveReader): Promise<number | null>
  * Returns the increment that a series continues from, which every object of the series records. Throws FILE_DAMAGED if
  * all of them are damaged.
  */
-export async function afterOf(archive: ArchiveReader, series: number): Promise<Place | null> {
+export async function branchPointOf(archive: ArchiveReader, series: number): Promise<IncrementRef | null> {
   let fault: unknown = new GlynError(
     'FILE_DAMAGED',
     `all of series ${series} of cluster ${archive.cluster} is missing`,
@@ -198,12 +198,16 @@ export async function afterOf(archive: ArchiveReader, series: number): Promise<P
  * Returns the series that lead to the end of the newest one, oldest first, each with its last increment on that path.
  * All other increments are superseded. Throws FILE_DAMAGED.
  */
-export async function pathOf(archive: ArchiveReader): Promise<readonly Place[]> {
+export async function pathOf(archive: ArchiveReader): Promise<readonly IncrementRef[]> {
   const series = archive.series().at(-1)
   if (series === undefined) return []
   const number = archive.objects(series).reduce((most, { last }) => Math.max(most, last), 0)
-  const path: Place[] = []
-  for (let end: Place | null = { series, number }; end !== null; end = await afterOf(archive, end.series))
+  const path: IncrementRef[] = []
+  for (
+    let end: IncrementRef | null = { series, number };
+    end !== null;
+    end = await branchPointOf(archive, end.series)
+  )
     path.unshift(end)
   return path
 }
@@ -212,7 +216,7 @@ export async function pathOf(archive: ArchiveReader): Promise<readonly Place[]> 
  * Returns `ref` if it is on the path. For a superseded increment, returns the point where the path branches off before
  * it. Returns null to start from the beginning.
  */
-export function ontoPath(path: readonly Place[], ref: Place | null): Place | null {
+export function snapToPath(path: readonly IncrementRef[], ref: IncrementRef | null): IncrementRef | null {
   if (ref === null) return null
   const end = path.findLast(({ series }) => series <= ref.series)
   if (end === undefined) return null
@@ -225,10 +229,10 @@ export function ontoPath(path: readonly Place[], ref: Place | null): Place | nul
  * Yields increments from `from` to the end of the archive, following the series that branch off along the way. Throws
  * FILE_DAMAGED if an increment is damaged or missing.
  */
-export async function* forwards(
+export async function* readIncrementsForward(
   archive: ArchiveReader,
-  from: Place,
-): AsyncGenerator<{ readonly ref: Place; readonly increment: Increment }, void, undefined> {
+  from: IncrementRef,
+): AsyncGenerator<{ readonly ref: IncrementRef; readonly increment: Increment }, void, undefined> {
   /**
    * The increments at which a later series branches off. The rest of the earlier series is damaged or belongs to
    * another history.
@@ -237,7 +241,7 @@ export async function* forwards(
   for (const series of archive.series()) {
     if (series <= from.series) continue
     // A completely unreadable series cannot be followed.
-    const after = await afterOf(archive, series).catch(ignoreDamage)
+    const after = await branchPointOf(archive, series).catch(ignoreDamage)
     if (after !== null) forks.set(`${after.series}/${after.number}`, series)
   }
   for (let { series, number } = from; ; ) {
@@ -264,7 +268,7 @@ export function ignoreDamage(error: unknown): null {
 }
 
 /** Returns the last increment of a series before its first gap. */
-export const lastOf = (archive: ArchiveReader, series: number): Place => ({
+export const lastOf = (archive: ArchiveReader, series: number): IncrementRef => ({
   series,
   number: chainOf(archive.objects(series)).last,
 })

@@ -4,17 +4,17 @@ import { formatIds } from '../../core/format.ts'
 import type { Positions } from '../../core/position.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { highestNumber, objectsWith } from './archive-names.ts'
-import { type ArchiveReader, backwards, ignoreDamage } from './archive-series.ts'
-import type { End, Ends, Increment, Place } from './increment.ts'
+import { type ArchiveReader, ignoreDamage, readIncrementsBackward } from './archive-series.ts'
+import type { End, Ends, Increment, IncrementRef } from './increment.ts'
 import { salvageObject } from './salvage-object.ts'
 import type { WriterContext } from './writer-context.ts'
 
 /** The wait for an offloaded entry, which may be in a damaged object and never arrive. */
 const offloadedReadMsMax = 5000
 
-export interface Tail extends Place {
+export interface Tail extends IncrementRef {
   /** The increment of an earlier series that this series continues. */
-  readonly after: Place | null
+  readonly after: IncrementRef | null
   readonly ends: Ends
   readonly madeAtMs: number
   /** Null if the increment does not end at a restore point. */
@@ -40,7 +40,7 @@ export interface FoundTail {
 export async function findTail(
   context: WriterContext,
   archive: ArchiveReader,
-  forkAt?: Place | null,
+  forkAt?: IncrementRef | null,
 ): Promise<FoundTail> {
   const series = archive.series().at(-1) ?? 0
   const end = { series, number: highestNumber(archive.objects(series)) }
@@ -88,7 +88,7 @@ export async function findTail(
 }
 
 interface Candidate {
-  readonly ref: Place
+  readonly ref: IncrementRef
   readonly increment: Increment
   readonly match: FoundTail['match']
 }
@@ -96,10 +96,10 @@ interface Candidate {
 async function lastMatching(
   context: WriterContext,
   archive: ArchiveReader,
-  from: Place,
+  from: IncrementRef,
   offloaded: Ends,
 ): Promise<Candidate | null> {
-  for await (const { ref, increment } of backwards(archive, from)) {
+  for await (const { ref, increment } of readIncrementsBackward(archive, from)) {
     const match = await matchesHistory(context, increment.ends, offloaded)
     if (match !== 'no') return { ref, increment, match }
   }
@@ -110,7 +110,7 @@ async function lastMatching(
 async function lastSalvaged(
   context: WriterContext,
   archive: ArchiveReader,
-  end: Place,
+  end: IncrementRef,
   offloaded: Ends,
 ): Promise<Candidate | null> {
   const [object] = objectsWith(archive.objects(end.series), end.number)

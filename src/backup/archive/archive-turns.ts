@@ -12,7 +12,7 @@ export type ReadOnlyStore = Pick<ObjectStore, 'location' | 'list' | 'read'>
 const callsMax = 100
 
 /** Serializes reads. A call rejects with UNAVAILABLE if too many are waiting, and with TIMEOUT after `msMax`. */
-export function takeTurns(
+export function queueReads(
   archive: ObjectStore,
   limits: { readonly clock: Clock; readonly msMax: number },
 ): ReadOnlyStore {

@@ -3,13 +3,20 @@
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Entry } from '../../raft/entry.ts'
-import type { ArchivableBlocks, LeavingBlock } from '../../store/archivable.ts'
+import type { ArchivableBlocks, OffloadableBlock } from '../../store/archivable.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { isWithinRun } from '../../store/removed-entry.ts'
 import { pause } from '../../time/waiting.ts'
-import { type ArchiveReader, backwards, forwards, ontoPath, pathOf, readArchive } from './archive-series.ts'
+import {
+  type ArchiveReader,
+  pathOf,
+  readArchive,
+  readIncrementsBackward,
+  readIncrementsForward,
+  snapToPath,
+} from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
-import { type Ends, type Place, unpack } from './increment.ts'
+import { type Ends, type IncrementRef, unpack } from './increment.ts'
 
 /** After each piece of work, the scan pauses for this multiple of the time that the piece took. */
 const pauseFactor = 9
@@ -22,7 +29,7 @@ export const pauseAfterWork = (clock: Clock, startedAt: number, signal: AbortSig
   pause(clock, Math.min(pauseMsMax, pauseFactor * (clock.now() - startedAt)), signal)
 
 /** A block whose entries this node has just verified in the archive. */
-export interface SeenBlock extends LeavingBlock {
+export interface ScannedBlock extends OffloadableBlock {
   readonly partition: number
   readonly lastIndex: number
   readonly isArchived: boolean
@@ -31,8 +38,8 @@ export interface SeenBlock extends LeavingBlock {
 }
 
 /** The position of a scan, as plain data. */
-export interface WalkPlace {
-  readonly ref: Place
+export interface WalkPosition {
+  readonly ref: IncrementRef
   /** An ISO 8601 timestamp. */
   readonly madeAt: string
 }
@@ -47,25 +54,25 @@ export async function* walkArchive(init: {
   readonly cluster: string
   readonly clock: Clock
   readonly ends: ArchivableBlocks['ends']
-  readonly from: Place | null
+  readonly from: IncrementRef | null
   readonly signal: AbortSignal
-}): AsyncGenerator<WalkPlace & { readonly blocks: readonly SeenBlock[] }, void, undefined> {
+}): AsyncGenerator<WalkPosition & { readonly blocks: readonly ScannedBlock[] }, void, undefined> {
   const { clock, signal } = init
   const archive = await readArchive(init.archive, init.cluster, signal)
   const path = await pathOf(archive)
   if (path[0] === undefined) return
-  const known = ontoPath(path, init.from)
+  const known = snapToPath(path, init.from)
   const before = known === null ? null : await endsBefore(archive, known)
   const from = known !== null && before !== null ? known : { ...path[0], number: 1 }
   /**
    * For each partition, the first index in each scanned increment. It locates the start of blocks that are still
    * incomplete.
    */
-  const startsByPartition = new Map<number, { readonly index: number; readonly ref: Place }[]>()
+  const startsByPartition = new Map<number, { readonly index: number; readonly ref: IncrementRef }[]>()
   const times = new Map<number, number>()
   let ends: Ends = before ?? new Map()
-  for await (const { ref, increment } of forwards(archive, from)) {
-    const blocks: SeenBlock[] = []
+  for await (const { ref, increment } of readIncrementsForward(archive, from)) {
+    const blocks: ScannedBlock[] = []
     let startedAt = clock.now()
     const name = `${init.archive.location}, series ${ref.series}`
     for await (const { partition, entries } of unpack(increment, { name, ends })) {
@@ -78,7 +85,11 @@ export async function* walkArchive(init: {
     yield { ref, madeAt: increment.madeAt, blocks }
   }
 
-  function blocksIn(partition: number, entries: readonly Entry[], ref: Place): readonly SeenBlock[] {
+  function blocksIn(
+    partition: number,
+    entries: readonly Entry[],
+    ref: IncrementRef,
+  ): readonly ScannedBlock[] {
     const [first] = entries
     const last = entries.at(-1)
     if (first === undefined || last === undefined) return []
@@ -86,7 +97,7 @@ export async function* walkArchive(init: {
     startsByPartition.set(partition, starts)
     const known = starts.at(-1)?.ref
     if (known?.number !== ref.number || known.series !== ref.series) starts.push({ index: first.index, ref })
-    const verified: SeenBlock[] = []
+    const verified: ScannedBlock[] = []
     let afterIndex = first.index - 1
     while (afterIndex < last.index) {
       const found = init.ends(partition, { afterIndex, throughIndex: last.index, limit: endsMax })
@@ -123,8 +134,8 @@ export async function* walkArchive(init: {
 }
 
 /** Returns the partition ends of the preceding increment, or null if there is none. Throws FILE_DAMAGED. */
-async function endsBefore(archive: ArchiveReader, from: Place): Promise<Ends | null> {
-  for await (const { ref, increment } of backwards(archive, from, { isStrict: true }))
+async function endsBefore(archive: ArchiveReader, from: IncrementRef): Promise<Ends | null> {
+  for await (const { ref, increment } of readIncrementsBackward(archive, from, { isStrict: true }))
     if (ref.series !== from.series || ref.number !== from.number) return increment.ends
   return null
 }

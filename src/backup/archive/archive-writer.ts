@@ -5,10 +5,10 @@ import { formatToken } from '../../core/token.ts'
 import { type Appended, appendIncrements } from './append-increments.ts'
 import { createArchiveHealth } from './archive-health.ts'
 import { checkPresence, createInventory } from './archive-inventory.ts'
-import { highestNumber, joinCount } from './archive-names.ts'
+import { highestNumber, mergeGroupSize } from './archive-names.ts'
 import type { ArchiveReader } from './archive-series.ts'
 import { findTail, isStaleTail, lagOf, matchesHistory, positionsOf, type Tail } from './archive-tail.ts'
-import { type Ends, isYetToCome, type Place } from './increment.ts'
+import { type Ends, type IncrementRef, isAheadOfClock } from './increment.ts'
 import { mergeNext } from './merge-objects.ts'
 import { type Capabilities, probeLocation } from './probe-location.ts'
 import type { WriterContext } from './writer-context.ts'
@@ -30,7 +30,7 @@ export interface ArchiveWriter {
   /** Merges one group of objects, if one is due. */
   merge(): Promise<void>
   /** Starts a new series from this increment, unless `newest` is no longer the newest series. */
-  fork(ref: Place | null, newest: number): void
+  fork(ref: IncrementRef | null, newest: number): void
   /** Makes the next round list the archive. */
   recheck(): void
 }
@@ -40,7 +40,7 @@ interface WriterState {
   tail: Tail | null
   /** `unverified`: the history may have changed, and is compared with the tail. `stale`: the archive has changed, and is listed again. */
   tailIs: 'current' | 'unverified' | 'stale'
-  fork: { readonly ref: Place | null; readonly newest: number } | null
+  fork: { readonly ref: IncrementRef | null; readonly newest: number } | null
   newestSeries: number
   incrementsBefore: number
   restorePoint: string | null
@@ -52,7 +52,10 @@ interface WriterState {
   isMergeDue: boolean
 }
 
-export function createArchiveWriter(context: WriterContext, onDamage: (ref: Place) => void): ArchiveWriter {
+export function createArchiveWriter(
+  context: WriterContext,
+  onDamage: (ref: IncrementRef) => void,
+): ArchiveWriter {
   const { clock, log } = context
   const inventory = createInventory(context)
   const health = createArchiveHealth(context, inventory, onDamage)
@@ -70,7 +73,7 @@ export function createArchiveWriter(context: WriterContext, onDamage: (ref: Plac
     isMergeDue: false,
   }
 
-  function forkPoint(archive: ArchiveReader): Place | null | undefined {
+  function forkPoint(archive: ArchiveReader): IncrementRef | null | undefined {
     const series = archive.series().at(-1) ?? 0
     if (state.fork?.newest === series) return state.fork.ref
     state.fork = null
@@ -117,7 +120,7 @@ export function createArchiveWriter(context: WriterContext, onDamage: (ref: Plac
     state.newestSeries = newestSeries
     state.progress = progress
     if (tail.point !== null) state.restorePoint = new Date(tail.madeAtMs).toISOString()
-    if (tail.number % joinCount === 0) state.isMergeDue = true
+    if (tail.number % mergeGroupSize === 0) state.isMergeDue = true
   }
 
   async function appendOnce(isForced: boolean): Promise<string | null> {
@@ -170,7 +173,7 @@ export function createArchiveWriter(context: WriterContext, onDamage: (ref: Plac
     if (state.newestSeries > series)
       return `series ${state.newestSeries} was begun there by a copy of this cluster, while this cluster writes series ${series}. Give the copy another location. Until then, restore asks which history you want`
     // Times only rise within a series, so later restore points inherit a time that is too far ahead.
-    if (!isYetToCome(madeAtMs, clock.wallTime())) return null
+    if (!isAheadOfClock(madeAtMs, clock.wallTime())) return null
     return `its newest restore point has the time ${new Date(madeAtMs).toISOString()}, which is yet to come, because the clock of a node is or was wrong. Until that time, newer events can be restored only without --at. To start again, use another location`
   }
 

@@ -9,7 +9,7 @@ import { messageOf } from '../../core/upcast.ts'
 import { createOneAtATime, sharingNext } from '../../time/waiting.ts'
 import { createArchiveFollower } from './archive-follower.ts'
 import { type ArchiveWriter, createArchiveWriter } from './archive-writer.ts'
-import type { Ends, Place } from './increment.ts'
+import type { Ends, IncrementRef } from './increment.ts'
 import { oneCallAtATime } from './one-call-at-a-time.ts'
 import type { WriterContext } from './writer-context.ts'
 
@@ -40,9 +40,9 @@ export interface Archiver {
    * Starts a new series after series `newest`, because the increments after `ref` cannot be repaired. Null starts from
    * the first entry.
    */
-  goOnFrom(ref: Place | null, newest: number): void
+  forkSeries(ref: IncrementRef | null, newest: number): void
   /** The listener is called with a missing or damaged increment, at each check until it is repaired. */
-  onDamage(listener: (ref: Place) => void): void
+  onDamage(listener: (ref: IncrementRef) => void): void
   /** Makes the next round list the archive again, for example after a repair. */
   recheck(): void
 }
@@ -73,7 +73,7 @@ export function createArchiver(init: ArchiverInit): Archiver {
   const followerStore = oneCallAtATime(init.store, limits)
   const follower = createArchiveFollower({ ...init, store: followerStore })
   const queue = createOneAtATime()
-  const damageListeners: ((ref: Place) => void)[] = []
+  const damageListeners: ((ref: IncrementRef) => void)[] = []
   const state: ArchiverState = { writer: null, problem: null, polled: null, round: null }
   const canSync = (): boolean =>
     !closed.aborted && (init.isLeader() || (isStopping() && state.writer !== null))
@@ -166,7 +166,7 @@ export function createArchiver(init: ArchiverInit): Archiver {
     flush,
     canSync,
     readEnds: follower.readEnds,
-    goOnFrom(ref, newest) {
+    forkSeries(ref, newest) {
       if (init.isLeader()) writer().fork(ref, newest)
     },
     onDamage: listener => void damageListeners.push(listener),

@@ -12,11 +12,11 @@ import type { Log } from '../../core/log.ts'
 import { messageOf } from '../../core/upcast.ts'
 import type { ArchivableBlocks } from '../../store/archivable.ts'
 import { createOneAtATime, repeat } from '../../time/waiting.ts'
-import { type ArchiveLayout, firstPlace, readLayout } from './archive-layout.ts'
+import { type ArchiveLayout, firstIncrementRef, readLayout } from './archive-layout.ts'
 import { readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
-import type { Examined, Examining } from './examine-damage.ts'
-import type { Place } from './increment.ts'
+import type { ExaminationContext, ExaminationResult } from './examine-damage.ts'
+import type { IncrementRef } from './increment.ts'
 import { createKnownDamage } from './known-damage.ts'
 import {
   compareProgress,
@@ -27,7 +27,7 @@ import {
   pauseMsOf,
   type VerificationProgress,
 } from './verification-progress.ts'
-import { type Verified, verifyObject } from './verify-object.ts'
+import { type VerifiedIncrement, verifyObject } from './verify-object.ts'
 
 const firstPollMs = 1000
 /** How often a member checks whether it is the writer and has work to do. This costs no call to the archive. */
@@ -46,7 +46,7 @@ export interface VerificationMembers {
   /** Stores the progress on this member, and sends it to the others. */
   save(progress: VerificationProgress): Promise<void>
   /** Sends suspect increments to the writer. Returns false if the writer did not accept them. */
-  report(refs: readonly Place[]): Promise<boolean>
+  report(refs: readonly IncrementRef[]): Promise<boolean>
 }
 
 export interface ArchiveCheck {
@@ -55,14 +55,14 @@ export interface ArchiveCheck {
   /** Undefined unless this node is the writer. */
   progress(): VerificationProgress | undefined
   /** Asks the writer to examine an increment, and to repair it if it is damaged. */
-  suspect(ref: Place): void
+  suspect(ref: IncrementRef): void
   /** Verifies the whole archive without pauses, and repairs what it can. Rejects if this node is not the writer, or the archive cannot be read. */
   repair(options?: ArchiveRepairOptions): Promise<ArchiveRepairReport>
 }
 
 /** Runs until `closed` is aborted. */
 export function startArchiveCheck(
-  init: Pick<Examining, 'store' | 'copy' | 'partitions' | 'goOnFrom' | 'paceMs'> & {
+  init: Pick<ExaminationContext, 'store' | 'copy' | 'partitions' | 'forkSeries' | 'paceMs'> & {
     readonly reading: ReadOnlyStore
     readonly clock: Clock
     readonly log: Log
@@ -83,7 +83,7 @@ export function startArchiveCheck(
   /** Undefined until this node has taken over as the writer. */
   let progress: VerificationProgress | undefined
   let listing: { readonly layout: ArchiveLayout; readonly atMs: number } | undefined
-  let previous: Verified | undefined
+  let previous: VerifiedIncrement | undefined
   let isStepDue = true
   let cancelPause: () => void = () => {}
 
@@ -108,9 +108,13 @@ export function startArchiveCheck(
    */
   async function visit(
     layout: ArchiveLayout,
-    at: { readonly ref: Place; readonly previous: Verified | undefined },
-    options: Pick<Examining, 'signal' | 'isPaced'>,
-  ): Promise<{ readonly last: number; readonly verified?: Verified; readonly examined?: Examined }> {
+    at: { readonly ref: IncrementRef; readonly previous: VerifiedIncrement | undefined },
+    options: Pick<ExaminationContext, 'signal' | 'isPaced'>,
+  ): Promise<{
+    readonly last: number
+    readonly verified?: VerifiedIncrement
+    readonly examined?: ExaminationResult
+  }> {
     try {
       const verified = await verifyObject(layout, at, { ...init, ...options, location })
       return { last: verified.number, verified }
@@ -240,14 +244,14 @@ export function startArchiveCheck(
         'ENTITY_NOT_FOUND',
         `the archive ${location} has no objects of this cluster. Check that the right folder is mounted, and see glyn-node status`,
       )
-    const total = layout.countFrom(firstPlace)
+    const total = layout.countFrom(firstIncrementRef)
     const repaired: RepairedArchiveObject[] = []
     const damaged: DamagedArchiveObject[] = []
     let checked = 0
     let cold = 0
-    let verified: Verified | undefined
+    let verified: VerifiedIncrement | undefined
     const options = { signal, isPaced: false }
-    for (let ref = layout.seek(firstPlace); ref !== null; ) {
+    for (let ref = layout.seek(firstIncrementRef); ref !== null; ) {
       checkWriter()
       let last: number
       if (layout.isCold(ref)) {
@@ -271,7 +275,7 @@ export function startArchiveCheck(
     return { location, checked, repaired, damaged, cold }
   }
 
-  const refsWithin = ({ series, number }: Place, last: number): readonly Place[] =>
+  const refsWithin = ({ series, number }: IncrementRef, last: number): readonly IncrementRef[] =>
     known.refs().filter(ref => ref.series === series && number <= ref.number && ref.number <= last)
 
   const poll = (): void => void Promise.all([verifyDue(), handleDamage()])

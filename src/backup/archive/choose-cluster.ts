@@ -2,7 +2,7 @@
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { GlynError } from '../../core/errors.ts'
 import { sortObjects } from './archive-names.ts'
-import { type ArchiveReader, backwards, readArchive } from './archive-series.ts'
+import { type ArchiveReader, readArchive, readIncrementsBackward } from './archive-series.ts'
 import type { Increment } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
 import { highestNumber, readableIncrements } from './salvaging-reader.ts'
@@ -69,7 +69,10 @@ async function firstPoint(archive: ArchiveReader): Promise<Increment | null> {
 
 async function lastPoint(archive: ArchiveReader): Promise<Increment | null> {
   for (const series of archive.series().toReversed())
-    for await (const { increment } of backwards(archive, { series, number: highestNumber(archive, series) }))
+    for await (const { increment } of readIncrementsBackward(archive, {
+      series,
+      number: highestNumber(archive, series),
+    }))
       if (increment.point !== null) return increment
   return null
 }

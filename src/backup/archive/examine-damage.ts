@@ -9,10 +9,10 @@ import { type ArchiveLayout, type Extent, readIncrement } from './archive-layout
 import { type Span, seriesPrefix } from './archive-names.ts'
 import { ignoreDamage, lastOf } from './archive-series.ts'
 import type { Archiver } from './archiver.ts'
-import type { Place } from './increment.ts'
+import type { IncrementRef } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
 import { repairObject } from './repair-object.ts'
-import { type Verifying, verifyObject } from './verify-object.ts'
+import { type VerificationContext, verifyObject } from './verify-object.ts'
 
 /** The pause before the read that confirms damage. A cache or a proxy may deliver bad bytes for a moment. */
 const confirmMs = 2000
@@ -20,19 +20,19 @@ const confirmMs = 2000
 const newSeriesPolls = 30
 const pollMsMin = 100
 
-export interface Examining extends Verifying {
+export interface ExaminationContext extends VerificationContext {
   readonly store: ObjectStore
   /** Lists the archive again. */
   readonly open: (signal: AbortSignal) => Promise<ArchiveLayout>
   readonly copy: Pick<LogCopy, 'entries' | 'head' | 'has'>
   readonly partitions: () => readonly number[]
-  readonly goOnFrom: Archiver['goOnFrom']
+  readonly forkSeries: Archiver['forkSeries']
   /** Replaces the pauses, in tests. */
   readonly paceMs?: number | undefined
 }
 
 /** The result for adjacent increments of one series. Both lists are empty if nothing was wrong. */
-export interface Examined extends Span {
+export interface ExaminationResult extends Span {
   readonly series: number
   readonly repaired: readonly RepairedArchiveObject[]
   readonly damaged: readonly DamagedArchiveObject[]
@@ -42,15 +42,21 @@ type DamagedExtent = Extent & { readonly problem: string }
 
 /** Calls `onConfirmed` before a repair begins. Rejects if the archive as a whole cannot be read. */
 export async function examineDamage(
-  ref: Place,
-  init: Examining,
-  onConfirmed: (found: Examined) => void,
-): Promise<Examined> {
+  ref: IncrementRef,
+  init: ExaminationContext,
+  onConfirmed: (found: ExaminationResult) => void,
+): Promise<ExaminationResult> {
   const { clock, signal } = init
   const { series } = ref
   const layout = await init.open(signal)
   const extent = layout.extentAt(ref)
-  const intact: Examined = { series, first: extent.first, last: extent.last, repaired: [], damaged: [] }
+  const intact: ExaminationResult = {
+    series,
+    first: extent.first,
+    last: extent.last,
+    repaired: [],
+    damaged: [],
+  }
   if (layout.seek(ref)?.series !== series || layout.isCold(ref)) return intact
   if ((await faultAt(layout, ref, init)) === null) return intact
   await pause(clock, init.paceMs ?? confirmMs, signal)
@@ -59,7 +65,10 @@ export async function examineDamage(
 
   const isSuperseded = layout.isSuperseded(ref)
   const found: DamagedExtent = { ...layout.extentAt(ref), problem: messageOf(fault) }
-  const notRepaired = (faulty: readonly [DamagedExtent, ...DamagedExtent[]], reason: string): Examined => ({
+  const notRepaired = (
+    faulty: readonly [DamagedExtent, ...DamagedExtent[]],
+    reason: string,
+  ): ExaminationResult => ({
     series,
     first: faulty[0].first,
     last: (faulty.at(-1) ?? faulty[0]).last,
@@ -99,7 +108,11 @@ export async function examineDamage(
 }
 
 /** Returns the error from verifying the object that holds an increment, or null if the object is intact. */
-async function faultAt(layout: ArchiveLayout, ref: Place, init: Verifying): Promise<unknown> {
+async function faultAt(
+  layout: ArchiveLayout,
+  ref: IncrementRef,
+  init: VerificationContext,
+): Promise<unknown> {
   try {
     await verifyObject(layout, { ref }, init)
     return null
@@ -148,7 +161,11 @@ async function withDamagedNeighbours(
 }
 
 /** Makes the writer copy everything from `ref` onwards into a new series. Returns the name of its first object. */
-async function startNewSeries(layout: ArchiveLayout, ref: Place, init: Examining): Promise<string> {
+async function startNewSeries(
+  layout: ArchiveLayout,
+  ref: IncrementRef,
+  init: ExaminationContext,
+): Promise<string> {
   const { archive } = layout
   const { store, copy, clock, signal } = init
   const earlier = archive.series().findLast(series => series < ref.series)
@@ -160,7 +177,7 @@ async function startNewSeries(layout: ArchiveLayout, ref: Place, init: Examining
     await copy.entries(partition, await copy.head(partition, signal), signal, ends?.get(partition)).next()
 
   const newest = archive.series().at(-1) ?? 0
-  init.goOnFrom(from, newest)
+  init.forkSeries(from, newest)
   for (let poll = 0; poll < newSeriesPolls; poll += 1) {
     await pause(clock, Math.max(init.paceMs ?? confirmMs, pollMsMin), signal)
     const [object] = await store.list(seriesPrefix({ cluster: archive.cluster, series: newest + 1 }), signal)

@@ -3,7 +3,7 @@ import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
-import type { ElsewhereBlock } from '../../core/history-elsewhere.ts'
+import type { OffloadedBlock } from '../../core/history-elsewhere.ts'
 import type { Log } from '../../core/log.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { ArchivableBlocks, FetchedBlock } from '../../store/archivable.ts'
@@ -11,9 +11,15 @@ import { encodeBlock } from '../../store/block.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
 import { isWithinRun } from '../../store/removed-entry.ts'
 import { createOneAtATime, nextTurn, withHardDeadline } from '../../time/waiting.ts'
-import { type ArchiveReader, damagedPlaceOf, forwards, ignoreDamage, readArchive } from './archive-series.ts'
+import {
+  type ArchiveReader,
+  damagedIncrementOf,
+  ignoreDamage,
+  readArchive,
+  readIncrementsForward,
+} from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
-import { framesOf, type Increment, type Place } from './increment.ts'
+import { framesOf, type Increment, type IncrementRef } from './increment.ts'
 import { salvageBlocks } from './salvage-blocks.ts'
 import { salvagingReader } from './salvaging-reader.ts'
 
@@ -41,7 +47,7 @@ const blocksPerWrite = 16
 
 export interface BlockFetch {
   /** Resolves when the blocks are available locally. Rejects with UNAVAILABLE, naming the archive and the cause. */
-  fetch(blocks: readonly ElsewhereBlock[]): Promise<void>
+  fetch(blocks: readonly OffloadedBlock[]): Promise<void>
   /** Describes why the last fetch failed or is overdue. Returns null if it succeeded. */
   problem(): string | null
 }
@@ -54,13 +60,13 @@ export function createBlockFetch(init: {
   readonly blocks: Pick<ArchivableBlocks, 'keep' | 'entriesLeft' | 'hadCommand'>
   readonly closed: AbortSignal
   /** Called with an increment whose object is missing or damaged. */
-  readonly onDamage?: (ref: Place) => void
+  readonly onDamage?: (ref: IncrementRef) => void
   /** The archive that the events were offloaded to, if that may be another one than `archive`. */
   readonly offloadedTo?: () => string
   readonly waitMsMax?: number
-  readonly againMs?: number
+  readonly retryMs?: number
 }): BlockFetch {
-  const { archive, clock, log, closed, againMs: firstPauseMs = retryMsDefault } = init
+  const { archive, clock, log, closed, retryMs: firstPauseMs = retryMsDefault } = init
   /** The running fetches, by block number. */
   const inFlight = new Map<number, Promise<void>>()
   /**
@@ -91,7 +97,7 @@ export function createBlockFetch(init: {
     return reader
   }
 
-  async function fetchAll(blocks: readonly ElsewhereBlock[]): Promise<void> {
+  async function fetchAll(blocks: readonly OffloadedBlock[]): Promise<void> {
     let opened = await open()
     let isListedAgain = false
     const left = [...blocks].sort(byArchiveOrder)
@@ -117,7 +123,7 @@ export function createBlockFetch(init: {
         } catch (error) {
           if (!hasCode(error, 'FILE_DAMAGED')) throw error
           fault = error
-          const ref = damagedPlaceOf(error)
+          const ref = damagedIncrementOf(error)
           if (ref !== undefined) init.onDamage?.(ref)
         }
         // The block's object may have been damaged or deleted, and its entries copied again since then.
@@ -128,7 +134,7 @@ export function createBlockFetch(init: {
       if (ready.length > 0) await write()
     }
 
-    async function takeAnywhere(block: ElsewhereBlock, error: GlynError): Promise<void> {
+    async function takeAnywhere(block: OffloadedBlock, error: GlynError): Promise<void> {
       // The cached listing may be older than the end of the block.
       if (!isListedAgain) reader = undefined
       isListedAgain = true
@@ -176,12 +182,12 @@ export function createBlockFetch(init: {
     }
   }
 
-  const damageAmong = (blocks: readonly ElsewhereBlock[]) =>
+  const damageAmong = (blocks: readonly OffloadedBlock[]) =>
     blocks
       .map(({ number }) => damaged.get(number))
       .find(one => one !== undefined && one.untilMs > clock.now())
 
-  async function run(blocks: readonly ElsewhereBlock[]): Promise<void> {
+  async function run(blocks: readonly OffloadedBlock[]): Promise<void> {
     if (waiting >= fetchesMax)
       throw new GlynError('UNAVAILABLE', textOf(`${waiting} other reads are waiting for it`))
     waiting += 1
@@ -205,7 +211,7 @@ export function createBlockFetch(init: {
     }
   }
 
-  function begin(blocks: readonly ElsewhereBlock[]): void {
+  function begin(blocks: readonly OffloadedBlock[]): void {
     const fresh = blocks.filter(({ number }) => !inFlight.has(number))
     if (fresh.length === 0) return
     const fetching = run(fresh).finally(() => {
@@ -254,7 +260,7 @@ export function createBlockFetch(init: {
   }
 }
 
-const byArchiveOrder = (a: ElsewhereBlock, b: ElsewhereBlock): number =>
+const byArchiveOrder = (a: OffloadedBlock, b: OffloadedBlock): number =>
   a.series - b.series || a.increment - b.increment || a.partition - b.partition || a.firstIndex - b.firstIndex
 
 /**
@@ -267,16 +273,16 @@ async function* blocksFrom(
     from,
     blocks,
     clock,
-  }: { readonly from: Place; readonly blocks: readonly ElsewhereBlock[]; readonly clock: Clock },
-): AsyncGenerator<{ readonly block: ElsewhereBlock; readonly entries: readonly Entry[] }, void, undefined> {
+  }: { readonly from: IncrementRef; readonly blocks: readonly OffloadedBlock[]; readonly clock: Clock },
+): AsyncGenerator<{ readonly block: OffloadedBlock; readonly entries: readonly Entry[] }, void, undefined> {
   /** The requested blocks of each partition, in order. The first one is being collected. */
-  const wanted = new Map<number, ElsewhereBlock[]>()
+  const wanted = new Map<number, OffloadedBlock[]>()
   for (const block of [...blocks].sort((a, b) => a.firstIndex - b.firstIndex))
     wanted.set(block.partition, [...(wanted.get(block.partition) ?? []), block])
   const gathered = new Map<number, Entry[]>()
-  const isBegun = ({ series, increment }: ElsewhereBlock, ref: Place): boolean =>
+  const isBegun = ({ series, increment }: OffloadedBlock, ref: IncrementRef): boolean =>
     series < ref.series || (series === ref.series && increment <= ref.number)
-  for await (const { ref, increment } of forwards(archive, from)) {
+  for await (const { ref, increment } of readIncrementsForward(archive, from)) {
     // The remaining blocks are far ahead, and are fetched separately.
     const isNear = [...wanted.values()].some(([block]) => block !== undefined && isBegun(block, ref))
     if (!isNear && gathered.size === 0) return
@@ -305,9 +311,9 @@ async function* blocksFrom(
 /** For each series, newest first, returns the start of the object that would hold the block's first entry. */
 async function candidateStartsFor(
   archive: ArchiveReader,
-  { partition, firstIndex }: ElsewhereBlock,
-): Promise<readonly Place[]> {
-  const refs: Place[] = []
+  { partition, firstIndex }: OffloadedBlock,
+): Promise<readonly IncrementRef[]> {
+  const refs: IncrementRef[] = []
   for (const series of archive.series().toReversed()) {
     const objects = archive.objects(series)
     let low = 0
@@ -325,8 +331,8 @@ async function candidateStartsFor(
 }
 
 const missingEntriesError = (
-  { partition, firstIndex, lastIndex }: ElsewhereBlock,
-  { series, number }: Place,
+  { partition, firstIndex, lastIndex }: OffloadedBlock,
+  { series, number }: IncrementRef,
 ): GlynError =>
   new GlynError(
     'FILE_DAMAGED',
@@ -339,7 +345,7 @@ const missingEntriesError = (
  * block, it gets the hash that this node has kept.
  */
 function withEndHash(
-  block: ElsewhereBlock,
+  block: OffloadedBlock,
   found: readonly Entry[],
   blocks: Pick<ArchivableBlocks, 'hadCommand'>,
 ): readonly Entry[] {
@@ -352,7 +358,7 @@ function withEndHash(
  * Returns the entries with their hashes. Throws FILE_DAMAGED if the chain does not end in the hash that this node has
  * kept.
  */
-function verifyChain(block: ElsewhereBlock, found: readonly Entry[], location: string): readonly Entry[] {
+function verifyChain(block: OffloadedBlock, found: readonly Entry[], location: string): readonly Entry[] {
   const { partition, firstIndex, lastIndex } = block
   let hash = block.previousHash
   const entries = found.map(entry => {

@@ -34,8 +34,8 @@ export const archiveMagic = Buffer.from('glyn-node archive 1\n')
  * An increment is closed once its entries reach this size before compression. The last frame may exceed it by up to a
  * full frame.
  */
-export const gatheredBytes = 8 * 1024 * 1024
-export const unpackedBytesMax = gatheredBytes + 2 * frameBytesMax
+export const incrementBytesTarget = 8 * 1024 * 1024
+export const unpackedBytesMax = incrementBytesTarget + 2 * frameBytesMax
 
 /** The last archived entry of a partition. */
 export interface End {
@@ -46,7 +46,7 @@ export interface End {
 export type Ends = ReadonlyMap<number, End>
 
 /** Identifies an increment within a cluster's archive. */
-export interface Place {
+export interface IncrementRef {
   readonly series: number
   readonly number: number
 }
@@ -64,12 +64,12 @@ export interface IncrementHeader {
   readonly cluster: ClusterSettings
   readonly nodeVersion: string
   /** The increment that this series continues from. Null if it starts with the first entries. */
-  readonly after: Place | null
+  readonly after: IncrementRef | null
 }
 
 /** The tolerated clock skew between nodes. */
 const clockSkewMsMax = 60_000
-export const isYetToCome = (madeAtMs: number, nowMs: number): boolean => madeAtMs - nowMs > clockSkewMsMax
+export const isAheadOfClock = (madeAtMs: number, nowMs: number): boolean => madeAtMs - nowMs > clockSkewMsMax
 
 export interface Increment extends IncrementHeader {
   readonly ends: Ends
@@ -81,7 +81,7 @@ export interface Increment extends IncrementHeader {
  * A stored header. Within an object, values that are unchanged since the previous increment are omitted. With a
  * thousand partitions, that covers most partition ends.
  */
-export type HeaderText = Partial<IncrementHeader> &
+export type StoredHeader = Partial<IncrementHeader> &
   Pick<IncrementHeader, 'number' | 'madeAt' | 'point'> & {
     readonly ends: readonly (readonly [partition: number, index: number, hash: string])[]
   }
@@ -93,7 +93,7 @@ export function encodeObject(increments: readonly Increment[]): Buffer {
   let before: Increment | undefined
   for (const increment of increments) {
     const { number, madeAt, point, ends, packed } = increment
-    const text: HeaderText = {
+    const text: StoredHeader = {
       ...{ number, madeAt, point },
       ...Object.fromEntries(
         shared
@@ -130,14 +130,14 @@ export async function decodeObject(
         throw damaged(step.value.offset, 'it is cut off there, or no part of an archive')
       break
     }
-    const { kind, body, offset, isGood } = step.value
-    if (!isGood) throw damaged(offset, 'its checksum is another')
+    const { kind, body, offset, isChecksumValid } = step.value
+    if (!isChecksumValid) throw damaged(offset, 'its checksum is another')
     const last = increments.at(-1)
     if (kind === 'packed' && last?.packed.length === 0)
       increments[increments.length - 1] = { ...last, packed: body }
     else if (kind === 'header') {
       const number = span.first + increments.length
-      const increment = headerOf(JSON.parse(body.toString('utf8')) as HeaderText, last)
+      const increment = headerOf(JSON.parse(body.toString('utf8')) as StoredHeader, last)
       if (increment === null || increment.number !== number)
         throw damaged(offset, `it is not increment ${number}`)
       increments.push(increment)
@@ -148,7 +148,7 @@ export async function decodeObject(
   return increments
 }
 
-export function headerOf({ ends, ...text }: HeaderText, before: Increment | undefined): Increment | null {
+export function headerOf({ ends, ...text }: StoredHeader, before: Increment | undefined): Increment | null {
   const { cluster = before?.cluster, nodeVersion = before?.nodeVersion, after = before?.after } = text
   if (cluster === undefined || nodeVersion === undefined || after === undefined) return null
   const all = new Map(before?.ends)
@@ -183,8 +183,8 @@ export async function* framesOf(
   } catch (error) {
     throw damagedIn(increment, name, `its entries cannot be inflated: ${(error as Error).message}`)
   }
-  for await (const { body, isGood } of readFrames([backupMagic, bytes])) {
-    if (!isGood) throw damagedIn(increment, name, 'the checksum of its entries is another')
+  for await (const { body, isChecksumValid } of readFrames([backupMagic, bytes])) {
+    if (!isChecksumValid) throw damagedIn(increment, name, 'the checksum of its entries is another')
     yield decodeEntries(body)
   }
 }

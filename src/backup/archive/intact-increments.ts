@@ -8,10 +8,10 @@ import {
   archiveMagic,
   type End,
   framesOf,
-  type HeaderText,
   headerOf,
   type Increment,
   pack,
+  type StoredHeader,
   unpackedBytesMax,
 } from './increment.ts'
 
@@ -83,7 +83,7 @@ async function repackIntact(damaged: Piece): Promise<Buffer> {
 
 /** A header and the packed entries after it. Either may be lost. */
 interface Remains {
-  readonly header?: HeaderText
+  readonly header?: StoredHeader
   packed?: Buffer
 }
 
@@ -96,7 +96,7 @@ async function findRemains(bytes: Buffer): Promise<Remains[]> {
   ])) {
     const open = previous === frameKinds.header ? remains.at(-1) : undefined
     if (piece.kind === frameKinds.header)
-      remains.push({ header: JSON.parse(bodyOf(piece).toString('utf8')) as HeaderText })
+      remains.push({ header: JSON.parse(bodyOf(piece).toString('utf8')) as StoredHeader })
     else if (open !== undefined) open.packed = piece.kind === null ? await repackIntact(piece) : bodyOf(piece)
     else if (piece.kind !== null) remains.push({ packed: bodyOf(piece) })
     previous = piece.kind

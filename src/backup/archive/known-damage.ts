@@ -3,38 +3,41 @@
 // objects.
 import type { Log } from '../../core/log.ts'
 import { backoffMs, createOneAtATime } from '../../time/waiting.ts'
-import { type Examined, type Examining, examineDamage } from './examine-damage.ts'
-import type { Place } from './increment.ts'
+import { type ExaminationContext, type ExaminationResult, examineDamage } from './examine-damage.ts'
+import type { IncrementRef } from './increment.ts'
 
 const backoff = { backoffMsMin: 60_000, backoffMsMax: 6 * 3_600_000 }
 /** The verification finds further damage again, once some of the tracked damage is repaired. */
-export const knownPlacesMax = 100
+export const trackedDamageMax = 100
 
 export interface KnownDamage {
   /** Records an increment for `retryDue`. Reporting a known one again has no effect. */
-  suspect(ref: Place): void
+  suspect(ref: IncrementRef): void
   /** Examines an increment now, regardless of its backoff. Rejects if the archive as a whole cannot be read. */
-  examine(ref: Place, options: Pick<Examining, 'signal' | 'isPaced'>): Promise<Examined>
+  examine(
+    ref: IncrementRef,
+    options: Pick<ExaminationContext, 'signal' | 'isPaced'>,
+  ): Promise<ExaminationResult>
   /** Examines the new suspects, and the known damage whose backoff has passed. */
   retryDue(): Promise<void>
   /** Returns the confirmed damage that covers an increment. */
-  at(ref: Place): Examined | undefined
-  refs(): readonly Place[]
-  forget(refs: readonly Place[]): void
+  at(ref: IncrementRef): ExaminationResult | undefined
+  refs(): readonly IncrementRef[]
+  forget(refs: readonly IncrementRef[]): void
   /** Describes the damage that affects the newest restore point, or returns null if there is none. */
   describe(): string | null
 }
 
 interface DamageRecord {
-  readonly ref: Place
+  readonly ref: IncrementRef
   /** Undefined until the damage is confirmed. */
-  found?: Examined
+  found?: ExaminationResult
   attempts: number
   dueMs: number
 }
 
 export function createKnownDamage(
-  init: Omit<Examining, 'isPaced'> & {
+  init: Omit<ExaminationContext, 'isPaced'> & {
     readonly log: Log
     readonly isWriter: () => boolean
     readonly onRepaired?: () => void
@@ -43,23 +46,23 @@ export function createKnownDamage(
   const { clock, log } = init
   const known = new Set<DamageRecord>()
   const queue = createOneAtATime()
-  const covers = ({ series, first, last }: Examined, ref: Place): boolean =>
+  const covers = ({ series, first, last }: ExaminationResult, ref: IncrementRef): boolean =>
     series === ref.series && first <= ref.number && ref.number <= last
-  const find = (ref: Place): DamageRecord | undefined =>
+  const find = (ref: IncrementRef): DamageRecord | undefined =>
     [...known].find(({ ref: own, found }) =>
       found === undefined ? own.series === ref.series && own.number === ref.number : covers(found, ref),
     )
 
-  function note(ref: Place): DamageRecord {
+  function note(ref: IncrementRef): DamageRecord {
     const entry = find(ref) ?? { ref, attempts: 0, dueMs: clock.now() }
-    if (known.size < knownPlacesMax) known.add(entry)
+    if (known.size < trackedDamageMax) known.add(entry)
     return entry
   }
 
   async function examine(
     entry: DamageRecord,
-    options: Pick<Examining, 'signal' | 'isPaced'>,
-  ): Promise<Examined> {
+    options: Pick<ExaminationContext, 'signal' | 'isPaced'>,
+  ): Promise<ExaminationResult> {
     const before = entry.found?.damaged[0]?.problem
     entry.attempts += 1
     try {

@@ -7,10 +7,10 @@ import { messageOf } from '../../core/upcast.ts'
 import type { ArchivableBlocks } from '../../store/archivable.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { pause } from '../../time/waiting.ts'
-import { damagedPlaceOf, newestTime, readArchive } from './archive-series.ts'
+import { damagedIncrementOf, newestTime, readArchive } from './archive-series.ts'
 import type { ReadOnlyStore } from './archive-turns.ts'
-import { type SeenBlock, walkArchive } from './archive-walk.ts'
-import type { Place } from './increment.ts'
+import { type ScannedBlock, walkArchive } from './archive-walk.ts'
+import type { IncrementRef } from './increment.ts'
 
 /** Limits the size of a write, because it blocks other writes to the disk. */
 const blocksPerWrite = 8
@@ -20,26 +20,26 @@ const anyBlock = { afterIndex: 0, throughIndex: Number.MAX_SAFE_INTEGER, limit: 
 /**
  * The index up to which a partition may be offloaded because all readers have processed it, and what blocks the rest.
  */
-export interface LeavingBound {
+export interface OffloadLimit {
   readonly throughIndex: number
   /** Null if nothing blocks offloading. */
   readonly heldUpBy: string | null
 }
 
-export interface LeavingState {
+export interface OffloaderState {
   /** Describes why events that are old enough are still local. Null if there are none. */
   readonly heldUpBy: string | null
   /** Describes damaged or missing objects in the archive. Null if everything that was read is intact. */
   readonly damage: string | null
 }
 
-export interface Leaving {
-  state(): LeavingState
+export interface Offloader {
+  state(): OffloaderState
   /** Runs one round, or joins the one in progress. Never rejects: `state` reports failures. */
   work(): Promise<void>
 }
 
-export function createLeaving(init: {
+export function createOffloader(init: {
   readonly archive: ReadOnlyStore
   readonly clock: Clock
   readonly log: Log
@@ -48,13 +48,13 @@ export function createLeaving(init: {
   readonly readPartition: LocalStore['readPartition']
   readonly partitions: () => readonly number[]
   readonly keepMs: number
-  readonly boundOf: (partition: number) => Promise<LeavingBound>
+  readonly boundOf: (partition: number) => Promise<OffloadLimit>
   /** Called with an increment whose object is missing or damaged. */
-  readonly onDamage?: (start: Place) => void
+  readonly onDamage?: (start: IncrementRef) => void
   readonly closed: AbortSignal
-}): Leaving {
+}): Offloader {
   const { archive, clock, log, blocks, keepMs, closed } = init
-  let state: LeavingState = { heldUpBy: null, damage: null }
+  let state: OffloaderState = { heldUpBy: null, damage: null }
   let working: Promise<void> | undefined
 
   /**
@@ -63,11 +63,11 @@ export function createLeaving(init: {
    */
   async function findOld(cutoffMs: number): Promise<{
     readonly bounds: ReadonlyMap<number, number>
-    readonly from: Place | null
+    readonly from: IncrementRef | null
     readonly heldUpBy: string | null
   }> {
     const bounds = new Map<number, number>()
-    const starts: (Place | null)[] = []
+    const starts: (IncrementRef | null)[] = []
     let heldUpBy: string | null = null
     for (const partition of init.partitions()) {
       const last = blocks.lastArchived(partition)
@@ -85,7 +85,7 @@ export function createLeaving(init: {
       bounds.set(partition, bound.throughIndex)
       starts.push(last === undefined ? null : { series: last.series, number: last.increment })
     }
-    const isBefore = (a: Place, b: Place): boolean =>
+    const isBefore = (a: IncrementRef, b: IncrementRef): boolean =>
       a.series < b.series || (a.series === b.series && a.number < b.number)
     const from = starts.reduce(
       (a, b) => (a === null || b === null ? null : isBefore(a, b) ? a : b),
@@ -94,9 +94,9 @@ export function createLeaving(init: {
     return { bounds, from, heldUpBy }
   }
 
-  async function offload(batch: readonly SeenBlock[]): Promise<void> {
+  async function offload(batch: readonly ScannedBlock[]): Promise<void> {
     for (let start = 0; start < batch.length; start += blocksPerWrite) {
-      await blocks.leave(batch.slice(start, start + blocksPerWrite))
+      await blocks.offload(batch.slice(start, start + blocksPerWrite))
       await pause(clock, writePauseMs, closed)
       closed.throwIfAborted()
     }
@@ -120,7 +120,7 @@ export function createLeaving(init: {
       ...{ archive, clock, cluster: init.cluster(), ends: blocks.ends, from, signal: closed },
     })
     for await (const { blocks: seen, madeAt } of steps) {
-      const batch: SeenBlock[] = []
+      const batch: ScannedBlock[] = []
       for (const block of seen) {
         const { partition, lastIndex, timeMs, isArchived } = block
         if (isArchived || !bounds.has(partition) || ended.has(partition)) continue
@@ -144,7 +144,7 @@ export function createLeaving(init: {
     if (hasCode(error, 'FILE_DAMAGED')) {
       if (state.damage !== error.message) log.error({ location }, `archive: ${error.message}`)
       state = { ...state, damage: error.message }
-      const start = damagedPlaceOf(error)
+      const start = damagedIncrementOf(error)
       if (start !== undefined) init.onDamage?.(start)
       return
     }

@@ -1,7 +1,7 @@
 // Merges small objects into larger ones, so that a year of increments is a few hundred objects. Nothing is deleted before the merged object has
 // been read back, so a merge can be interrupted at any step.
 import type { Inventory } from './archive-inventory.ts'
-import { type ArchiveObject, type Join, nextJoin, objectName } from './archive-names.ts'
+import { type ArchiveObject, type MergePlan, objectName, planNextMerge } from './archive-names.ts'
 import { ignoreDamage } from './archive-series.ts'
 import { decodeObject, encodeObject, type Increment } from './increment.ts'
 import { removeIfAllowed } from './probe-location.ts'
@@ -19,7 +19,7 @@ export async function mergeNext(
   series: number,
 ): Promise<MergeResult> {
   const { store, closed } = context
-  const merge = nextJoin(inventory.objects(series), mergedBytesMax, inventory.damaged)
+  const merge = planNextMerge(inventory.objects(series), mergedBytesMax, inventory.damaged)
   if (merge === null) return 'nothing-due'
   const { span, parts } = merge
   const name = objectName({ cluster: context.settings().clusterId, series }, span)
@@ -35,7 +35,7 @@ export async function mergeNext(
     return increments
   }
 
-  if (merge.isMade) {
+  if (merge.isWritten) {
     if ((await readOrReport({ ...span, name })) === null) return 'suspect'
   } else {
     const increments: (readonly Increment[])[] = []
@@ -61,7 +61,7 @@ export async function mergeNext(
 /** Returns the size of the stored object, which another writer may have created first. */
 async function writeMerged(
   context: WriterContext,
-  { name, span, parts }: Join & { readonly name: string },
+  { name, span, parts }: MergePlan & { readonly name: string },
   bytes: Buffer,
 ): Promise<number> {
   const { store, closed } = context

@@ -6,9 +6,9 @@ import { formatToken } from '../../core/token.ts'
 import { type BackupHeader, backupVersion } from '../backup-contents.ts'
 import { encodeBackup } from '../encode-backup.ts'
 import { objectsWith } from './archive-names.ts'
-import { type ArchiveReader, backwards, ignoreDamage, readArchive } from './archive-series.ts'
+import { type ArchiveReader, ignoreDamage, readArchive, readIncrementsBackward } from './archive-series.ts'
 import { chooseCluster } from './choose-cluster.ts'
-import { type Ends, type Increment, isYetToCome, type Place, unpack } from './increment.ts'
+import { type Ends, type Increment, type IncrementRef, isAheadOfClock, unpack } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
 import { readAfterPoint } from './removed-later.ts'
 import { endsOf, salvageHistory } from './salvage-history.ts'
@@ -94,7 +94,7 @@ async function findPoint(
     only,
     skipsDamage,
   }: { readonly location: string; readonly only: number | null; readonly skipsDamage: boolean },
-): Promise<{ readonly ref: Place; readonly increment: Increment }> {
+): Promise<{ readonly ref: IncrementRef; readonly increment: Increment }> {
   const isBefore = ({ madeAt }: Increment): boolean => atMs === null || Date.parse(madeAt) <= atMs
   let earliest: string | null = null
   for (const series of archive.series().toReversed()) {
@@ -102,7 +102,11 @@ async function findPoint(
     const objects = archive.objects(series)
     const last = await lastIncrementStartedBy(archive, series, atMs, skipsDamage)
     // Falling back from a damaged restore point to an older one would lose data silently.
-    for await (const found of backwards(archive, { series, number: last }, { isStrict: !skipsDamage })) {
+    for await (const found of readIncrementsBackward(
+      archive,
+      { series, number: last },
+      { isStrict: !skipsDamage },
+    )) {
       if (found.increment.point === null) continue
       if (isBefore(found.increment)) {
         if (atMs !== null) await checkTimes(archive, found, { atMs, location })
@@ -184,10 +188,10 @@ async function checkSingleHistory(
     const number = await lastIncrementStartedBy(archive, other, atMs).catch(ignoreDamage)
     if (number === null) continue
     const from = { series: other, number }
-    for await (const { ref, increment } of backwards(archive, from)) {
+    for await (const { ref, increment } of readIncrementsBackward(archive, from)) {
       if (ref.series !== other) break
       if (atMs !== null && Date.parse(increment.madeAt) > atMs) continue
-      if (!isYetToCome(Date.parse(increment.madeAt), Date.parse(madeAt))) break
+      if (!isAheadOfClock(Date.parse(increment.madeAt), Date.parse(madeAt))) break
       throw new GlynError(
         'INVALID_ARGUMENT',
         `${location}: two copies of cluster ${archive.cluster} have written there at the same time: series ${series} begins at ${madeAt}, and series ${other} went on until ${increment.madeAt}; name one: --cluster ${archive.cluster}/${series}, or --cluster ${archive.cluster}/${other}`,
@@ -202,7 +206,7 @@ async function checkSingleHistory(
  */
 async function checkTimes(
   archive: ArchiveReader,
-  { ref, increment }: { readonly ref: Place; readonly increment: Increment },
+  { ref, increment }: { readonly ref: IncrementRef; readonly increment: Increment },
   { atMs, location }: { readonly atMs: number; readonly location: string },
 ): Promise<void> {
   const next = { series: ref.series, number: ref.number + 1 }
@@ -212,7 +216,7 @@ async function checkTimes(
   )
     return
   const found = (await archive.read(next).catch(ignoreDamage))?.find(({ number }) => number === next.number)
-  if (found === undefined || !isYetToCome(Date.parse(found.madeAt), Date.now())) return
+  if (found === undefined || !isAheadOfClock(Date.parse(found.madeAt), Date.now())) return
   throw new GlynError(
     'INVALID_ARGUMENT',
     `${location}: what came after ${increment.madeAt} has the time ${found.madeAt}, because a clock was wrong, so nobody can tell what of it was there at ${iso(atMs)}; allowed: --at ${increment.madeAt}, or before; or no --at, for the newest restore point`,
@@ -225,13 +229,13 @@ async function checkTimes(
  */
 async function* entriesThrough(
   archive: ArchiveReader,
-  ref: Place,
+  ref: IncrementRef,
   location: string,
 ): ReturnType<typeof unpack> {
   let lastIntactTime: string | null = null
   try {
-    const path: Place[] = []
-    for (let next: Place | null = ref; next !== null; ) {
+    const path: IncrementRef[] = []
+    for (let next: IncrementRef | null = ref; next !== null; ) {
       path.unshift(next)
       const [first]: readonly Increment[] = await archive.read({ series: next.series, number: 1 })
       next = first?.after ?? null

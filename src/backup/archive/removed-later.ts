@@ -7,14 +7,14 @@ import { isDeletion, isSystemType, removedEventType } from '../../core/system-ty
 import type { Entry } from '../../raft/entry.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { type BackupHeader, nameOf, type RequestedTime } from '../backup-contents.ts'
-import { writtenAgainMs } from './archive-names.ts'
+import { lastRepairMs } from './archive-names.ts'
 import type { ArchiveReader } from './archive-series.ts'
-import { framesOf, type Increment, type Place } from './increment.ts'
+import { framesOf, type Increment, type IncrementRef } from './increment.ts'
 import type { ObjectStore } from './object-store.ts'
 import { highestNumber, originOf, readableIncrements, salvagingReader } from './salvaging-reader.ts'
 
 interface Point {
-  readonly ref: Place
+  readonly ref: IncrementRef
   readonly increment: Increment
 }
 
@@ -159,8 +159,8 @@ function createMissingEvents(point: Increment, atMs: number | null) {
 }
 
 /** Returns the time of the latest repair of an object up to this increment, or 0. */
-const rewrittenMsThrough = (archive: ArchiveReader, ref: Place): number =>
-  writtenAgainMs(
+const rewrittenMsThrough = (archive: ArchiveReader, ref: IncrementRef): number =>
+  lastRepairMs(
     archive
       .series()
       .flatMap(series =>

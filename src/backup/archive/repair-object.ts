@@ -7,7 +7,7 @@ import type { LogCopy } from '../../runtime/parts/log-copy.ts'
 import { isWithinRun } from '../../store/removed-entry.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { type ArchiveLayout, type Extent, readIncrement } from './archive-layout.ts'
-import { objectName, objectsWith, type Span, seriesPrefix, writtenAgainMs } from './archive-names.ts'
+import { lastRepairMs, objectName, objectsWith, type Span, seriesPrefix } from './archive-names.ts'
 import { ignoreDamage } from './archive-series.ts'
 import {
   type End,
@@ -15,9 +15,9 @@ import {
   encodeObject,
   frameOf,
   framesOf,
-  gatheredBytes,
   type Increment,
-  type Place,
+  type IncrementRef,
+  incrementBytesTarget,
   pack,
   unpack,
 } from './increment.ts'
@@ -27,7 +27,7 @@ import { salvageObject } from './salvage-object.ts'
 /** Twice the size of a merged object, so that only a gap of several objects is split. */
 const objectBytesMax = 64 * 1024 * 1024
 
-export interface Repairing {
+export interface RepairContext {
   readonly store: Pick<ObjectStore, 'location' | 'read' | 'create'>
   readonly layout: ArchiveLayout
   /** Adjacent extents of one series, in order. */
@@ -46,7 +46,7 @@ const cannotRepair = (reason: string): GlynError => new GlynError('FILE_DAMAGED'
  * Returns the name of the new object, or of the first of several. Restore points survive where their headers are intact.
  * Throws FILE_DAMAGED if the extents cannot be rebuilt in place, and UNAVAILABLE if no node has the events or the archive fails.
  */
-export async function repairObject(init: Repairing): Promise<string> {
+export async function repairObject(init: RepairContext): Promise<string> {
   const { store, layout, extents, copy, clock, signal } = init
   const { archive } = layout
   const { series, first } = extents[0]
@@ -135,8 +135,8 @@ export async function repairObject(init: Repairing): Promise<string> {
 
 async function firstIntact(
   { archive }: ArchiveLayout,
-  refs: readonly Place[],
-): Promise<{ readonly ref: Place; readonly increment: Increment } | null> {
+  refs: readonly IncrementRef[],
+): Promise<{ readonly ref: IncrementRef; readonly increment: Increment } | null> {
   for (const ref of refs) {
     const increment = await readIncrement(archive, ref).catch(ignoreDamage)
     if (increment !== null) return { ref, increment }
@@ -145,7 +145,7 @@ async function firstIntact(
 }
 
 /** A superseded series may hold events that the cluster has lost, or those of a copy of the cluster. */
-async function checkOwnHistory(increment: Increment | null, { copy, signal }: Repairing): Promise<void> {
+async function checkOwnHistory(increment: Increment | null, { copy, signal }: RepairContext): Promise<void> {
   for (const [partition, end] of increment?.ends ?? [])
     if (!(await copy.has(partition, end, signal)))
       throw cannotRepair('it belongs to a history that the nodes do not have')
@@ -153,7 +153,7 @@ async function checkOwnHistory(increment: Increment | null, { copy, signal }: Re
 
 async function salvageExtent(
   extent: Extent,
-  { store, layout, signal }: Repairing,
+  { store, layout, signal }: RepairContext,
 ): Promise<readonly Increment[]> {
   const object = objectsWith(layout.archive.objects(extent.series), extent.first).find(
     ({ name }) => name === extent.name,
@@ -196,12 +196,13 @@ async function* readPieces(init: {
       frames.push(frame)
       bytes += frame.length
       ends.set(partition, { index: end.index, hash: Uint8Array.from(end.hash) })
-      if (bytes >= gatheredBytes && left > 1) {
+      if (bytes >= incrementBytesTarget && left > 1) {
         yield { frames, ends: new Map(ends) }
         left -= 1
         frames = []
         bytes = 0
-      } else if (bytes > 4 * gatheredBytes) throw cannotRepair('its events do not fit into its increments')
+      } else if (bytes > 4 * incrementBytesTarget)
+        throw cannotRepair('its events do not fit into its increments')
     }
   }
   for (; left > 0; left -= 1) yield { frames: frames.splice(0), ends }
@@ -213,7 +214,7 @@ const withHash = (entry: Entry, hash: Uint8Array | undefined): Entry =>
     ? entry
     : { ...entry, hash, payload: Uint8Array.from([...entry.payload, ...hash]) }
 
-async function writeObject(increments: readonly Increment[], init: Repairing): Promise<string> {
+async function writeObject(increments: readonly Increment[], init: RepairContext): Promise<string> {
   const { store, signal } = init
   const name = nameOf({ first: increments[0]?.number ?? 0, last: increments.at(-1)?.number ?? 0 }, init)
   const bytes = encodeObject(increments)
@@ -222,9 +223,9 @@ async function writeObject(increments: readonly Increment[], init: Repairing): P
   throw new GlynError('UNAVAILABLE', `the new object ${name} was not stored correctly`)
 }
 
-function nameOf(span: Span, { layout: { archive }, extents: [{ series }], clock }: Repairing): string {
+function nameOf(span: Span, { layout: { archive }, extents: [{ series }], clock }: RepairContext): string {
   const of = { cluster: archive.cluster, series }
-  const earlierMs = writtenAgainMs(objectsWith(archive.objects(series), span.first))
+  const earlierMs = lastRepairMs(objectsWith(archive.objects(series), span.first))
   const name = `${objectName(of, span)}.${Math.max(Math.floor(clock.wallTime()), earlierMs + 1)}`
   // Release 0.4.0 reads the start of a later series from the object that is listed first, and tries no other. One more zero sorts first.
   return series > 1 && span.first === 1 ? name.replace(seriesPrefix(of), `${seriesPrefix(of)}0`) : name

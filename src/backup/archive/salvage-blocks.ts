@@ -1,17 +1,17 @@
 // Finds offloaded blocks in the intact parts of damaged objects. The caller verifies each block by its hash.
-import type { ElsewhereBlock } from '../../core/history-elsewhere.ts'
+import type { OffloadedBlock } from '../../core/history-elsewhere.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { ArchiveReader } from './archive-series.ts'
-import { framesOf, type Place } from './increment.ts'
+import { framesOf, type IncrementRef } from './increment.ts'
 import { highestNumber, readableIncrements } from './salvaging-reader.ts'
 
 /** Yields those of the blocks whose entries are all intact, in one pass. `archive` is a salvaging reader, and all blocks begin at `from`. */
 export async function* salvageBlocks(
   archive: ArchiveReader,
-  { series, number }: Place,
-  blocks: readonly ElsewhereBlock[],
-): AsyncGenerator<{ readonly block: ElsewhereBlock; readonly entries: readonly Entry[] }, void, undefined> {
-  const open = new Map<ElsewhereBlock, Entry[]>(blocks.map(block => [block, []]))
+  { series, number }: IncrementRef,
+  blocks: readonly OffloadedBlock[],
+): AsyncGenerator<{ readonly block: OffloadedBlock; readonly entries: readonly Entry[] }, void, undefined> {
+  const open = new Map<OffloadedBlock, Entry[]>(blocks.map(block => [block, []]))
   const range = { series, from: number, through: highestNumber(archive, series) }
   for await (const increment of readableIncrements(archive, range)) {
     for await (const { partition, entries } of framesOf(increment, archive.cluster))

@@ -4,7 +4,7 @@ import { type Entry, genesisHash, isKnownHash, unknownHash } from '../../raft/en
 import { hashEntry } from '../../store/hash-entry.ts'
 import type { Gap, HistoryPart } from '../backup-contents.ts'
 import type { ArchiveReader } from './archive-series.ts'
-import { type End, type Ends, framesOf, type Place } from './increment.ts'
+import { type End, type Ends, framesOf, type IncrementRef } from './increment.ts'
 import type { SalvagedIncrement } from './intact-increments.ts'
 import { originOf, readableIncrements } from './salvaging-reader.ts'
 
@@ -22,7 +22,7 @@ export function endsOf({ ends, uncertain }: SalvagedIncrement): Ends {
  */
 export async function* salvageHistory(
   archive: ArchiveReader,
-  point: { readonly ref: Place; readonly increment: SalvagedIncrement },
+  point: { readonly ref: IncrementRef; readonly increment: SalvagedIncrement },
   location: string,
 ): AsyncGenerator<HistoryPart, void, undefined> {
   /** `hash` is that of the yielded chain, and `original` that of the archive's chain. */
@@ -60,8 +60,12 @@ export async function* salvageHistory(
     }
   }
 
-  const path: Place[] = []
-  for (let end: Place | null | undefined = point.ref; end != null; end = await originOf(archive, end.series))
+  const path: IncrementRef[] = []
+  for (
+    let end: IncrementRef | null | undefined = point.ref;
+    end != null;
+    end = await originOf(archive, end.series)
+  )
     path.unshift(end)
   for (const { series, number: through } of path)
     for await (const increment of readableIncrements(archive, { series, from: 1, through })) {

@@ -15,13 +15,13 @@ export async function salvageObject(bytes: Buffer, span: Span): Promise<readonly
   let isAfterHeader = false
   const frames = readFrames([magic, bytes.subarray(magic.length)], { magic, bytesMax: bytes.length })
   for await (const frame of frames) {
-    const isHeader = frame.isGood && frame.kind === 'header'
+    const isHeader = frame.isChecksumValid && frame.kind === 'header'
     if (isHeader) {
       const { number } = JSON.parse(frame.body.toString('utf8')) as { readonly number: number }
       if (number !== expected || number > span.last) break
       expected += 1
     } else if (!isAfterHeader) break
-    if (frame.isGood) kept.push(frame.bytes)
+    if (frame.isChecksumValid) kept.push(frame.bytes)
     isAfterHeader = isHeader
   }
   const decoding = decodeObject(Buffer.concat(kept), 'salvaged object', { span, isBeginning: true })

@@ -2,7 +2,7 @@
 import { hasCode } from '../../core/errors.ts'
 import { objectsWith } from './archive-names.ts'
 import { type ArchiveReader, ignoreDamage } from './archive-series.ts'
-import type { Increment, Place } from './increment.ts'
+import type { Increment, IncrementRef } from './increment.ts'
 import { allPartitions, intactIncrements, type SalvagedIncrement } from './intact-increments.ts'
 import type { ObjectStore } from './object-store.ts'
 
@@ -16,7 +16,7 @@ export function salvagingReader(
   },
 ): ArchiveReader {
   /** Any intact header of the series has the cluster's settings, but not the positions at this increment. */
-  async function preceding({ series, number }: Place): Promise<SalvagedIncrement | null> {
+  async function preceding({ series, number }: IncrementRef): Promise<SalvagedIncrement | null> {
     const earlier = number === 1 ? null : await read({ series, number: number - 1 }).catch(ignoreDamage)
     const found = earlier?.find(increment => increment.number === number - 1)
     if (found !== undefined) return found
@@ -29,7 +29,7 @@ export function salvagingReader(
     return null
   }
 
-  async function read(ref: Place): Promise<readonly Increment[]> {
+  async function read(ref: IncrementRef): Promise<readonly Increment[]> {
     try {
       return await archive.read(ref)
     } catch (error) {
@@ -82,7 +82,10 @@ export const highestNumber = (archive: ArchiveReader, series: number): number =>
   archive.objects(series).reduce((most, { last }) => Math.max(most, last), 0)
 
 /** The increment that a series continues from. Every object of the series names it. Returns undefined if none of them can be read. */
-export async function originOf(archive: ArchiveReader, series: number): Promise<Place | null | undefined> {
+export async function originOf(
+  archive: ArchiveReader,
+  series: number,
+): Promise<IncrementRef | null | undefined> {
   for (const object of archive.objects(series)) {
     const first = await archive.first(series, object).catch(ignoreDamage)
     if (first !== null) return first.after

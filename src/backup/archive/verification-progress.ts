@@ -1,7 +1,7 @@
 // Pure functions for the progress and the schedule of an archive's monthly verification. The schedule follows the
 // calendar rather than a node's uptime, so restarts and a change of the writer do not delay it.
-import { comparePlaces, firstPlace } from './archive-layout.ts'
-import type { Place } from './increment.ts'
+import { compareIncrementRefs, firstIncrementRef } from './archive-layout.ts'
+import type { IncrementRef } from './increment.ts'
 
 const dayMs = 86_400_000
 const roundMs = 28 * dayMs
@@ -18,9 +18,9 @@ export interface VerificationProgress {
   /** When the verification was last on schedule. */
   readonly steppedMs: number
   /** The first increment that this round has not verified. */
-  readonly next: Place
+  readonly next: IncrementRef
   /** The increments with unrepaired damage. A new writer examines them again. */
-  readonly damaged: readonly Place[]
+  readonly damaged: readonly IncrementRef[]
 }
 
 export const firstRound = (location: string, nowMs: number): VerificationProgress => ({
@@ -29,7 +29,7 @@ export const firstRound = (location: string, nowMs: number): VerificationProgres
   completedMs: null,
   startedMs: nowMs,
   steppedMs: nowMs,
-  next: firstPlace,
+  next: firstIncrementRef,
   damaged: [],
 })
 
@@ -41,7 +41,7 @@ export const nextRound = (progress: VerificationProgress, nowMs: number): Verifi
 })
 
 export const compareProgress = (a: VerificationProgress, b: VerificationProgress): number =>
-  a.rounds - b.rounds || comparePlaces(a.next, b.next)
+  a.rounds - b.rounds || compareIncrementRefs(a.next, b.next)
 
 /** A clock that was once ahead must not postpone the end of the round. */
 export const notInFuture = (progress: VerificationProgress, nowMs: number): VerificationProgress => ({

@@ -7,9 +7,9 @@ import { isWithinRun } from '../../store/removed-entry.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { type ArchiveLayout, readIncrement } from './archive-layout.ts'
 import { pauseAfterWork } from './archive-walk.ts'
-import { type Ends, type Place, unpack } from './increment.ts'
+import { type Ends, type IncrementRef, unpack } from './increment.ts'
 
-export interface Verifying {
+export interface VerificationContext {
   readonly location: string
   readonly clock: Clock
   readonly blockEnds: ArchivableBlocks['ends']
@@ -19,7 +19,7 @@ export interface Verifying {
 }
 
 /** The last increment that was verified. */
-export interface Verified extends Place {
+export interface VerifiedIncrement extends IncrementRef {
   readonly ends: Ends
 }
 
@@ -29,9 +29,9 @@ export interface Verified extends Place {
  */
 export async function verifyObject(
   layout: ArchiveLayout,
-  { ref, previous }: { readonly ref: Place; readonly previous?: Verified | undefined },
-  { location, clock, blockEnds, signal, isPaced }: Verifying,
-): Promise<Verified> {
+  { ref, previous }: { readonly ref: IncrementRef; readonly previous?: VerifiedIncrement | undefined },
+  { location, clock, blockEnds, signal, isPaced }: VerificationContext,
+): Promise<VerifiedIncrement> {
   const { series } = ref
   const increments = await layout.archive.read(ref)
   const name = `${location}: ${layout.extentAt(ref).name}`

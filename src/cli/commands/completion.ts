@@ -1,12 +1,12 @@
 // `completion` generates a shell completion script from the command definitions.
 import { Argument, Command } from 'commander'
 import {
-  type CommandWords,
+  type ArgumentDescription,
+  type CommandDescription,
   describeCommands,
-  type OptionWords,
-  type Place,
-  type PlaceWords,
-  withAllBelow,
+  type OptionDescription,
+  type ValueKind,
+  withSubcommands,
 } from '../completion/describe-commands.ts'
 import { type CommandContext, write } from '../io.ts'
 
@@ -18,7 +18,7 @@ Examples:
 
 Commands, options, their fixed values, files and folders are completed. No node is asked.`
 
-const scripts: Readonly<Record<string, (root: CommandWords) => string>> = {
+const scripts: Readonly<Record<string, (root: CommandDescription) => string>> = {
   bash: root => bashScript(root),
   zsh: root => zshScript(root),
   fish: root => fishScript(root),
@@ -41,8 +41,8 @@ export function createCompletionCommand(
 
 // The fish script has one line per candidate word, conditional on the preceding command.
 
-function fishScript(root: CommandWords): string {
-  const all = withAllBelow(root)
+function fishScript(root: CommandDescription): string {
+  const all = withSubcommands(root)
   return `# Completion of glyn-node for fish.
 
 # Whether these are the commands on the line so far.
@@ -64,29 +64,29 @@ ${all.flatMap(linesOf).join('\n')}
 `
 }
 
-function linesOf({ path, commands, options, places }: CommandWords): string[] {
+function linesOf({ path, commands, options, positionals }: CommandDescription): string[] {
   const when = `complete -c glyn-node -n ${quote(['__glyn_node_at', ...path].join(' '))}`
   return [
     ...commands.map(child => `${when} -a ${child.path.at(-1)} -d ${quote(child.summary)}`),
     ...options.map(option => `${when} ${optionArguments(option)}`),
-    ...places.flatMap(place => placeArguments(place).map(words => `${when} ${words}`)),
+    ...positionals.flatMap(kind => placeArguments(kind).map(words => `${when} ${words}`)),
   ]
 }
 
-function optionArguments({ names, text, value }: OptionWords): string {
+function optionArguments({ names, text, value }: OptionDescription): string {
   const flags = names.map(name => (name.startsWith('--') ? `-l ${name.slice(2)}` : `-s ${name.slice(1)}`))
   return [...flags, ...(value === null ? [] : [valueArguments(value)]), `-d ${quote(text)}`].join(' ')
 }
 
-function valueArguments(place: Place): string {
-  if (place === 'file') return '-r -F'
-  if (place === 'folder') return `-x -a '(__fish_complete_directories)'`
-  return place === 'text' ? '-x' : `-x -a ${quote(place.join(' '))}`
+function valueArguments(kind: ValueKind): string {
+  if (kind === 'file') return '-r -F'
+  if (kind === 'folder') return `-x -a '(__fish_complete_directories)'`
+  return kind === 'text' ? '-x' : `-x -a ${quote(kind.join(' '))}`
 }
 
-function placeArguments({ place }: PlaceWords): string[] {
-  if (place === 'text') return []
-  return place === 'file' ? ['-F'] : [valueArguments(place).replace('-x ', '')]
+function placeArguments({ kind }: ArgumentDescription): string[] {
+  if (kind === 'text') return []
+  return kind === 'file' ? ['-F'] : [valueArguments(kind).replace('-x ', '')]
 }
 
 const quote = (text: string): string => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
@@ -94,10 +94,10 @@ const quote = (text: string): string => `'${text.replaceAll('\\', '\\\\').replac
 // The zsh script has one function per command, which passes the candidates to _arguments.
 
 /** The script can be sourced after compinit, or saved as `_glyn-node` in a folder on fpath. */
-const zshScript = (root: CommandWords): string => `#compdef glyn-node
+const zshScript = (root: CommandDescription): string => `#compdef glyn-node
 # Completion of glyn-node for zsh.
 
-${withAllBelow(root).map(functionFor).join('\n\n')}
+${withSubcommands(root).map(functionFor).join('\n\n')}
 
 if [[ "\${funcstack[1]}" == _glyn-node ]]; then
   _glyn-node "$@"
@@ -108,12 +108,12 @@ fi
 
 const nameOf = (path: readonly string[]): string => ['_glyn-node', ...path].join('-')
 
-function functionFor({ path, commands, options, places }: CommandWords): string {
+function functionFor({ path, commands, options, positionals }: CommandDescription): string {
   const specs = options.map(optionSpec)
   if (commands.length === 0) {
-    const own = places.map(
-      ({ name, place, isRepeatable }) =>
-        `'${isRepeatable ? '*' : ''}:${escaped(name)}:${place === 'text' ? anyWord : actionOf(place)}'`,
+    const own = positionals.map(
+      ({ name, kind, isRepeatable }) =>
+        `'${isRepeatable ? '*' : ''}:${escaped(name)}:${kind === 'text' ? anyWord : actionOf(kind)}'`,
     )
     return `${nameOf(path)}() {
   _arguments ${[...specs, ...own].map(spec => `\\\n    ${spec}`).join(' ')}
@@ -122,8 +122,8 @@ function functionFor({ path, commands, options, places }: CommandWords): string 
   const list = commands.map(child => `    '${child.path.at(-1)}:${escaped(child.summary)}'`)
   const cases = commands.map(child => `      ${child.path.at(-1)}) ${nameOf(child.path)} ;;`)
   // A word that is not a subcommand is this command's own argument. Options may still follow it.
-  const [first] = places
-  const other = first === undefined || first.place === 'text' ? '' : `; ${actionOf(first.place)}`
+  const [first] = positionals
+  const other = first === undefined || first.kind === 'text' ? '' : `; ${actionOf(first.kind)}`
   return `${nameOf(path)}() {
   local curcontext="$curcontext" state line
   local -a commands options
@@ -148,7 +148,7 @@ ${cases.join('\n')}
 /** An empty candidate list. Without it, zsh shows a message and then does not insert options either. */
 const anyWord = '()'
 
-function optionSpec({ names, text, value, isRepeatable }: OptionWords): string {
+function optionSpec({ names, text, value, isRepeatable }: OptionDescription): string {
   const described = `[${escaped(text)}]${value === null ? '' : `: :${actionOf(value)}`}`
   const form = (name: string): string => (value !== null && name.startsWith('--') ? `${name}=` : name)
   if (isRepeatable) return names.map(name => `'*${form(name)}${described}'`).join(' ')
@@ -156,10 +156,10 @@ function optionSpec({ names, text, value, isRepeatable }: OptionWords): string {
   return names.map(name => `'(${names.join(' ')})${form(name)}${described}'`).join(' ')
 }
 
-function actionOf(place: Place): string {
-  if (place === 'file') return '_files'
-  if (place === 'folder') return '_files -/'
-  return place === 'text' ? ' ' : `(${place.join(' ')})`
+function actionOf(kind: ValueKind): string {
+  if (kind === 'file') return '_files'
+  if (kind === 'folder') return '_files -/'
+  return kind === 'text' ? ' ' : `(${kind.join(' ')})`
 }
 
 const escaped = (text: string): string =>
@@ -168,12 +168,12 @@ const escaped = (text: string): string =>
 // The bash script works from bash 3.2, which macOS ships, and does not need the bash-completion package.
 
 /** Generates a table of all commands and a function that matches the command line against it. */
-const bashScript = (root: CommandWords): string => `# Completion of glyn-node for bash.
+const bashScript = (root: CommandDescription): string => `# Completion of glyn-node for bash.
 
 # What may follow a command. In values and places: @file, @folder, words with | between them, or nothing in particular.
 _glyn_node_at() {
   case "$1" in
-${withAllBelow(root).map(rowOf).join('\n')}
+${withSubcommands(root).map(rowOf).join('\n')}
   esac
 }
 
@@ -181,11 +181,11 @@ ${walk}
 complete -F _glyn_node glyn-node
 `
 
-function rowOf({ path, commands, options, places }: CommandWords): string {
+function rowOf({ path, commands, options, positionals }: CommandDescription): string {
   const values = options.flatMap(({ names, value }) =>
     value === null ? [] : names.map(name => `${name}=${encode(value)}`),
   )
-  const kinds = places.map(({ place, isRepeatable }) => `'${encode(place)}${isRepeatable ? '...' : ''}'`)
+  const kinds = positionals.map(({ kind, isRepeatable }) => `'${encode(kind)}${isRepeatable ? '...' : ''}'`)
   return `    '${path.join(' ')}')
       commands='${commands.map(child => child.path.at(-1)).join(' ')}'
       options='${options.flatMap(({ names }) => names).join(' ')}'
@@ -193,9 +193,9 @@ function rowOf({ path, commands, options, places }: CommandWords): string {
       places=(${kinds.join(' ')}) ;;`
 }
 
-function encode(place: Place): string {
-  if (place === 'text') return ''
-  return typeof place === 'string' ? `@${place}` : place.join('|')
+function encode(kind: ValueKind): string {
+  if (kind === 'text') return ''
+  return typeof kind === 'string' ? `@${kind}` : kind.join('|')
 }
 
 // COMP_WORDS splits at = and :, which are common in addresses and key=value pairs, so the script splits at whitespace

@@ -6,7 +6,7 @@ import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import { asCalled } from '../as-called.ts'
-import { addDeadLetterCommands, type DeadLetterWords } from '../dead-letters.ts'
+import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, isNotStopped, write, writeJson, writeLine } from '../io.ts'
 import { addFlags } from '../option-flags.ts'
 import { parseCount } from '../parse-arguments.ts'
@@ -81,7 +81,7 @@ export function createConsumersCommand(context: CommandContext): Command {
   return addDeadLetterCommands(consumers, context, deadLetters)
 }
 
-const deadLetters: DeadLetterWords = {
+const deadLetters: DeadLetterCommandSpec = {
   owner: 'consumer',
   listed: 'parked',
   list: {

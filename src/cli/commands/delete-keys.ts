@@ -5,7 +5,7 @@ import { withRetries } from '../../backup/archive/retrying-store.ts'
 import { deleteKeyCopy, type KeyCopyListing, listKeyCopies } from '../../backup/keys/read-key-copy.ts'
 import { GlynError } from '../../core/errors.ts'
 import { systemClock } from '../../platform/system-clock.ts'
-import { confirm, refuseUnasked } from '../confirm.ts'
+import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
 import { untilStopped } from '../stopping.ts'
 
@@ -31,7 +31,7 @@ export function createDeleteKeysCommand({ io, setExitCode }: CommandContext): Co
     .option('--json', 'one JSON object')
     .addHelpText('after', details)
     .action(async (url: string, { cluster, yes, json }: Flags) => {
-      if (yes !== true) refuseUnasked(io, deleting)
+      if (yes !== true) requireTerminal(io, deleting)
       const store = withRetries(await openObjectStore(url), { clock: systemClock, random: Math.random })
       const { location } = store
       const copies = await untilStopped(io, 'nothing was deleted', signal => listKeyCopies(store, signal))

@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { Deletion } from '../../api/deletion.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { asCalled } from '../as-called.ts'
-import { confirm, refuseUnasked } from '../confirm.ts'
+import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
@@ -44,7 +44,7 @@ export function createDeleteCommand({ io, setExitCode }: CommandContext): Comman
     const timeoutMs = parseDuration('--timeout', flags.timeout ?? '10s')
     await withControlClient(io, flags, async client => {
       if (flags.yes !== true) {
-        refuseUnasked(io, deleting)
+        requireTerminal(io, deleting)
         const { events } = await suggesting({ UNKNOWN_AGGREGATE_TYPE: type }, client.aggregateStats(type, id))
         const what = `${events} event${events === 1 ? '' : 's'} of ${type}/${id}`
         await confirm(io, id, `${showText(what)} will be gone, on every node and for ever.`, deleting)

@@ -45,14 +45,14 @@ export function createDemoCommand({ io, setExitCode }: CommandContext): Command 
     .action(async (flags: DemoFlags) => {
       const length = parseCount('--seconds', flags.seconds, secondsMax)
       const perSecond = parseCount('--rate', flags.rate, rateMax)
-      const tell = createDemoReport(io, flags.json === true)
+      const report = createDemoReport(io, flags.json === true)
       const code = await untilSignal(io, async signal => {
         const { folder, close } = makeFolder(flags.keep === true)
         try {
-          return (await runDemo(io, { folder, length, perSecond, signal, tell })) ? 0 : 1
+          return (await runDemo(io, { folder, length, perSecond, signal, report })) ? 0 : 1
         } finally {
           close()
-          if (flags.keep === true) await tell({ event: 'kept', folder })
+          if (flags.keep === true) await report({ event: 'kept', folder })
         }
       })
       setExitCode(code)

@@ -14,7 +14,7 @@ import { parseToken } from '../../core/token.ts'
 import { type CommandContext, createPaint, type Io, writeData, writeJson, writeLine } from '../io.ts'
 import { addFlags, readFlags } from '../option-flags.ts'
 import { createProgressBar } from '../progress-bar.ts'
-import { addStoreOptions, type StoreFlags, withSharedPlace } from '../shared-place.ts'
+import { addStoreOptions, type StoreFlags, withDirectStore } from '../shared-place.ts'
 import { untilStopped } from '../stopping.ts'
 import { addTargetOptions, openControlClient } from '../target.ts'
 
@@ -112,7 +112,7 @@ async function withEventSource(
 ): Promise<void> {
   const { upcast = false } = flags
   const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<ExportFlags, 'order'>
-  const isShared = await withSharedPlace(flags, async opened => {
+  const isShared = await withDirectStore(flags, async opened => {
     if (upcast) throw needsNode('a store by itself')
     if (order !== undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
     const { sharedSource } = await import('../../backup/shared-store.ts')

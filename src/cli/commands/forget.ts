@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
-import { confirm, refuseUnasked } from '../confirm.ts'
+import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
@@ -58,7 +58,7 @@ export function createForgetCommand({ io, setExitCode }: CommandContext): Comman
     const timeoutMs = parseDuration('--timeout', flags.timeout ?? '10s')
     await withControlClient(io, flags, async client => {
       if (flags.status !== true && flags.yes !== true) {
-        refuseUnasked(io, forgetting)
+        requireTerminal(io, forgetting)
         // A misspelt subject has no data, so do not tell the user that its data will become unreadable.
         if (flags.force !== true && isUnknown(await client.forgetStatus(subject, { timeoutMs })))
           throw new GlynError(

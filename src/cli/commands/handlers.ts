@@ -1,7 +1,7 @@
 // `handlers` shows the status of event handlers and manages their parked events.
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
-import { addDeadLetterCommands, type DeadLetterWords } from '../dead-letters.ts'
+import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, write, writeJson } from '../io.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
@@ -47,7 +47,7 @@ export function createHandlersCommand(context: CommandContext): Command {
   return addDeadLetterCommands(handlers, context, deadLetters)
 }
 
-const deadLetters: DeadLetterWords = {
+const deadLetters: DeadLetterCommandSpec = {
   owner: 'handler',
   listed: 'parked',
   list: {

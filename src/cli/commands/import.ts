@@ -23,7 +23,7 @@ import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { createProgressBar } from '../progress-bar.ts'
 import { readRecords } from '../read-records.ts'
-import { addStoreOptions, type StoreFlags, withSharedPlace } from '../shared-place.ts'
+import { addStoreOptions, type StoreFlags, withDirectStore } from '../shared-place.ts'
 import { untilStopped } from '../stopping.ts'
 import { addTargetOptions, withControlClient } from '../target.ts'
 
@@ -106,7 +106,7 @@ async function withImportTarget(
   flags: ImportFlags,
   fill: (target: ImportTarget) => Promise<void>,
 ): Promise<void> {
-  const isShared = await withSharedPlace(flags, async opened => {
+  const isShared = await withDirectStore(flags, async opened => {
     const { sharedTarget } = await import('../../backup/shared-store.ts')
     await fill(sharedTarget(opened))
   })

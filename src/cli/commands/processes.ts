@@ -1,7 +1,7 @@
 // `processes` shows the status of process managers and manages their refused commands.
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
-import { addDeadLetterCommands, type DeadLetterWords } from '../dead-letters.ts'
+import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, write, writeJson } from '../io.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
@@ -54,7 +54,7 @@ export function createProcessesCommand(context: CommandContext): Command {
   return addDeadLetterCommands(processes, context, deadLetters)
 }
 
-const deadLetters: DeadLetterWords = {
+const deadLetters: DeadLetterCommandSpec = {
   owner: 'process',
   listed: 'refused',
   list: {

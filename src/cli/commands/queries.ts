@@ -8,7 +8,7 @@ import { GlynError, isGlynError } from '../../core/errors.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { pause } from '../../time/waiting.ts'
 import { asCalled } from '../as-called.ts'
-import { addDeadLetterCommands, type DeadLetterWords } from '../dead-letters.ts'
+import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import {
   type CommandContext,
   createPaint,
@@ -60,7 +60,7 @@ export function createQueriesCommand(context: CommandContext): Command {
   return addDeadLetterCommands(queries, context, deadLetters)
 }
 
-const deadLetters: DeadLetterWords = {
+const deadLetters: DeadLetterCommandSpec = {
   owner: 'query',
   listed: 'parked',
   list: {

@@ -290,20 +290,20 @@ function notifySystemd({ env }: Io, log: Log): void {
 async function warnOfIgnoredSettings(
   log: Log,
   node: NodeApi,
-  { settings, given }: StartSettings,
+  { settings, explicit }: StartSettings,
 ): Promise<void> {
   const { cluster } = await node.status()
   const warnIfDifferent = (name: string, values: readonly [unknown, unknown], advice: string): void => {
     if (values[0] !== values[1])
       log.warn({}, `${name} is ${values[0]} here and ${values[1]} in the cluster: ${advice}`)
   }
-  if (given.includes('partitions'))
+  if (explicit.includes('partitions'))
     warnIfDifferent(
       'partitions',
       [settings.partitions, cluster.partitions],
       'the value here is ignored, because it cannot be changed',
     )
-  if (given.includes('replicas'))
+  if (explicit.includes('replicas'))
     warnIfDifferent(
       'replicas',
       [settings.replicas, cluster.replicas],

@@ -1,6 +1,6 @@
 // `story` shows the causal history of a business case as a chronological list.
 import { Command } from 'commander'
-import { askedAgain, type Story, type StoryBox, storyWords } from '../../api/story-api.ts'
+import { askedAgain, type Story, type StoryBox, summarizeStory } from '../../api/story-api.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { showText } from '../show-value.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
@@ -51,7 +51,7 @@ function formatStory(io: Io, story: Story): string {
       ...more.map(line => margin + line),
     ]
   })
-  const summary = storyWords(story, clockTime).map(showText)
+  const summary = summarizeStory(story, clockTime).map(showText)
   return `${[paint('bold', showText(story.about.id)), ...text, '', ...summary, ...notes.map(note => paint('yellow', showText(note)))].join('\n')}\n`
 }
 

@@ -12,8 +12,8 @@ const answersMsMax = 40_000
 const readMsMax = 60_000
 
 /** Returns true if every node has every acknowledged deposit exactly once. */
-export async function closeBooks({ nodes, signal, tell }: Stage, deposits: Deposits): Promise<boolean> {
-  await tell({
+export async function closeBooks({ nodes, signal, report }: Stage, deposits: Deposits): Promise<boolean> {
+  await report({
     event: 'phase',
     phase: 'compare',
     text: 'No more deposits. Is every one that was acknowledged on every node, and once?',
@@ -40,7 +40,7 @@ export async function closeBooks({ nodes, signal, tell }: Stage, deposits: Depos
     }),
   )
   const comparison = judge({ acknowledged, unanswered, nodes: sums })
-  await tell({ event: 'end', ...comparison })
+  await report({ event: 'end', ...comparison })
   return comparison.ok
 }
 

@@ -3,7 +3,7 @@ import type { DemoNodeState } from './demo-node.ts'
 
 export type PhaseName = 'start' | 'deposit' | 'kill' | 'restart' | 'compare'
 
-export type DemoNews =
+export type DemoUpdate =
   | {
       readonly event: 'phase'
       readonly phase: PhaseName

@@ -4,7 +4,7 @@ import { asCalled } from '../as-called.ts'
 import { createPaint, type Io, type OutputStream, ownEscape, write, writeJson } from '../io.ts'
 import { formatCount } from '../queries-table.ts'
 import { formatTable } from '../table.ts'
-import type { Comparison, DemoNews, NodePicture, PhaseName, Picture } from './demo-news.ts'
+import type { Comparison, DemoUpdate, NodePicture, PhaseName, Picture } from './demo-news.ts'
 
 /** Wider lines are hard to read. */
 const widthMax = 100
@@ -17,14 +17,14 @@ const lastingPictureSeconds = 2
 const clearBelow = `${ownEscape}[J`
 const upBy = (lines: number): string => (lines === 0 ? '' : `${ownEscape}[1G${ownEscape}[${lines}A`)
 
-export type Tell = (update: DemoNews) => Promise<void>
+export type ReportUpdate = (update: DemoUpdate) => Promise<void>
 
-export function createDemoReport(io: Io, isJson: boolean): Tell {
+export function createDemoReport(io: Io, isJson: boolean): ReportUpdate {
   if (isJson) return update => writeJson(io.stdout, update)
   return io.stdout.isTTY === true && widthOf(io.stdout) >= pictureWidth ? onTerminal(io) : inLines(io)
 }
 
-function onTerminal(io: Io): Tell {
+function onTerminal(io: Io): ReportUpdate {
   let shown = ''
   const replace = async (lasting: string, picture: string): Promise<void> => {
     const back = upBy(shown.split('\n').length - 1)
@@ -37,7 +37,7 @@ function onTerminal(io: Io): Tell {
   }
 }
 
-function inLines(io: Io): Tell {
+function inLines(io: Io): ReportUpdate {
   let next = 0
   return async update => {
     if (update.event !== 'picture') return await write(io.stdout, formatLasting(io, update))
@@ -58,7 +58,7 @@ const titles: Readonly<Record<PhaseName, string>> = {
 const afterwards =
   'To begin with aggregates of your own: `glyn-node init`, and then `glyn-node start`. `glyn-node --help` lists the rest.'
 
-function formatLasting(io: Io, update: Exclude<DemoNews, { event: 'picture' }>): string {
+function formatLasting(io: Io, update: Exclude<DemoUpdate, { event: 'picture' }>): string {
   const paint = createPaint(io, io.stdout)
   const width = Math.min(widthOf(io.stdout), widthMax)
   const wrap = (text: string, indent = ''): string =>

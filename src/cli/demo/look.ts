@@ -7,13 +7,13 @@ import type { DemoNode } from './demo-node.ts'
 
 const answerMsMax = 1000
 
-export interface Look {
+export interface NodesPoll {
   readonly nodes: Picture['nodes']
   /** The peer id of each partition's leader. */
   readonly leaders: ReadonlyMap<number, string>
 }
 
-export async function look(demoNodes: readonly DemoNode[]): Promise<Look> {
+export async function pollNodes(demoNodes: readonly DemoNode[]): Promise<NodesPoll> {
   // A node that has just restarted may not know the leaders yet.
   const [longest] = demoNodes.filter(node => node.state() === 'up').sort((a, b) => a.upSince() - b.upSince())
   const leaders = longest === undefined ? new Map<number, string>() : await leadersOf(longest.client)

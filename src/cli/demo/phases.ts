@@ -4,7 +4,7 @@ import { copyTemplate, templateFiles } from '../config-template.ts'
 import { formatCount } from '../queries-table.ts'
 import type { DemoNode } from './demo-node.ts'
 import { accountsFor, type Deposits, startDeposits } from './deposits.ts'
-import { look, sumOfBalances } from './look.ts'
+import { pollNodes, sumOfBalances } from './look.ts'
 import type { Stage } from './stage.ts'
 import { until } from './within.ts'
 
@@ -13,10 +13,10 @@ const failoverMsMax = 30_000
 const catchUpMsMax = 60_000
 const answerMsMax = 1000
 
-export async function formCluster({ nodes, folder, signal, tell, result, seconds }: Stage): Promise<void> {
+export async function formCluster({ nodes, folder, signal, report, result, seconds }: Stage): Promise<void> {
   const [first, ...others] = nodes
   if (first === undefined) throw new Error('a demo without nodes')
-  await tell({
+  await report({
     event: 'phase',
     phase: 'start',
     text: 'Three processes on this machine, in a temporary folder: the first forms a cluster, the others join it. Accounts are spread over partitions. Every node has a copy of each partition, and leads some.',
@@ -43,8 +43,8 @@ export async function formCluster({ nodes, folder, signal, tell, result, seconds
   })
 }
 
-export async function beginDeposits({ nodes, perSecond, signal, tell }: Stage): Promise<Deposits> {
-  await tell({
+export async function beginDeposits({ nodes, perSecond, signal, report }: Stage): Promise<Deposits> {
+  await report({
     event: 'phase',
     phase: 'deposit',
     text: `Deposits of 1 go to ${accountsFor(perSecond)} accounts, through all three nodes. Each is acknowledged when two nodes have it on disk. Every node adds up the balances by itself.`,
@@ -79,14 +79,14 @@ export interface Killed {
 
 /** Kills the node that leads the most partitions. */
 export async function killLeader(stage: Stage, deposits: Deposits): Promise<Killed> {
-  const { nodes, signal, tell, result, linger } = stage
-  const { leaders } = await look(nodes)
+  const { nodes, signal, report, result, linger } = stage
+  const { leaders } = await pollNodes(nodes)
   const ledBy = (node: DemoNode): number[] =>
     [...leaders].filter(([, leader]) => leader === node.peerId()).map(([partition]) => partition)
   const [node] = [...nodes].sort((a, b) => ledBy(b).length - ledBy(a).length)
   if (node === undefined) throw new Error('a demo without nodes')
   const led = ledBy(node)
-  await tell({
+  await report({
     event: 'phase',
     phase: 'kill',
     text: `${node.name} leads most, ${led.length} partitions: it is killed, without a warning. The others elect new leaders. Deposits that got no answer are sent again with their id, and count once.`,
@@ -118,9 +118,9 @@ export async function killLeader(stage: Stage, deposits: Deposits): Promise<Kill
 }
 
 export async function startAgain(stage: Stage, deposits: Deposits, killed: Killed): Promise<void> {
-  const { signal, tell, result, linger } = stage
+  const { signal, report, result, linger } = stage
   const { node } = killed
-  await tell({
+  await report({
     event: 'phase',
     phase: 'restart',
     text: `${node.name} is started again on its folder, and reads what it missed from the others.`,

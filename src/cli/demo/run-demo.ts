@@ -3,7 +3,7 @@ import type { Io } from '../io.ts'
 import { closeBooks } from './compare.ts'
 import { createDemoNode } from './demo-node.ts'
 import type { Deposits } from './deposits.ts'
-import { look } from './look.ts'
+import { pollNodes } from './look.ts'
 import { beginDeposits, formCluster, killLeader, startAgain, watchDeposits } from './phases.ts'
 import { createStage, type DemoOptions, type Stage } from './stage.ts'
 import { pause } from './within.ts'
@@ -35,15 +35,15 @@ export async function runDemo(io: Io, options: DemoOptions): Promise<boolean> {
 
 /** Runs until the signal is aborted. */
 async function showPictures(
-  { nodes, seconds, signal, tell }: Stage,
+  { nodes, seconds, signal, report }: Stage,
   acknowledgedNow: () => number,
 ): Promise<never> {
   let before = { at: 0, acknowledged: 0 }
   for (;;) {
-    const seen = await look(nodes)
+    const seen = await pollNodes(nodes)
     const now = { at: seconds(), acknowledged: acknowledgedNow() }
     signal.throwIfAborted()
-    await tell({
+    await report({
       event: 'picture',
       seconds: Math.round(now.at * 10) / 10,
       acknowledged: now.acknowledged,

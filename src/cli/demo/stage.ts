@@ -1,5 +1,5 @@
 // The context that the demo's phases share: the nodes, the clock and the reporter.
-import type { DemoNews, PhaseName } from './demo-news.ts'
+import type { DemoUpdate, PhaseName } from './demo-news.ts'
 import type { DemoNode } from './demo-node.ts'
 import { pause } from './within.ts'
 
@@ -17,7 +17,7 @@ export interface DemoOptions {
   readonly perSecond: number
   /** Aborts the demo immediately. The signal's reason is thrown. */
   readonly signal: AbortSignal
-  readonly tell: (update: DemoNews) => Promise<void>
+  readonly report: (update: DemoUpdate) => Promise<void>
 }
 
 export interface Stage extends DemoOptions {
@@ -36,7 +36,7 @@ export function createStage(nodes: readonly DemoNode[], options: DemoOptions): S
     ...options,
     nodes,
     seconds,
-    result: (phase, text, figures) => options.tell({ event: 'result', phase, text, figures }),
+    result: (phase, text, figures) => options.report({ event: 'result', phase, text, figures }),
     async linger(phase) {
       const left = Math.max(endOf[phase] * options.length - seconds(), shareMin * options.length)
       await pause(left * 1000, options.signal)

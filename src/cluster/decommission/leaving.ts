@@ -102,7 +102,7 @@ export function createLeaving(init: {
         state: controller.state(),
         isReachable: init.isReachable,
         hasLasted: conditions.hasLasted,
-        controllerTrouble: controller.leader() === null ? controller.leaderInWords() : null,
+        controllerTrouble: controller.leader() === null ? controller.describeLeader() : null,
       })
       total = progress.total
       if (!init.isRemoved()) onProgress?.(progress)

@@ -4,12 +4,12 @@ import { setImmediate as turn } from 'node:timers/promises'
 import type { SnapshotDifference } from '../../api/inspection.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { HistoryElsewhere } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
 import { copyState } from '../../core/own-state.ts'
 import { partitionOf } from '../../core/partition-of.ts'
 import { isLikeSealed } from '../../core/sealed-data.ts'
 import { isForReaders } from '../../core/system-types.ts'
-import { type MisfitPlace, placeOfMisfit } from '../../partition/aggregate-code.ts'
+import { type MisfitDetails, misfitDetailsOf } from '../../partition/aggregate-code.ts'
 import type { AggregateBinding } from '../../partition/aggregate-host.ts'
 import { readClusterSettings } from '../../platform/node-settings.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
@@ -21,7 +21,7 @@ import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, textOf } from
 import { type CodeWatch, createCodeWatch } from './doctor-code.ts'
 
 /** The last index to check in each partition. */
-export type Ends = ReadonlyMap<number, number>
+export type EndIndexes = ReadonlyMap<number, number>
 
 type Bindings = ReadonlyMap<string, AggregateBinding>
 
@@ -82,7 +82,7 @@ export function checkClock(store: StoreReader, nowMs: number): DoctorCheck {
 /** Verifies every entry of every partition, up to the index in `ends`. */
 export async function checkChains(
   store: StoreReader,
-  { options, ends }: { readonly options: DoctorOptions; readonly ends: Ends },
+  { options, ends }: { readonly options: DoctorOptions; readonly ends: EndIndexes },
 ): Promise<DoctorCheck[]> {
   const checks: DoctorCheck[] = []
   const faults = store.check()
@@ -168,7 +168,7 @@ async function checkBlocks(store: StoreReader, options: DoctorOptions): Promise<
   }
 }
 
-interface ReplayFailure extends MisfitPlace {
+interface ReplayFailure extends MisfitDetails {
   readonly aggregate: AggregateKey
   readonly reason: string
 }
@@ -176,7 +176,7 @@ interface ReplayFailure extends MisfitPlace {
 /** Replays every aggregate of a loaded type from its first event, and compares its snapshot with the replayed state. */
 export async function checkReplay(
   store: StoreReader,
-  input: { readonly bindings: Bindings; readonly options: DoctorOptions; readonly ends: Ends },
+  input: { readonly bindings: Bindings; readonly options: DoctorOptions; readonly ends: EndIndexes },
 ): Promise<DoctorCheck[]> {
   const { bindings, options, ends } = input
   const partitions = readClusterSettings(store)?.partitions ?? 1
@@ -224,7 +224,7 @@ function replay(
     readonly binding: AggregateBinding
     /** The cluster's partition count. */
     readonly partitions: number
-    readonly ends: Ends
+    readonly ends: EndIndexes
     readonly code: CodeWatch
   },
 ): {
@@ -272,9 +272,9 @@ function replay(
     }
     return { events, misfit: null, differences, snapshot, isSealed: false }
   } catch (error) {
-    if (error instanceof HistoryElsewhere)
+    if (error instanceof HistoryOffloaded)
       return { events, misfit: null, differences, snapshot: 'none', isSealed: false, isElsewhere: true }
-    const location = placeOfMisfit(error)
+    const location = misfitDetailsOf(error)
     // Event data that is not valid JSON is corrupt. The hash chain check locates the damage.
     if (error instanceof SyntaxError)
       return {

@@ -15,7 +15,7 @@ import { packageVersion } from '../../platform/version.ts'
 import { openStoreReader, type StoreReader } from '../../store/sqlite/open-store-reader.ts'
 import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
 import { checkConfig, checkDisk, checkNodeVersion, checkPermissions } from './doctor-files.ts'
-import { checkChains, checkClock, checkCoverage, checkReplay, type Ends } from './doctor-history.ts'
+import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } from './doctor-history.ts'
 
 export type { DoctorCheck, DoctorOptions, DoctorProgress } from './doctor-check.ts'
 
@@ -87,7 +87,7 @@ async function checkStore(
  * A running node may still truncate uncommitted entries, so the checks stop at its commit index. For a stopped node
  * they cover the whole log.
  */
-const endsOf = (store: StoreReader, isRunning: boolean): Ends =>
+const endsOf = (store: StoreReader, isRunning: boolean): EndIndexes =>
   new Map(
     store
       .recover()

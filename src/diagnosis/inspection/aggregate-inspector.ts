@@ -6,7 +6,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import type { AggregateBinding, AggregateHost } from '../../partition/aggregate-host.ts'
 import type { Quarantine } from '../../partition/quarantine.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
-import { readElsewhere } from '../../store/read-elsewhere.ts'
+import { readWithFetch } from '../../store/read-elsewhere.ts'
 import type { LocalStore, Snapshot } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { nextTurn } from '../../time/waiting.ts'
@@ -104,7 +104,7 @@ export function createAggregateInspector(init: InspectorInit): AggregateInspecto
     let bytes = 0
     for (let from = first; from <= through; from += pageEvents) {
       const limit = Math.min(pageEvents, through - from + 1)
-      const page = await readElsewhere(store, () => read(partition, aggregate, from, limit))
+      const page = await readWithFetch(store, () => read(partition, aggregate, from, limit))
       for (const { data, metadata } of page) bytes += Buffer.byteLength(data) + Buffer.byteLength(metadata)
       if (from + pageEvents <= through) await nextTurn(clock)
     }
@@ -120,8 +120,8 @@ export function createAggregateInspector(init: InspectorInit): AggregateInspecto
     async stats(partition, aggregate) {
       await confirm(partition, aggregate)
       const index = engine.status(partition)?.commitIndex ?? 0
-      const [first] = await readElsewhere(store, () => read(partition, aggregate, 1, 1))
-      const last = await readElsewhere(store, () => lastEvent(partition, aggregate))
+      const [first] = await readWithFetch(store, () => read(partition, aggregate, 1, 1))
+      const last = await readWithFetch(store, () => lastEvent(partition, aggregate))
       const sequence = last?.sequence ?? 0
       const firstSequence = first?.sequence ?? 1
       const found = store.latestSnapshot(aggregate)

@@ -10,11 +10,11 @@ import type { Log } from '../../core/log.ts'
 import { lossAfter, type OpenLoss } from '../../core/lost-events.ts'
 import { copyState } from '../../core/own-state.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
-import { applyStored, placeOfMisfit } from '../../partition/aggregate-code.ts'
+import { applyStored, misfitDetailsOf } from '../../partition/aggregate-code.ts'
 import type { AggregateBinding, AggregateHost } from '../../partition/aggregate-host.ts'
 import { snapshotOf } from '../../partition/aggregate-snapshot.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
-import { readElsewhere } from '../../store/read-elsewhere.ts'
+import { readWithFetch } from '../../store/read-elsewhere.ts'
 import type { LocalStore, Snapshot } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { pause, within } from '../../time/waiting.ts'
@@ -151,7 +151,7 @@ export function createSnapshotRebuilder(init: {
     } catch (error) {
       // Loss of leadership and store failures propagate to the caller. An unreadable history is a result of the
       // rebuild.
-      if (placeOfMisfit(error) === undefined) throw error
+      if (misfitDetailsOf(error) === undefined) throw error
       const { message } = toErrorBody(error)
       return { aggregate, result: 'failed', sequence: 0, differences, error: message }
     }
@@ -187,7 +187,7 @@ export function createSnapshotRebuilder(init: {
     for (;;) {
       const startedAt = clock.now()
       const range = { partition, fromSequence: sequence + 1, throughIndex, limit: pageEvents }
-      const page = await readElsewhere(store, () => store.readAggregate(aggregate, range))
+      const page = await readWithFetch(store, () => store.readAggregate(aggregate, range))
       for (const event of page.map(cipher.open)) {
         if (event.key !== undefined && event.type !== forgottenEventType) keys.add(event.key)
         if (event.type === removedEventType) {

@@ -4,7 +4,7 @@ import { cutsPartition } from '../../core/event-order.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
 import { remedyOf } from '../../partition/quarantine.ts'
-import { standstillOf } from '../../query/host/version-status.ts'
+import { describeQueryStall } from '../../query/host/version-status.ts'
 import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { archiveWaitOf } from './old-events.ts'
@@ -16,7 +16,7 @@ const secondsBehindMax = 300
 const describeLag = (lagSeconds: number, lag: number): string =>
   `${formatDuration(lagSeconds * 1000)} behind in one partition or more, ${lag === 1 ? 'an entry' : `${lag} entries`} in all`
 
-export const ofQueries = ({ queries }: StatusSources): Finding[] => [
+export const checkQueryHealth = ({ queries }: StatusSources): Finding[] => [
   ...queries.flatMap(query => findQueryProblem(query) ?? []),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
@@ -33,7 +33,7 @@ export const ofQueries = ({ queries }: StatusSources): Finding[] => [
 
 function findQueryProblem(query: StatusSources['queries'][number]): Finding | null {
   const { name, state, lag, lagSeconds } = query
-  const stall = standstillOf(query)
+  const stall = describeQueryStall(query)
   if (stall !== null) return { id: name, ...stall }
   if (state === 'running' && lagSeconds > secondsBehindMax)
     return {
@@ -49,7 +49,7 @@ function findQueryProblem(query: StatusSources['queries'][number]): Finding | nu
   }
 }
 
-export function ofReactions(sources: StatusSources): Finding[] {
+export function checkReactionHealth(sources: StatusSources): Finding[] {
   const { reactions } = sources
   const lost = reactions.filter(reaction => reaction.lost.length > 0)
   const others = reactions.flatMap(({ kind, name, state, lag, lagSeconds, lastError, lost }): Finding[] => {
@@ -107,7 +107,7 @@ export function ofReactions(sources: StatusSources): Finding[] {
 }
 
 /** Reports reactions that have stopped waiting for the global order, since that wait has a time limit. */
-export function ofCauses({ self, unordered }: StatusSources): Finding[] {
+export function checkCausalOrder({ self, unordered }: StatusSources): Finding[] {
   if (unordered === null) return []
   const { sinceMs, partitions, why } = unordered
   const since = new Date(sinceMs).toISOString()
@@ -124,7 +124,7 @@ export function ofCauses({ self, unordered }: StatusSources): Finding[] {
 }
 
 /** Checks that all nodes that can lead run the same handlers and process managers. */
-export function ofDefinitions({ running, state }: StatusSources): Finding[] {
+export function checkSameDefinitions({ running, state }: StatusSources): Finding[] {
   const leading = running.flatMap(({ runs, ...node }) =>
     runs === null || state.nodes.get(node.peerId)?.role !== 'full' ? [] : [{ ...node, runs }],
   )
@@ -142,7 +142,7 @@ export function ofDefinitions({ running, state }: StatusSources): Finding[] {
   })
 }
 
-export const ofTimers = ({ stuckTimers }: StatusSources): Finding[] =>
+export const checkStuckTimers = ({ stuckTimers }: StatusSources): Finding[] =>
   stuckTimers.map(({ process, timers, error }) => {
     const waiting = timers === 1 ? 'a timer' : `${timers} timers`
     return error === null
@@ -159,7 +159,7 @@ export const ofTimers = ({ stuckTimers }: StatusSources): Finding[] =>
         }
   })
 
-export const ofRefusedCommands = ({ reactions }: StatusSources): Finding[] =>
+export const checkRefusedCommands = ({ reactions }: StatusSources): Finding[] =>
   reactions.flatMap(({ name, refused }) => {
     if (refused === null || refused === 0) return []
     const commands = refused === 1 ? 'a command or an event' : `${refused} commands or events`
@@ -175,7 +175,7 @@ export const ofRefusedCommands = ({ reactions }: StatusSources): Finding[] =>
 /** A consumer with pending events is reported if no client has polled it for this long. */
 const silentSecondsMax = 300
 
-export const ofConsumers = ({ consumers, nowMs, running }: StatusSources): Finding[] =>
+export const checkConsumerHealth = ({ consumers, nowMs, running }: StatusSources): Finding[] =>
   consumers.flatMap(({ name, state, lag, lagSeconds, parked, silentSeconds, lastError }) => {
     const problems: Finding[] = []
     const waiting = archiveWaitOf({ state, lag, lastError }, `consumer ${name}`, { running, nowMs })
@@ -213,7 +213,7 @@ export const ofConsumers = ({ consumers, nowMs, running }: StatusSources): Findi
 /** The maximum number of aggregates that a message lists. */
 const quarantinedNamedMax = 3
 
-export function ofQuarantine({ quarantined: { count, first } }: StatusSources): Finding[] {
+export function checkQuarantinedAggregates({ quarantined: { count, first } }: StatusSources): Finding[] {
   const [one] = first
   if (one === undefined) return []
   const named = first.slice(0, quarantinedNamedMax)
@@ -232,11 +232,11 @@ export function ofQuarantine({ quarantined: { count, first } }: StatusSources): 
   ]
 }
 
-export const ofHistory = ({ historyProblems }: StatusSources): Finding[] =>
+export const checkHistoryReadable = ({ historyProblems }: StatusSources): Finding[] =>
   historyProblems.map(text => ({ id: text, what: text, todo: null }))
 
-export const ofFilters = ({ oddNames }: StatusSources): Finding[] =>
-  oddNames.flatMap(({ kind, name, unknown, former }) => {
+export const checkFilterNames = ({ filterNameIssues }: StatusSources): Finding[] =>
+  filterNameIssues.flatMap(({ kind, name, unknown, former }) => {
     const reader = kind === 'subscription' ? 'a subscription' : `${kind} ${name}`
     const findings: Finding[] = []
     if (unknown.length > 0) {
@@ -265,8 +265,8 @@ export const ofFilters = ({ oddNames }: StatusSources): Finding[] =>
 /** The maximum number of aggregate pairs that a message lists. */
 const holdersNamedMax = 3
 
-export const ofClaims = ({ twiceHeld }: StatusSources): Finding[] =>
-  twiceHeld.map(({ type, count, holders }) => {
+export const checkDuplicateClaims = ({ duplicateClaims }: StatusSources): Finding[] =>
+  duplicateClaims.map(({ type, count, holders }) => {
     const named = holders
       .slice(0, holdersNamedMax)
       .map(pair => pair.map(one => `${one.type}/${one.id}`).join(' and '))
@@ -278,7 +278,7 @@ export const ofClaims = ({ twiceHeld }: StatusSources): Finding[] =>
     }
   })
 
-export const ofFiles = ({ pluginProblems }: StatusSources): Finding[] =>
+export const checkConfigFiles = ({ pluginProblems }: StatusSources): Finding[] =>
   pluginProblems.map(text => ({
     id: text,
     what: text,

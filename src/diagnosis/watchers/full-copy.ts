@@ -17,7 +17,7 @@ export function oldEventsOf(
   return offloads === undefined ? null : offloads ? 'offloaded' : 'kept'
 }
 
-export function ofFullCopies(sources: StatusSources): Finding[] {
+export function checkFullCopies(sources: StatusSources): Finding[] {
   const { self, state, statusOf, offloadedPartitions = [] } = sources
   if (state.nodes.get(self)?.oldEvents !== 'offloaded') return []
   const mayKeepAll = (id: ReplicaId): boolean => {

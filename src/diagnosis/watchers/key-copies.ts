@@ -8,7 +8,7 @@ import type { StatusSources } from '../status-sources.ts'
 const lagMsMax = 60_000
 
 /** Reported by the member that writes the archive. */
-export function ofKeyCopy({ self, running, nowMs, hasKeys }: StatusSources): Finding[] {
+export function checkKeyCopyHealth({ self, running, nowMs, hasKeys }: StatusSources): Finding[] {
   const archive = running.find(({ peerId }) => peerId === self)?.archive
   if (archive?.isWriter !== true) return []
   if (archive.keys !== null) return [...checkLag(archive.keys, nowMs), ...checkCleanup(archive.keys)]
@@ -46,7 +46,7 @@ function checkCleanup({ location, cleanupProblem }: KeyCopyState): Finding[] {
 }
 
 /** Any full member can become the writer, so all of them need the same key location. */
-export function ofOtherKeyLocations({ running, state }: StatusSources): Finding[] {
+export function checkKeyLocations({ running, state }: StatusSources): Finding[] {
   const writer = running.find(({ archive }) => archive?.isWriter === true)
   if (writer?.archive == null) return []
   const describe = ({ keys }: ArchiveState): string =>

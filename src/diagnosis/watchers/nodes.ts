@@ -9,7 +9,7 @@ import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { formatAbsence, formatPartitions } from './words.ts'
 
-export function ofThisNode(sources: StatusSources): Finding[] {
+export function checkThisNode(sources: StatusSources): Finding[] {
   const { self, failure, refusal, noContact } = sources
   const found: Finding[] = []
   if (refusal !== null) found.push({ id: `${self} refuses`, what: refusal.message, todo: null })
@@ -32,7 +32,7 @@ export function ofThisNode(sources: StatusSources): Finding[] {
 }
 
 /** Reports unreachable members whose absence stops no partition. The quorum check reports the others. */
-export function ofMissingMembers(sources: StatusSources): Finding[] {
+export function checkUnreachableMembers(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   return memberStatuses(sources).flatMap(
     ({ name, peerId, state, reachable, unreachableSince, isMissing, noContactWith }): Finding[] => {
@@ -60,7 +60,7 @@ export function ofMissingMembers(sources: StatusSources): Finding[] {
 }
 
 /** Reports each broken link once, grouped by node, starting with the node that has the most. */
-export function ofLostLinks({ self, state, lostLinks, only }: StatusSources): Finding[] {
+export function checkMemberLinks({ self, state, lostLinks, only }: StatusSources): Finding[] {
   if (only !== undefined && !lostLinks.some(link => link.includes(self))) return []
   const found: Finding[] = []
   const nameOf = (peerId: string): string =>
@@ -80,7 +80,7 @@ export function ofLostLinks({ self, state, lostLinks, only }: StatusSources): Fi
   return found
 }
 
-export const ofLeaving = (sources: StatusSources): Finding[] =>
+export const checkLeavingMembers = (sources: StatusSources): Finding[] =>
   memberStatuses(sources).flatMap(({ name, peerId, state, reachable }) =>
     state === 'draining' && reachable
       ? [
@@ -94,7 +94,7 @@ export const ofLeaving = (sources: StatusSources): Finding[] =>
       : [],
   )
 
-export function ofAddresses({ state, self, undialable }: StatusSources): Finding[] {
+export function checkMemberAddresses({ state, self, undialable }: StatusSources): Finding[] {
   const nameOf = (peerId: string): string => `${state.nodes.get(peerId)?.name ?? 'node'} (${peerId})`
   const addressesOf = (peerId: string): string =>
     state.nodes.get(peerId)?.addresses.join(', ') || 'no address'
@@ -113,9 +113,9 @@ export function ofAddresses({ state, self, undialable }: StatusSources): Finding
 /** A certificate is reported this long before it expires. */
 const renewMs = 14 * 24 * 60 * 60 * 1000
 
-export function ofCertificate({ self, certificateEndsMs, nowMs }: StatusSources): Finding[] {
-  if (certificateEndsMs === null || certificateEndsMs - nowMs > renewMs) return []
-  const leftMs = certificateEndsMs - nowMs
+export function checkCertificateExpiry({ self, certificateExpiresMs, nowMs }: StatusSources): Finding[] {
+  if (certificateExpiresMs === null || certificateExpiresMs - nowMs > renewMs) return []
+  const leftMs = certificateExpiresMs - nowMs
   const when = leftMs > 0 ? `ends in ${formatDuration(leftMs)}` : `ended ${formatDuration(-leftMs)} ago`
   return [
     {
@@ -129,7 +129,7 @@ export function ofCertificate({ self, certificateEndsMs, nowMs }: StatusSources)
 /** The maximum tolerated clock skew. */
 const clockMsMax = 1000
 
-export function ofClocks(sources: StatusSources): Finding[] {
+export function checkClockSkew(sources: StatusSources): Finding[] {
   const known = memberStatuses(sources).flatMap(({ name, peerId, state, reachable, clockOffsetMs }) =>
     state === 'removed' || !reachable || clockOffsetMs === null ? [] : [{ name, peerId, ms: clockOffsetMs }],
   )
@@ -158,7 +158,7 @@ export function ofClocks(sources: StatusSources): Finding[] {
 }
 
 /** Reports members that did not respond, since they cannot be assumed to be healthy. */
-export const ofSilence = ({ silent }: StatusSources): Finding[] =>
+export const checkUnresponsiveMembers = ({ silent }: StatusSources): Finding[] =>
   silent.map(({ peerId, name, why }) => {
     const id = peerId
     if (why === 'starting') return { id, what: `node ${name} is starting`, todo: null, tone: 'note' }
@@ -177,7 +177,7 @@ export const ofSilence = ({ silent }: StatusSources): Finding[] =>
   })
 
 /** Reports members whose release cannot read what the others write. An older release is otherwise acceptable. */
-export const ofReleases = (sources: StatusSources): Finding[] =>
+export const checkMemberReleases = (sources: StatusSources): Finding[] =>
   memberStatuses(sources).flatMap(node =>
     node.state === 'removed' || node.level >= sources.state.level
       ? []

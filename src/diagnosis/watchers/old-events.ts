@@ -4,7 +4,7 @@ import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** Offloaded events must be intact in the archive, and reachable. */
-export function ofOldEvents({ running }: StatusSources): Finding[] {
+export function checkOffloadedEvents({ running }: StatusSources): Finding[] {
   return running.flatMap(({ peerId, name, archive }): Finding[] => {
     if (archive === undefined || archive === null) return []
     const { location, damage = null, left } = archive

@@ -1,7 +1,7 @@
 // Health checks for partitions: each accepts commands and has its replicas on the planned nodes.
 
 import { placeableNodes } from '../../cluster/cluster-state.ts'
-import type { StandingMove } from '../../cluster/move-watch.ts'
+import type { StalledMove } from '../../cluster/move-watch.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { oddAtMost } from '../../core/placement.ts'
@@ -15,7 +15,7 @@ import { formatAbsence, formatPartitions } from './words.ts'
 export const entriesBehindMax = 10_000
 
 /** Returns one finding for all partitions without a quorum, with the unreachable nodes, the effect and the fix. */
-export function ofLostMajorities(sources: StatusSources): Finding[] {
+export function checkPartitionQuorums(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   const stopped = partitions.filter(({ condition }) => condition === 'stopped')
   if (stopped.length === 0) return []
@@ -42,7 +42,7 @@ export function ofLostMajorities(sources: StatusSources): Finding[] {
   ]
 }
 
-export function ofElections(sources: StatusSources): Finding[] {
+export function checkPartitionLeaders(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   const electing = partitions.filter(({ condition }) => condition === 'electing')
   if (electing.length === 0) return []
@@ -55,7 +55,7 @@ export function ofElections(sources: StatusSources): Finding[] {
   ]
 }
 
-export function ofMoves(sources: StatusSources): Finding[] {
+export function checkPendingMoves(sources: StatusSources): Finding[] {
   const moving = new Set(movesOf(sources).map(({ partition }) => partition))
   if (moving.size === 0) return []
   return [
@@ -69,7 +69,7 @@ export function ofMoves(sources: StatusSources): Finding[] {
 }
 
 /** Checks only the partitions that this node leads, because only a leader knows the progress of its followers. */
-export function ofReplicasBehind(sources: StatusSources): Finding[] {
+export function checkReplicaLag(sources: StatusSources): Finding[] {
   const groups = new Map<string, { partitions: number[]; most: number }>()
   for (const { id } of partitionConditions(sources)) {
     const status = sources.statusOf(id)
@@ -98,7 +98,7 @@ const replicasDefault = 3
  * Reports fewer copies of each event than `replicas` requires. A new cluster of one or two nodes gets only a note. It
  * is a problem if the cluster once had more nodes, or if an operator chose the replication factor.
  */
-export function ofCopies({ state, store }: StatusSources): Finding[] {
+export function checkReplicaCount({ state, store }: StatusSources): Finding[] {
   const wanted = state.settings?.replicas ?? 0
   const holding = placeableNodes(state)
   const count = holding.length
@@ -129,14 +129,14 @@ export function ofCopies({ state, store }: StatusSources): Finding[] {
   ]
 }
 
-const stepDescriptions: Readonly<Record<StandingMove['step'], string>> = {
+const stepDescriptions: Readonly<Record<StalledMove['step'], string>> = {
   'add-learner': 'is to get a copy',
   promote: 'is to get a vote',
   demote: 'is to give up its vote',
   remove: 'is to give up its copy',
   transfer: 'is to lead',
 }
-const waitDescriptions: Readonly<Record<StandingMove['waitsFor'], readonly [why: string, todo: string]>> = {
+const waitDescriptions: Readonly<Record<StalledMove['waitsFor'], readonly [why: string, todo: string]>> = {
   contact: ['it cannot be reached', 'start it, or look at the network'],
   copy: ['does not catch up', 'look at its log, its disk and its processor'],
   majority: ['too few of the others can be reached', 'start them, or look at the network'],
@@ -150,8 +150,8 @@ const waitDescriptions: Readonly<Record<StandingMove['waitsFor'], readonly [why:
  * Reports stalled moves, as the partitions' leaders see them. A move that waits for an unreachable node is covered by
  * the finding about that node.
  */
-export function ofStandingMoves({ standing, state, contacts, only }: StatusSources): Finding[] {
-  const stalled = standing.filter(
+export function checkStalledMoves({ stalledMoves, state, contacts, only }: StatusSources): Finding[] {
+  const stalled = stalledMoves.filter(
     ({ partition, peerId }) => (only === undefined || partition === only) && contacts.of(peerId).isConnected,
   )
   const groups = Map.groupBy(stalled, ({ peerId, step, waitsFor }) => `${peerId} ${step} ${waitsFor}`)

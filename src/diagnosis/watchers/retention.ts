@@ -4,13 +4,13 @@ import { removedEventType } from '../../core/system-types.ts'
 import type { QueryReads } from '../../query/define-query.ts'
 import type { EventKind } from '../../store/store.ts'
 import type { Finding } from '../promise.ts'
-import type { NeedingQuery, StatusSources } from '../status-sources.ts'
+import type { RetentionBlockingQuery, StatusSources } from '../status-sources.ts'
 
-export function needingQueries(
+export function findRetentionBlockingQueries(
   queries: readonly (QueryReads & { readonly name: string })[],
   aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>,
   kinds: () => readonly EventKind[],
-): readonly NeedingQuery[] {
+): readonly RetentionBlockingQuery[] {
   const retained = [...aggregates].flatMap(([type, { definition }]) =>
     definition.ends === undefined && definition.carry === undefined ? [] : type,
   )
@@ -23,7 +23,9 @@ export function needingQueries(
   })
 }
 
-export const ofNeedingQueries = ({ needingQueries: queries = [] }: StatusSources): Finding[] =>
+export const checkRetentionBlockingQueries = ({
+  retentionBlockingQueries: queries = [],
+}: StatusSources): Finding[] =>
   queries.map(({ name, form, types, mayLack }) => {
     const lacks = mayLack ? '; if any were removed before it came, it lacks them' : ''
     const say = `${form === 'function' ? 'write it with defineQuery, and ' : ''}say needsEnded: false in it`
@@ -38,8 +40,8 @@ export const ofNeedingQueries = ({ needingQueries: queries = [] }: StatusSources
 const lagMsMax = 150_000
 
 /** A wait that is by design is a note. Normal lag is not reported at all. */
-export const ofHeldUp = ({ heldUp = [], nowMs }: StatusSources): Finding[] =>
-  heldUp.flatMap(({ owner, id, by: all, sinceMs }) => {
+export const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: StatusSources): Finding[] =>
+  blockedRemovals.flatMap(({ owner, id, by: all, sinceMs }) => {
     const by = all.filter(({ wait }) => wait !== 'lag' || nowMs - sinceMs >= lagMsMax)
     if (by.length === 0) return []
     return {

@@ -6,7 +6,7 @@ import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** Returns the problems that the local store reports. */
-export const ofOwnStore = ({ self, diskProblems }: StatusSources): Finding[] =>
+export const checkLocalStoreHealth = ({ self, diskProblems }: StatusSources): Finding[] =>
   diskProblems.map(text => ({ id: `${self} ${text}`, what: text, todo: null }))
 
 /** Suggests compression if it would free a useful amount of space. */
@@ -16,7 +16,7 @@ const compressionAdvice = ({ savesBytes = 0 }: StatusSources['store']): string =
     : `. Or start it with --compress-after 1000000: old events then leave about ${Math.round(savesBytes / 1024 ** 2)} MiB of glyn.db to new ones`
 const savesBytesMin = 100 * 1024 ** 2
 
-export function ofDiskSpace({ self, disk, store }: StatusSources): Finding[] {
+export function checkDiskSpace({ self, disk, store }: StatusSources): Finding[] {
   if (disk === null) return []
   if (isNearlyFull(disk)) {
     const free = `${Math.round(disk.freeBytes / 1024 ** 2)} MiB of ${Math.round(disk.totalBytes / 1024 ** 2)} MiB`
@@ -38,7 +38,7 @@ export function ofDiskSpace({ self, disk, store }: StatusSources): Finding[] {
   ]
 }
 
-export const ofDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
+export const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
   slowDisk === null
     ? []
     : [
@@ -53,7 +53,7 @@ export const ofDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[]
 /** A loss is reported for one day. The node's log keeps it for longer. */
 const lossReportedMs = 24 * 60 * 60 * 1000
 
-export function ofSharedStore({ store, truncations, nowMs }: StatusSources): Finding[] {
+export function checkSharedStoreHealth({ store, truncations, nowMs }: StatusSources): Finding[] {
   const problems: Finding[] = store.problem === null ? [] : [{ id: 'away', what: store.problem, todo: null }]
   const [first, ...others] = truncations.filter(({ timeMs }) => nowMs - timeMs < lossReportedMs)
   if (first === undefined) return problems

@@ -15,9 +15,9 @@ export interface Gossip extends Pick<Mesh, 'publish' | 'subscribe' | 'subscriber
    * gossipsub itself waits for identify, which is tried only once and may fail, and it keeps streams that closed before
    * it noticed them.
    */
-  meet(peerId: string): void
+  addPeer(peerId: string): void
   /** Call this when a peer disconnects. gossipsub itself removes only the peers that identify introduced. */
-  part(peerId: string): void
+  removePeer(peerId: string): void
   /** Whether streams to and from the peer are open, and the peer has announced its topics. */
   isHealthy(peerId: string): boolean
 }
@@ -89,14 +89,14 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
       if (isStarted) pubsub.subscribe(name)
     },
     subscribers: topic => pubsub.getSubscribers(meshNames.topic(scope, topic)).map(String),
-    meet: peerId => {
+    addPeer: peerId => {
       if (streamsOutbound.get(peerId)?.rawStream.status === 'open') return
       streamsOutbound.delete(peerId)
       const id = peerIdFromString(peerId)
       const connection = libp2p.getConnections(id).find(one => one.status === 'open')
       if (connection !== undefined) internals.onPeerConnected(id, connection)
     },
-    part: peerId => {
+    removePeer: peerId => {
       internals.onPeerDisconnected(peerIdFromString(peerId))
     },
     isHealthy: peerId =>

@@ -93,9 +93,9 @@ export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh
     deliver: (from, channel, frame) => channels.get(channel)?.(from, frame),
     onPeerChange: (peer, connected) => {
       log.debug({ peerId: peer, connected }, connected ? 'mesh: connected' : 'mesh: disconnected')
-      if (connected) gossip.meet(peer)
+      if (connected) gossip.addPeer(peer)
       else {
-        gossip.part(peer)
+        gossip.removePeer(peer)
         reachCheck.gone(peer)
       }
       dialer.onPeerChange(peer, connected)
@@ -157,7 +157,7 @@ export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh
     clock,
     peers: () => (mode === 'client' ? [] : connectedMembers()),
     isHealthy: gossip.isHealthy,
-    repair: gossip.meet,
+    repair: gossip.addPeer,
     hangUp,
   })
 

@@ -19,11 +19,11 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { InvariantError } from '../../core/assert.ts'
 import { meshNames } from '../mesh.ts'
-import { thriftyNoise } from './patches/noise.ts'
+import { patchedNoise } from './patches/noise.ts'
 import { directStreams } from './patches/streams.ts'
 import { tcpInWholeWrites } from './patches/tcp.ts'
 import { steadyTimeouts } from './patches/timeouts.ts'
-import { sturdyYamux } from './patches/yamux.ts'
+import { patchedYamux } from './patches/yamux.ts'
 
 export interface MeshServices extends ServiceMap {
   readonly identify: Identify
@@ -61,10 +61,10 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
     privateKey,
     addresses: { listen: mode === 'client' ? [] : [...listen], announce: [...announce] },
     transports: [tcpInWholeWrites()],
-    connectionEncrypters: [thriftyNoise()],
+    connectionEncrypters: [patchedNoise()],
     streamMuxers: [
       // A paused stream must be able to buffer everything that the peer may still send.
-      sturdyYamux({
+      patchedYamux({
         streamOptions: { maxStreamWindowSize: 4 * mebibyte, maxReadBufferLength: 8 * mebibyte },
       }),
     ],

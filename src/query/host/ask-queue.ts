@@ -66,9 +66,9 @@ export interface Ask {
   id: number
   readonly kind: AskKind
   /** The request map of the queue that currently owns this request. */
-  home: Map<number, Ask>
+  owner: Map<number, Ask>
   /** Creates the error for a request that has timed out. */
-  late: (ask: Ask, timeoutMs: number) => GlynError
+  timeoutError: (ask: Ask, timeoutMs: number) => GlynError
   readonly question: string
   readonly parameters: string
   readonly after: Positions
@@ -137,14 +137,14 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
         const ask: Ask = {
           id,
           kind,
-          home: asks,
-          late: timeoutError,
+          owner: asks,
+          timeoutError,
           question,
           parameters: toJson(parameters),
           after,
           phase: 'waiting',
           settle(result) {
-            if (!ask.home.delete(ask.id)) return
+            if (!ask.owner.delete(ask.id)) return
             maybeAnswered()
             cancel()
             signal?.removeEventListener('abort', onAbort)
@@ -153,7 +153,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
           },
         }
         asks.set(id, ask)
-        cancel = init.clock.after(timeoutMs, () => ask.settle({ error: ask.late(ask, timeoutMs) }))
+        cancel = init.clock.after(timeoutMs, () => ask.settle({ error: ask.timeoutError(ask, timeoutMs) }))
         signal?.addEventListener('abort', onAbort)
         maybeSend()
       })
@@ -201,8 +201,8 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     accept(ask) {
       lastId += 1
       ask.id = lastId
-      ask.home = asks
-      ask.late = timeoutError
+      ask.owner = asks
+      ask.timeoutError = timeoutError
       asks.set(lastId, ask)
       maybeSend()
     },

@@ -10,7 +10,7 @@ import type { FromRunner, ToRunner } from '../runner-messages.ts'
 /** The minimum interval between two warnings of the same kind. */
 const warnIntervalMs = 10_000
 
-export interface MessageLineInit {
+export interface MessageQueueInit {
   readonly clock: Clock
   readonly log: Log
   readonly limits: Pick<QueryLimits, 'messagesMax' | 'messageBytesMax'>
@@ -19,7 +19,7 @@ export interface MessageLineInit {
   post(message: ToRunner): void
 }
 
-export interface MessageLine {
+export interface MessageQueue {
   /** Sets whether the query has an `onMessage`, which is known once the query is loaded. */
   setWanted(isWanted: boolean): void
   /** Sends the message, or drops and counts it. */
@@ -34,7 +34,7 @@ export interface MessageLine {
   counts(): MessageCounts | null
 }
 
-export function createMessageLine(init: MessageLineInit): MessageLine {
+export function createMessageQueue(init: MessageQueueInit): MessageQueue {
   const { clock, log, limits } = init
   /** The size of each message in flight, by id. */
   const inFlight = new Map<number, number>()

@@ -49,7 +49,7 @@ export interface PartitionRetries {
   partitions(): readonly number[]
   failing(): readonly (PartitionFailure & { readonly partition: number })[]
   /** Retries or parks now, without waiting for the backoff. Returns false if the failing entry is not known yet. */
-  urge(partition: number, action: 'retry' | 'park'): boolean
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean
   last(): LastError | null
   /** The last index of each batch that crashed the thread. Some entry in that batch is the cause. */
   suspects(): readonly (readonly [partition: number, throughIndex: number])[]
@@ -114,7 +114,7 @@ export function createPartitionRetries(init: PartitionRetriesInit): PartitionRet
     },
     partitions: () => [...failures.keys()],
     failing: () => [...failures].map(([partition, { failure }]) => ({ ...failure, partition })),
-    urge(partition, action) {
+    skipBackoff(partition, action) {
       const failed = failures.get(partition)
       if (failed === undefined || (action === 'park' && !failed.failure.isAlone)) return false
       failed.cancel()

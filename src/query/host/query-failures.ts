@@ -5,9 +5,9 @@ import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { ErrorMemory, ErrorText, LastError } from '../../plugin/error-text.ts'
 import type { PluginThread } from '../../plugin/plugin-thread.ts'
-import { seldom } from '../../time/seldom.ts'
+import { throttledLog } from '../../time/seldom.ts'
 import type { QueryLimits } from '../query-limits.ts'
-import type { BatchUnderWay, FromRunner, ToRunner } from '../runner-messages.ts'
+import type { BatchInProgress, FromRunner, ToRunner } from '../runner-messages.ts'
 import type { AskQueue } from './ask-queue.ts'
 import { createPartitionRetries, type PartitionRetries } from './partition-retries.ts'
 import type { QueryHolds } from './query-holds.ts'
@@ -45,10 +45,10 @@ export interface QueryFailures {
   /** Starts the stall watchdog. Call it when there may be new entries. */
   watch(): void
   /** The partitions that failed and are waiting for a retry. */
-  resting(): Partitions
+  backingOff(): Partitions
   failing(): ReturnType<PartitionRetries['failing']>
   /** See {@link PartitionRetries.skipBackoff}. */
-  urge(partition: number, action: 'retry' | 'park'): boolean
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean
   /** The most recent failure among the failing partitions, or null if none is failing. */
   last(): LastError | null
   /** See {@link PartitionRetries.suspects}. */
@@ -69,7 +69,7 @@ class Failures implements QueryFailures {
   readonly #retries: PartitionRetries
   readonly #watchdog: Watchdog
   /** Calls into the plugin that have started and not returned. */
-  readonly #begun = new Map<number, { readonly cancel: Cancel; readonly batch: BatchUnderWay | null }>()
+  readonly #begun = new Map<number, { readonly cancel: Cancel; readonly batch: BatchInProgress | null }>()
 
   constructor(init: QueryFailuresInit) {
     this.#init = init
@@ -93,9 +93,9 @@ class Failures implements QueryFailures {
       clock,
       stallMsMax,
       isActive: () => thread.phase === 'open' && !init.holds.isHeld(),
-      isBehind: () => progress.lag() > 0 && !init.isIdle(),
+      isLagging: () => progress.lag() > 0 && !init.isIdle(),
       isBusy: () => this.#begun.size > 0 || this.#isWaitingToRetry(),
-      onStill: () => {
+      onStall: () => {
         const text = `it stood still for ${stallMsMax} ms, ${progress.lag()} entries behind, while the log moved`
         this.crashed({ message: text, stack: null })
       },
@@ -142,7 +142,7 @@ class Failures implements QueryFailures {
     if (isGivenUp) return
     const text = `${identity.label()}: ${error.message}; tried again in ${delayMs} ms`
     const fields = { ...identity.fields(), partition, attempt, stack: error.stack }
-    seldom(log, clock, `${identity.label()}: ${error.message}`).warn(fields, text)
+    throttledLog(log, clock, `${identity.label()}: ${error.message}`).warn(fields, text)
   }
 
   crashed(error: ErrorText): void {
@@ -150,7 +150,7 @@ class Failures implements QueryFailures {
   }
 
   /** `batch` is the batch to blame. It is null if, for example, an async answer timed out while events were handled. */
-  #endThread(error: ErrorText, batch: BatchUnderWay | null): void {
+  #endThread(error: ErrorText, batch: BatchInProgress | null): void {
     const { lastError, thread, limits } = this.#init
     const { time } = lastError.remember(error)
     if (batch !== null && this.#policy.onError === 'stop') {
@@ -184,7 +184,7 @@ class Failures implements QueryFailures {
     this.#watchdog.watch()
   }
 
-  resting(): Partitions {
+  backingOff(): Partitions {
     return this.#retries.partitions()
   }
 
@@ -192,8 +192,8 @@ class Failures implements QueryFailures {
     return this.#retries.failing()
   }
 
-  urge(partition: number, action: 'retry' | 'park'): boolean {
-    return this.#init.thread.phase === 'open' && this.#retries.urge(partition, action)
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean {
+    return this.#init.thread.phase === 'open' && this.#retries.skipBackoff(partition, action)
   }
 
   last(): LastError | null {
@@ -205,7 +205,7 @@ class Failures implements QueryFailures {
   }
 
   resume(before: ReadonlyMap<number, number>): void {
-    for (const partition of this.resting()) {
+    for (const partition of this.backingOff()) {
       // The thread may have exited between a commit and its progress message.
       const hasMoved = this.#init.progress.indexOf(partition) !== (before.get(partition) ?? 0)
       if (hasMoved) this.#retries.moved(partition)
@@ -222,7 +222,7 @@ class Failures implements QueryFailures {
 
   /** Whether every lagging partition has failed and is backing off. */
   #isWaitingToRetry(): boolean {
-    const backingOff = this.resting()
+    const backingOff = this.backingOff()
     return this.#init.progress.partitionsBehind().every(partition => backingOff.includes(partition))
   }
 }
@@ -236,10 +236,10 @@ interface WatchdogInit {
   /** Whether the query is able to process events. */
   isActive(): boolean
   /** Whether there are unprocessed entries. */
-  isBehind(): boolean
+  isLagging(): boolean
   /** Whether work with its own deadline is pending: a handler call or a retry. */
   isBusy(): boolean
-  onStill(): void
+  onStall(): void
 }
 
 interface Watchdog {
@@ -259,9 +259,9 @@ function createWatchdog(init: WatchdogInit): Watchdog {
     hasMoved = false
     cancel = init.clock.after(init.stallMsMax, () => {
       cancel = undefined
-      if (!init.isActive() || !init.isBehind()) return
+      if (!init.isActive() || !init.isLagging()) return
       if (hasMoved || init.isBusy()) watch()
-      else init.onStill()
+      else init.onStall()
     })
   }
 

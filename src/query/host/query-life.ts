@@ -15,7 +15,7 @@ import type { QuerySupervisor } from './query-supervisor.ts'
 import { buildStatus, type Disk, isOnDisk, isSame, type QueryVersion } from './query-version.ts'
 import { createVersionSwap } from './version-swap.ts'
 
-export interface QueryLifeInit {
+export interface QueryLifecycleInit {
   /** A provisional name for messages, used until a version is loaded. */
   readonly name: string
   readonly file: string | null
@@ -24,7 +24,7 @@ export interface QueryLifeInit {
     plugin: QueryPlugin | null,
     options: {
       readonly isServing: boolean
-      claim(names: QueryNames): Place
+      claim(names: QueryNames): ClaimedPaths
       onChange(): void
     },
   ): QuerySupervisor
@@ -40,7 +40,7 @@ export interface QueryLifeInit {
   readonly limits: QueryLimits
 }
 
-export interface Place {
+export interface ClaimedPaths {
   readonly path: string
   readonly nextPath: string | null
 }
@@ -51,7 +51,7 @@ export type FailingPartition = ReturnType<QuerySupervisor['failing']>[number] & 
   readonly afterIndex: number
 }
 
-export interface QueryLife extends QueryNames {
+export interface QueryLifecycle extends QueryNames {
   readonly file: string | null
   /** Resolves when the first load of the query has succeeded or failed. */
   start(): Promise<void>
@@ -69,7 +69,7 @@ export interface QueryLife extends QueryNames {
   /** The partitions in which the serving version is failing, with its checkpoint in each. */
   failing(): readonly FailingPartition[]
   /** Retries or parks the failing entry now. Returns false if nothing is failing, or if the entry is not known yet. */
-  urge(partition: number, action: 'retry' | 'park'): boolean
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean
   advance(): void
   /** Reports that the store lost the entries of a partition after this index. */
   truncated(partition: number, keptIndex: number): void
@@ -92,12 +92,12 @@ export interface QueryLife extends QueryNames {
   close(why?: string): Promise<void>
 }
 
-export function createQueryLife(init: QueryLifeInit): QueryLife {
+export function createQueryLifecycle(init: QueryLifecycleInit): QueryLifecycle {
   return new Lifecycle(init)
 }
 
-class Lifecycle implements QueryLife {
-  readonly #init: QueryLifeInit
+class Lifecycle implements QueryLifecycle {
+  readonly #init: QueryLifecycleInit
   #serving: QueryVersion
   #building: QueryVersion | null = null
   /** Invariant: while this is true, only the swap may replace either version. */
@@ -109,7 +109,7 @@ class Lifecycle implements QueryLife {
   #work: Promise<void> = Promise.resolve()
   readonly #versionSwap
 
-  constructor(init: QueryLifeInit) {
+  constructor(init: QueryLifecycleInit) {
     this.#init = init
     const { clock, limits } = init
     this.#versionSwap = createVersionSwap({ clock, limits, isClosed: () => this.#isClosed })
@@ -160,8 +160,8 @@ class Lifecycle implements QueryLife {
       .map(one => ({ ...one, afterIndex: supervisor.positions().get(one.partition) ?? 0 }))
   }
 
-  urge(partition: number, action: 'retry' | 'park'): boolean {
-    return this.#serving.supervisor.urge(partition, action)
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean {
+    return this.#serving.supervisor.skipBackoff(partition, action)
   }
 
   advance(): void {
@@ -239,7 +239,7 @@ class Lifecycle implements QueryLife {
 
   async close(why?: string): Promise<void> {
     this.#isClosed = true
-    this.#versionSwap.maybeGoOn()
+    this.#versionSwap.recheck()
     await Promise.all([this.#serving.supervisor.close(why), this.#building?.supervisor.close(why)])
     await this.#work
   }
@@ -320,7 +320,7 @@ class Lifecycle implements QueryLife {
       supervisor,
       plugin,
       helpersHash: undefined,
-      hasNextPlace: false,
+      hasNextPath: false,
       isRebuild,
       startedAtMs,
     }
@@ -328,18 +328,18 @@ class Lifecycle implements QueryLife {
   }
 
   /** Claims the names that a version reported after loading, and returns the paths of its read model. */
-  #claim(version: QueryVersion, names: QueryNames): Place {
+  #claim(version: QueryVersion, names: QueryNames): ClaimedPaths {
     if (version === this.#building && names.formerly === this.formerly) {
       const { path, nextPath } = this.#init.claim(names)
       this.#maybePause(version, names)
-      version.hasNextPlace = true
+      version.hasNextPath = true
       return { path: nextPath ?? path, nextPath: null }
     }
     const paths = this.#init.claim(names)
     this.#maybePause(version, names)
     if (version === this.#building) this.#becomeAnother(version)
     // The file at `nextPath` is either left over from an earlier process, or in use by another version.
-    const isAlone = version === this.#serving && this.#building?.hasNextPlace !== true
+    const isAlone = version === this.#serving && this.#building?.hasNextPath !== true
     return isAlone ? paths : { ...paths, nextPath: null }
   }
 
@@ -363,7 +363,7 @@ class Lifecycle implements QueryLife {
 
   #onChange(version: QueryVersion): void {
     if (this.#isClosed) return
-    this.#versionSwap.maybeGoOn()
+    this.#versionSwap.recheck()
     this.#maybeReplaceTruncated(version)
     if (
       version === this.#serving &&

@@ -38,11 +38,11 @@ export interface QueryProgress {
   /** Whether the query has no lag, or has caught up before and has little lag. */
   isUpToDate(): boolean
   /** Whether the query has caught up before, or nearly has. */
-  isNearlyThere(): boolean
+  isNearlyCaughtUp(): boolean
   /** The partitions that have unprocessed entries. */
   partitionsBehind(): readonly number[]
   /** Whether the query has reached all of these positions. */
-  isAbreastOf(positions: ReadonlyMap<number, number>): boolean
+  hasReached(positions: ReadonlyMap<number, number>): boolean
 }
 
 export function createQueryProgress({ source, headHistory, clock }: QueryProgressInit): QueryProgress {
@@ -60,7 +60,7 @@ export function createQueryProgress({ source, headHistory, clock }: QueryProgres
    * processed event.
    */
   function secondsBehind(partition: number): number {
-    const learnedAtMs = headHistory.heardSince(partition, positions.get(partition) ?? 0)
+    const learnedAtMs = headHistory.firstSeenAt(partition, positions.get(partition) ?? 0)
     const seenMs = lastSeenMs.get(partition)
     const ages = [
       ...(learnedAtMs === null ? [] : [clock.now() - learnedAtMs]),
@@ -96,14 +96,14 @@ export function createQueryProgress({ source, headHistory, clock }: QueryProgres
     ratePerSecond: () => rate.perSecond(),
     done,
     isUpToDate: () => lag() <= (hasCaughtUp ? catchingUpLag : 0),
-    isNearlyThere() {
+    isNearlyCaughtUp() {
       if (hasCaughtUp) return true
       // Under a steady stream of commits, the lag may never reach zero.
       const { done: seen, total } = done()
       return total - seen <= Math.min(catchingUpLag, total * nearlyShare)
     },
     partitionsBehind: () => partitionsBehind(source.heads(), positions),
-    isAbreastOf: other => hasReached(positions, other),
+    hasReached: other => hasReached(positions, other),
   }
 }
 

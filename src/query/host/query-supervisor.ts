@@ -14,17 +14,17 @@ import type { EventSource } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { BatchTraces, FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
-import type { ReadModelPlaces } from '../thread/read-model-files.ts'
+import type { ReadModelPaths } from '../thread/read-model-files.ts'
 import { type AskOptions, type AskQueue, createAskQueue } from './ask-queue.ts'
 import { createHeadsToSend, type HeadsToSend } from './heads-to-send.ts'
-import { createMessageLine, type MessageLine } from './message-line.ts'
+import { createMessageQueue, type MessageQueue } from './message-line.ts'
 import { createQueryFailures, type QueryFailures } from './query-failures.ts'
 import { createQueryHolds, type HoldReason, type QueryHolds } from './query-holds.ts'
 import { type CodeParts, createQueryIdentity, type QueryIdentity } from './query-identity.ts'
 import { createQueryProgress, type QueryProgress } from './query-progress.ts'
 import { type ReadRequest, serveRead } from './serve-read.ts'
 import type { SpawnRunner } from './spawn-runner.ts'
-import { describeStanding, type VersionStatus, versionStatus } from './version-status.ts'
+import { describeQueryState, type VersionStatus, versionStatus } from './version-status.ts'
 
 /** Receives the batches whose events belong to traces. */
 export interface BatchTracing {
@@ -51,7 +51,7 @@ export interface SupervisorInit {
   /** The number of queries on this node. */
   count(): number
   /** Returns the paths of the read model for these names. Throws if another query has one of them. */
-  claim(names: QueryNames): Pick<ReadModelPlaces, 'path'> & { readonly nextPath: string | null }
+  claim(names: QueryNames): Pick<ReadModelPaths, 'path'> & { readonly nextPath: string | null }
   /** False while this version is being built alongside the serving one. It accepts no questions then. */
   readonly isServing: boolean
   /** Called when any state that {@link QuerySupervisor} exposes has changed. */
@@ -88,11 +88,11 @@ export interface QuerySupervisor extends QueryNames {
   /** Whether this version has caught up, or nearly so, and is running without failures. */
   isCaughtUp(): boolean
   /** Whether this version has reached the positions of the other one. */
-  isAbreastOf(other: QuerySupervisor): boolean
+  hasReached(other: QuerySupervisor): boolean
   positions(): ReadonlyMap<number, number>
   /** The partitions in which this version is failing. */
   failing(): ReturnType<QueryFailures['failing']>
-  urge(partition: number, action: 'retry' | 'park'): boolean
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean
   /** Whether this version has processed events that the store has since lost. Only a rebuild fixes that. */
   readonly isTruncated: boolean
   /** Whether a rebuild of the same version was in progress when the node exited. */
@@ -143,7 +143,7 @@ class Supervisor implements QuerySupervisor {
   readonly #progress: QueryProgress
   readonly #lastError: ErrorMemory
   readonly #asks: AskQueue
-  readonly #messages: MessageLine
+  readonly #messages: MessageQueue
   readonly #heads: HeadsToSend
   readonly #holds: QueryHolds
   readonly #thread: PluginThread<ToRunner>
@@ -170,7 +170,7 @@ class Supervisor implements QuerySupervisor {
     const asks = createAskQueue({
       clock,
       asksMax: limits.asksMax,
-      describe: () => describeStanding(this.#aspects()),
+      describe: () => describeQueryState(this.#aspects()),
       send: ({ id, kind, question, parameters }) => post({ type: 'ask', id, kind, question, parameters }),
       hasReached: (partition, index) => progress.indexOf(partition) >= index,
     })
@@ -194,7 +194,7 @@ class Supervisor implements QuerySupervisor {
     this.#progress = progress
     this.#lastError = lastError
     this.#asks = asks
-    this.#messages = createMessageLine({ clock, log, limits, fields: () => identity.fields(), post })
+    this.#messages = createMessageQueue({ clock, log, limits, fields: () => identity.fields(), post })
     this.#heads = createHeadsToSend({
       ...{ source, mayReadLog, clock, post },
       isWanted: (partition, range) =>
@@ -219,7 +219,7 @@ class Supervisor implements QuerySupervisor {
     options: AskOptions,
   ): Promise<Uint8Array> {
     if (!this.#mayOpen()) {
-      const what = `${this.identity.label()} is ${describeStanding(this.#aspects())}`
+      const what = `${this.identity.label()} is ${describeQueryState(this.#aspects())}`
       throw new GlynError('QUERY_FAILED', what)
     }
     const answer = this.#asks.ask(question, parameters, options)
@@ -280,8 +280,8 @@ class Supervisor implements QuerySupervisor {
     return this.#failures.failing()
   }
 
-  urge(partition: number, action: 'retry' | 'park'): boolean {
-    return this.#failures.urge(partition, action)
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean {
+    return this.#failures.skipBackoff(partition, action)
   }
 
   isLoaded(): boolean {
@@ -289,12 +289,12 @@ class Supervisor implements QuerySupervisor {
   }
 
   isCaughtUp(): boolean {
-    const isHealthy = this.#thread.phase === 'open' && this.#failures.resting().length === 0
-    return isHealthy && this.#progress.isNearlyThere()
+    const isHealthy = this.#thread.phase === 'open' && this.#failures.backingOff().length === 0
+    return isHealthy && this.#progress.isNearlyCaughtUp()
   }
 
-  isAbreastOf(other: QuerySupervisor): boolean {
-    return this.#progress.isAbreastOf(other.positions())
+  hasReached(other: QuerySupervisor): boolean {
+    return this.#progress.hasReached(other.positions())
   }
 
   truncated(partition: number, keptIndex: number): void {
@@ -467,7 +467,7 @@ class Supervisor implements QuerySupervisor {
           : { path: localLog.path, readerModule: localLog.readerModule },
       batchEventsMax: limits.batchEventsMax,
       isTracing: this.#init.tracing?.isOn() === true,
-      resting: this.#failures.resting(),
+      resting: this.#failures.backingOff(),
       suspects: this.#failures.suspects(),
       batchMs: limits.batchMs,
       parkedMax: limits.parkedMax,

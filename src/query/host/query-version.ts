@@ -12,7 +12,7 @@ export interface QueryVersion {
    */
   helpersHash: string | undefined
   /** Whether this version has started a read model alongside the serving one. */
-  hasNextPlace: boolean
+  hasNextPath: boolean
   /** Whether this version is a rebuild from the same code. */
   readonly isRebuild: boolean
   readonly startedAtMs: number

@@ -5,7 +5,7 @@ import type { ErrorMemory, LastError } from '../../plugin/error-text.ts'
 import type { PluginThread } from '../../plugin/plugin-thread.ts'
 import type { QueryState, QueryStatus } from '../query.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
-import type { MessageLine } from './message-line.ts'
+import type { MessageQueue } from './message-line.ts'
 import type { QueryFailures } from './query-failures.ts'
 import type { QueryHolds } from './query-holds.ts'
 import type { QueryIdentity } from './query-identity.ts'
@@ -25,7 +25,7 @@ export interface VersionAspects {
 
 export function versionStatus(
   version: VersionAspects,
-  more: { readonly parked: ParkedCounts; readonly messages: Pick<MessageLine, 'counts'> },
+  more: { readonly parked: ParkedCounts; readonly messages: Pick<MessageQueue, 'counts'> },
 ): VersionStatus {
   const { identity, progress, thread, lastError } = version
   const messages = more.messages.counts()
@@ -72,7 +72,7 @@ const reasonOf = (error: LastError | null): Pick<StateAndReason, 'reason'> =>
   error === null ? {} : { reason: error.message }
 
 /** Describes the state and its reason, for the errors of waiting requests. */
-export function describeStanding(version: Omit<VersionAspects, 'identity'>): string {
+export function describeQueryState(version: Omit<VersionAspects, 'identity'>): string {
   const { state, reason } = stateOf(version)
   return reason === undefined ? state : `${state}: ${reason}`
 }
@@ -80,10 +80,10 @@ export function describeStanding(version: Omit<VersionAspects, 'identity'>): str
 const stalledStates: ReadonlySet<QueryState> = new Set(['stopped', 'failed', 'retrying', 'paused'])
 
 /** Whether the query is not processing events, in at least one partition. */
-export const isStill = ({ state }: Pick<QueryStatus, 'state'>): boolean => stalledStates.has(state)
+export const isQueryStalled = ({ state }: Pick<QueryStatus, 'state'>): boolean => stalledStates.has(state)
 
 /** Describes a stalled query and what to do about it. Returns null if the query is running or soon will be. */
-export function standstillOf({ name, state, reason, lag, building }: QueryStatus): {
+export function describeQueryStall({ name, state, reason, lag, building }: QueryStatus): {
   readonly what: string
   readonly because: string | undefined
   readonly todo: string

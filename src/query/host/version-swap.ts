@@ -33,7 +33,7 @@ export interface VersionSwap {
     },
   ): Promise<boolean>
   /** Rechecks a waiting swap. Call it when a version has advanced or the query is closing. */
-  maybeGoOn(): void
+  recheck(): void
 }
 
 export function createVersionSwap({ clock, limits, isClosed }: VersionSwapInit): VersionSwap {
@@ -42,7 +42,7 @@ export function createVersionSwap({ clock, limits, isClosed }: VersionSwapInit):
   /** Waits up to `swapMsMax` for `next` to reach the positions of `old`, and returns whether it has. */
   const waitForCatchUp = async (next: QuerySupervisor, old: QuerySupervisor): Promise<boolean> => {
     // The new version can never reach events that the old one processed and the store then lost.
-    const hasCaughtUp = (): boolean => next.isCaughtUp() && (old.isTruncated || next.isAbreastOf(old))
+    const hasCaughtUp = (): boolean => next.isCaughtUp() && (old.isTruncated || next.hasReached(old))
     const moved = new Promise<void>(resolve => {
       onMove = () => {
         if (hasCaughtUp() || isClosed() || !next.isCaughtUp()) resolve()
@@ -69,6 +69,6 @@ export function createVersionSwap({ clock, limits, isClosed }: VersionSwapInit):
       await next.takeOver()
       return true
     },
-    maybeGoOn: () => onMove?.(),
+    recheck: () => onMove?.(),
   }
 }

@@ -5,7 +5,7 @@ import { passesFilter } from '../../core/event-filter.ts'
 import { type Forgotten, forgottenEventType } from '../../core/system-types.ts'
 import type { AnyQuery, AnyQueryFunction, NormalQuery } from '../define-query.ts'
 import { type Applied, type Batch, type BatchFailure, type Budget, entryOf, failureOf } from './batch.ts'
-import { type EventGroup, entriesOf, groupByAggregate, placeOf } from './event-groups.ts'
+import { type EventGroup, entriesOf, groupByAggregate, positionOfEntry } from './event-groups.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 import type { ReadModel } from './read-model.ts'
 
@@ -164,7 +164,7 @@ function handleInSavepoint(run: FullRun, group: EventGroup): BatchFailure | null
 const hold = (run: FullRun, group: EventGroup): GroupResult =>
   inOrder(entriesOf(group), entry => {
     if (isFull(run)) return parkedLimitFailure(run)
-    run.model.parked.add(placeOf(entry), { events: entry.events, time: run.time() })
+    run.model.parked.add(positionOfEntry(entry), { events: entry.events, time: run.time() })
     return null
   })
 
@@ -195,7 +195,7 @@ export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFail
     for (const group of groupsFor(definition, batch)) {
       for (const entry of entriesOf(group)) {
         if (isFull(run)) throw parkedLimitFailure(run).error
-        parked.add(placeOf(entry), { events: entry.events, time: why.time }, why)
+        parked.add(positionOfEntry(entry), { events: entry.events, time: why.time }, why)
       }
     }
     model.writeCheckpoint(batch.partition, batch.throughIndex, entryOf(batch, batch.throughIndex))

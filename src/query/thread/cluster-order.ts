@@ -30,7 +30,7 @@ export interface ClusterOrder {
 export function createClusterOrder(init: {
   /** The query's checkpoint in a partition. */
   positionOf(partition: number): number
-  readonly partitions: () => Pick<RunnerPartitions, 'headOf' | 'isDue' | 'isResting' | 'limitOf'>
+  readonly partitions: () => Pick<RunnerPartitions, 'headOf' | 'isDue' | 'isBackingOff' | 'limitOf'>
   /** Reads the cuts after this index of partition 1. */
   readCuts(afterIndex: number): Promise<EventPage>
   read(reach: Reach, limit: number): Promise<Batch>
@@ -53,7 +53,7 @@ export function createClusterOrder(init: {
 
   async function next(): Promise<Reach | undefined> {
     isEarly = true
-    if (partitions().isResting()) return undefined
+    if (partitions().isBackingOff()) return undefined
     const reach = await turns.next()
     isEarly = reach !== undefined || positionOf(cutsPartition) === 0
     return reach !== undefined && partitions().isDue(reach[0]) ? reach : undefined

@@ -36,7 +36,7 @@ export const entriesOf = ({ aggregate, events }: EventGroup): readonly EventGrou
   }))
 
 /** Returns the position of a group that consists of one entry. */
-export const placeOf = ({ events, lastIndex }: EventGroup): Position => ({
+export const positionOfEntry = ({ events, lastIndex }: EventGroup): Position => ({
   partition: events[0]?.position.partition ?? 0,
   index: lastIndex,
 })

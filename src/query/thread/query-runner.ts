@@ -7,7 +7,7 @@ import { toErrorText } from '../../plugin/error-text.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
-import type { BatchUnderWay, FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
+import type { BatchInProgress, FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
 import { describeQuestions } from './answer-question.ts'
 import { applyBatch, applyInTurn, type FullRun, parkBatch } from './apply-batch.ts'
 import { applyMessage } from './apply-message.ts'
@@ -44,7 +44,7 @@ type Open = Extract<ToRunner, { type: 'open' }>
  * handled automatically.
  */
 interface Work {
-  readonly batch: BatchUnderWay | null
+  readonly batch: BatchInProgress | null
   readonly ask: number | null
   readonly isMessage?: boolean
 }
@@ -147,7 +147,7 @@ class Runner {
     this.#asks = createRunnerAsks({
       query,
       answerBytesMax: settings.answerBytesMax,
-      model: () => (this.#isClosed ? undefined : this.#model.is),
+      model: () => (this.#isClosed ? undefined : this.#model.current),
       begin: ask => this.#begin({ batch: null, ask }),
       soon: init.soon,
       time: () => this.#time(),
@@ -216,7 +216,7 @@ class Runner {
 
   /** Invariant: at most one call runs at a time, so the batches of a query never overlap. */
   async #pump(): Promise<void> {
-    if (this.#isPumping || this.#isClosed || this.#isHeld || this.#model.is === undefined) return
+    if (this.#isPumping || this.#isClosed || this.#isHeld || this.#model.current === undefined) return
     this.#isPumping = true
     for (;;) {
       const reach = await this.#nextReach()
@@ -253,7 +253,7 @@ class Runner {
   }
 
   async #advance(partition: number, throughIndex: number): Promise<void> {
-    const model = this.#model.is
+    const model = this.#model.current
     if (model === undefined) return
     const afterIndex = this.#model.positionOf(partition)
     const parking = this.#partitions.toPark(partition)
@@ -276,7 +276,7 @@ class Runner {
   #read([partition, throughIndex]: Reach, limit: number): Promise<Batch> {
     const afterIndex = (this.#order ?? this.#model).positionOf(partition)
     const readable = this.#partitions.readableOf(partition)
-    const last = this.#model.is?.lastEntryOf(partition)
+    const last = this.#model.current?.lastEntryOf(partition)
     const turn = this.#order && { throughIndex, partitions: this.#partitions.count() }
     return this.#reads.read(partition, { afterIndex, readable, limit, last, turn })
   }
@@ -368,7 +368,7 @@ class Runner {
   /** Always runs between batches, because a batch of the full form is synchronous. */
   #handleMessage({ id, message }: Extract<ToRunner, { type: 'message' }>): void {
     const { definition } = this.#query
-    const model = this.#model.is
+    const model = this.#model.current
     if (definition === null || model === undefined) {
       const error = toErrorText(new Error('its read model is not open'))
       this.#post({ type: 'message-done', id, isRepeated: false, error })
@@ -391,7 +391,7 @@ class Runner {
   }
 
   #fail(partition: number, { by, error }: { by: 'handler' | 'source' | 'read-model'; error: unknown }): void {
-    this.#partitions.rest(partition)
+    this.#partitions.backOff(partition)
     this.#post({ type: 'failed', partition, by, error: toErrorText(error) })
   }
 
@@ -408,7 +408,7 @@ class Runner {
   }
 
   #reportParked(note: string | null = null): void {
-    const model = this.#model.is
+    const model = this.#model.current
     if (model?.db.open === true) this.#post({ type: 'parked', counts: model.parked.counts(), note })
   }
 

@@ -14,13 +14,13 @@ import {
   removeFiles,
 } from './read-model.ts'
 
-export interface ReadModelPlaces {
+export interface ReadModelPaths {
   readonly path: string
   readonly nextPath: string
 }
 
 /** Query names contain no dots, so `<name>.next.db` cannot belong to another query. */
-export const placesOf = (folder: string, name: string): ReadModelPlaces => ({
+export const readModelPaths = (folder: string, name: string): ReadModelPaths => ({
   path: join(folder, `${name}.db`),
   nextPath: join(folder, `${name}.next.db`),
 })
@@ -38,7 +38,7 @@ export function listReadModels(folder: string): readonly string[] {
 }
 
 /** Deletes both read models of a name, with their SQLite side files. */
-export function removeReadModels({ path, nextPath }: ReadModelPlaces): void {
+export function removeReadModels({ path, nextPath }: ReadModelPaths): void {
   removeFiles(nextPath)
   removeFiles(path)
 }
@@ -49,7 +49,7 @@ export function removeReadModels({ path, nextPath }: ReadModelPlaces): void {
  * true if both files have this identity, which means that a rebuild was in progress. Throws SQLite and file system
  * errors, except for corruption.
  */
-export function settleReadModels(found: ReadModelPlaces & { readonly identity: ReadModelIdentity }): boolean {
+export function settleReadModels(found: ReadModelPaths & { readonly identity: ReadModelIdentity }): boolean {
   const { path, nextPath, identity } = found
   if (path === ':memory:' || !existsSync(nextPath)) return false
   if (!hasIdentity(nextPath, identity)) {

@@ -29,7 +29,7 @@ export interface RunnerModelInit {
 
 export interface RunnerModel {
   /** The open read model. Undefined before the first open, and after reopening has failed. */
-  readonly is: ReadModel | undefined
+  readonly current: ReadModel | undefined
   /** Returns 0 if the query has processed nothing in the partition. */
   positionOf(partition: number): number
   /** Throws if opening fails or the query's `init` throws. */
@@ -68,7 +68,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   }
 
   return {
-    get is() {
+    get current() {
       return model
     },
     positionOf: partition => model?.positions.get(partition) ?? 0,

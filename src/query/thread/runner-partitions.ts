@@ -24,7 +24,7 @@ export interface RunnerPartitions {
   /** Whether this partition has unprocessed entries and is not backing off. */
   isDue(partition: number): boolean
   /** Whether any partition is backing off. */
-  isResting(): boolean
+  isBackingOff(): boolean
   /** The last head that was received for the partition. */
   headOf(partition: number): number
   count(): number
@@ -35,7 +35,7 @@ export interface RunnerPartitions {
   /** Doubles the batch size after a successful batch. */
   grow(partition: number): void
   /** Suspends a failed partition until `wake`. It then starts with one entry. */
-  rest(partition: number): void
+  backOff(partition: number): void
   wake(partition: number): void
   /** Wakes the partition. If the entry after this index is next, it will be parked instead of handled. */
   park(partition: number, afterIndex: number, failure: ParkedFailure): void
@@ -90,7 +90,7 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
       const head = heads.get(partition)
       return head !== undefined && isDue(head)
     },
-    isResting: () => backingOff.size > 0,
+    isBackingOff: () => backingOff.size > 0,
     headOf: partition => heads.get(partition)?.index ?? 0,
     count: () => heads.size,
     readableOf: partition => heads.get(partition)?.readable ?? 0,
@@ -104,7 +104,7 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
       if (doubled < batchEventsMax) batchEvents.set(partition, doubled)
       else batchEvents.delete(partition)
     },
-    rest: backOff,
+    backOff,
     wake: partition => void backingOff.delete(partition),
     park(partition, afterIndex, failure) {
       // Only the entry that failed may be parked.

@@ -1,7 +1,7 @@
 // Reads batches for a runner: directly from the log file if possible, and otherwise through the host.
 
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../core/event-filter.ts'
-import { HistoryElsewhere } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { createKeptPages } from '../../store/kept-pages.ts'
@@ -98,7 +98,7 @@ export function createRunnerReads(init: {
         if (page.throughIndex > afterIndex) return page
       } catch (error) {
         // The range is archived, so the host fetches it. Later entries are in the log file again.
-        if (!(error instanceof HistoryElsewhere)) throw error
+        if (!(error instanceof HistoryOffloaded)) throw error
       }
     }
     const id = init.nextId()

@@ -2,7 +2,7 @@
 import type { ArchiveApi } from '../../api/archive-api.ts'
 import type { ArchiveState } from '../../api/archive-status.ts'
 import { archiveEveryMs } from '../../backup/archive/archiver.ts'
-import type { LeavingBound } from '../../backup/archive/leave-blocks.ts'
+import type { OffloadLimit } from '../../backup/archive/leave-blocks.ts'
 import type { ObjectStore } from '../../backup/archive/object-store.ts'
 import { startKeyCopier } from '../../backup/keys/key-copier.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
@@ -12,7 +12,7 @@ import type { KeyStore } from '../../store/key-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { startArchive } from '../node-archive.ts'
 import type { NodeTuning } from '../node-tuning.ts'
-import { type OldHistory, startOldHistory } from '../old-history.ts'
+import { type OffloadedHistory, startOffloadedHistory } from '../old-history.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import { createArchiveApi, type RunningArchive } from './archive-api.ts'
 import { createFinalCopy, type FinalCopy } from './final-copy.ts'
@@ -20,22 +20,22 @@ import { type AddKeyCopy, createForgetInCopy } from './forget-in-copy.ts'
 import { withKeyCopy } from './node-key-copy.ts'
 import type { WriterCallsInit } from './writer-calls.ts'
 
-export interface BackupsInit extends WriterCallsInit {
+export interface ArchiveServicesInit extends WriterCallsInit {
   readonly parts: NodeParts
   readonly archive: ObjectStore | undefined
-  readonly oldHistory: OldHistory | undefined
+  readonly offloadedHistory: OffloadedHistory | undefined
   readonly keysTo: ObjectStore | undefined
   readonly keys: KeyStore
   readonly store: LocalStore
   readonly settings: ClusterSettings
   readonly log: Log
   readonly isServing: () => boolean
-  readonly boundOf: (partition: number) => Promise<LeavingBound>
+  readonly boundOf: (partition: number) => Promise<OffloadLimit>
   readonly keepLocalMs: number | undefined
   readonly pace: NodeTuning
 }
 
-export interface Backups {
+export interface ArchiveServices {
   /** Null without `--archive`. */
   state(): ArchiveState | null
   readonly api: ArchiveApi
@@ -45,7 +45,7 @@ export interface Backups {
 }
 
 /** Runs until `closed` is aborted. */
-export function startBackups(init: BackupsInit): Backups {
+export function startArchiveServices(init: ArchiveServicesInit): ArchiveServices {
   const running = startRunningArchive(init)
   return {
     state: () => running?.state() ?? null,
@@ -56,13 +56,18 @@ export function startBackups(init: BackupsInit): Backups {
 }
 
 function startRunningArchive(
-  init: BackupsInit,
+  init: ArchiveServicesInit,
 ): (RunningArchive & { readonly finalCopy: FinalCopy }) | undefined {
-  const { archive, oldHistory, keysTo, parts, pace } = init
-  if (archive === undefined || oldHistory === undefined) return undefined
+  const { archive, offloadedHistory, keysTo, parts, pace } = init
+  if (archive === undefined || offloadedHistory === undefined) return undefined
   const { clusterId } = init.settings
   const archiver = startArchive({ ...init, archive, everyMs: pace.archiveEveryMs })
-  const history = startOldHistory(oldHistory, { ...init, archive, archiver, cluster: () => clusterId })
+  const history = startOffloadedHistory(offloadedHistory, {
+    ...init,
+    archive,
+    archiver,
+    cluster: () => clusterId,
+  })
   const keyCopier =
     keysTo &&
     startKeyCopier({

@@ -18,7 +18,7 @@ import { createRouter } from '../../registry/router.ts'
 import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
 import { createChangeLog } from './change-log.ts'
 import { createClaimRegisters } from './claim-registers.ts'
-import { createClaimRules } from './claim-rules.ts'
+import { createClaimReservations } from './claim-rules.ts'
 import { createClusterLookup } from './cluster-lookup.ts'
 import { createClusterView } from './cluster-view.ts'
 import { createContacts } from './contacts.ts'
@@ -27,16 +27,16 @@ import { createGroupListeners } from './group-listeners.ts'
 import { createGroupedTypes } from './grouped-types.ts'
 import { createLocalPartitions } from './local-partitions.ts'
 import { createLogCopy } from './log-copy.ts'
-import { createNoContact } from './no-contact.ts'
+import { createIsolationWarning } from './no-contact.ts'
 import { assembleErasure } from './node-erasure.ts'
 import { assembleHost, guardHost } from './node-host.ts'
-import { assembleMembership } from './node-membership.ts'
+import { assembleCluster } from './node-membership.ts'
 import type { NodeParts, NodePartsInit } from './node-parts.ts'
 import { assemblePubsub } from './node-pubsub.ts'
 import { assembleReactions } from './node-reactions.ts'
 import { lifecycleOf } from './parts-lifecycle.ts'
 import { createPlacementRecords } from './placement-records.ts'
-import { createReactionLeads } from './reaction-leads.ts'
+import { createReactionLeadership } from './reaction-leads.ts'
 import { createRemovalMarks } from './removal-marks.ts'
 import { createRestorePoints } from './restore-points.ts'
 import { createEventUpcaster } from './upcast-events.ts'
@@ -59,7 +59,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     mesh,
     clock,
     isMember: peerId => lookup.isMember(peerId),
-    ways: peerId => memberContacts.hearersOf(peerId),
+    ways: peerId => memberContacts.reachedBy(peerId),
     onChange: peerId => memberContacts.changed(peerId),
   })
   const init = { ...given, rpc }
@@ -69,7 +69,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     clock,
     log,
     state,
-    isHeard: rpc.isHeard,
+    isHeard: rpc.isResponsive,
   })
   const contacts = createContacts({ mesh, clock })
   const engine: RaftEngine = createRaftEngine({
@@ -176,13 +176,20 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     host: () => host,
     order: () => order,
   })
-  const reactionLeads = createReactionLeads({ self: mesh.peerId, clock, log, engine, reactions, sharedFeed })
+  const reactionLeadership = createReactionLeadership({
+    self: mesh.peerId,
+    clock,
+    log,
+    engine,
+    reactions,
+    sharedFeed,
+  })
   const quarantine = createQuarantine({ clock, log })
   const claims = createClaimRegisters({
     ...{ ...init, ...known, router, remote, host: () => host },
     controller: () => cluster.controller,
   })
-  const claimRules = createClaimRules({
+  const claimReservations = createClaimReservations({
     ...init,
     ...known,
     ...claims,
@@ -198,7 +205,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     quarantine,
     reactions,
     pubsub,
-    claims: { ...claims, ready: claimRules.ready },
+    claims: { ...claims, ready: claimReservations.ready },
     recordGrouped: groupedTypes.record,
     order: () => order,
     level: () => state().level,
@@ -208,16 +215,16 @@ export function assembleNode(given: NodePartsInit): NodeParts {
   )
 
   // The cluster.
-  const cluster = assembleMembership({
+  const cluster = assembleCluster({
     ...init,
     ...known,
     erasure,
     memberContacts,
-    onRest(partition) {
-      locals.forget()
+    onReplicaRetired(partition) {
+      locals.invalidate()
       table.changed(partition)
     },
-    onGivenUp(partition) {
+    onLogDropped(partition) {
       if (sharedFeed === undefined) feed.committed(partition, 0)
     },
   })
@@ -234,7 +241,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     slowDisks,
     failure,
   } = cluster
-  controller.onChange(() => locals.forget())
+  controller.onChange(() => locals.invalidate())
   const order: EventOrder | undefined =
     sharedFeed === undefined
       ? createEventOrder({
@@ -253,7 +260,7 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     host,
     erasure,
     reactions,
-    reactionLeads,
+    reactionLeadership,
     pubsub,
     announcer,
   })
@@ -296,18 +303,18 @@ export function assembleNode(given: NodePartsInit): NodeParts {
   })
 
   // What people are told.
-  const lastWordsOf = (peerId: string): string | null => membership.lastWordsOf(peerId)
+  const shutdownReasonOf = (peerId: string): string | null => membership.shutdownReasonOf(peerId)
   const changeLog = createChangeLog({
     clock,
     log,
-    view: createClusterView({ ...known, mesh, table, lastWordsOf }),
+    view: createClusterView({ ...known, mesh, table, shutdownReasonOf }),
   })
-  const noContact = createNoContact({
+  const isolationWarning = createIsolationWarning({
     clock,
     others: () => membership.others(),
     isConnected: peerId => mesh.isConnected(peerId),
-    tell: text => log.warn({}, `cluster: ${text}`),
-    ...init.noContact,
+    warn: text => log.warn({}, `cluster: ${text}`),
+    ...init.isolationWarning,
   })
 
   const parts = {
@@ -350,20 +357,20 @@ export function assembleNode(given: NodePartsInit): NodeParts {
   }
   return {
     ...parts,
-    noContact: () => noContact.text(),
-    twiceHeld: claimRules.twiceHeld,
+    isolationWarning: () => isolationWarning.text(),
+    duplicateClaims: claimReservations.duplicateClaims,
     ...lifecycleOf({
       ...parts,
       ...{
         mesh,
-        claimRules,
-        reactionLeads,
+        claimReservations,
+        reactionLeadership,
         departures,
         leftReplicas,
         levelRaiser,
         memberReplacing,
         changeLog,
-        noContact,
+        isolationWarning,
       },
       topic: init.topic,
       topicGate: pubsub.topicGate,

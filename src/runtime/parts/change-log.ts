@@ -24,7 +24,7 @@ export interface ClusterView {
       readonly role: string
       readonly isConnected: boolean
       /** The shutdown reason that the member announced. */
-      readonly lastWords: string | null
+      readonly shutdownReason: string | null
     }
   >
   /** The partitions without a known leader, each with the reason. */
@@ -80,7 +80,7 @@ export function createChangeLog(init: {
   }
 
   function logContacts(earlier: ClusterView | undefined, now: ClusterView): void {
-    for (const [peer, { name, state, isConnected, lastWords }] of now.members) {
+    for (const [peer, { name, state, isConnected, shutdownReason }] of now.members) {
       const was = earlier?.members.get(peer)?.isConnected
       if (isConnected) {
         const since = lostAt.get(peer)
@@ -94,7 +94,7 @@ export function createChangeLog(init: {
         if (state !== 'removed')
           log.warn(
             { peer },
-            `cluster: lost contact with ${name}${lastWords === null ? '' : `: ${lastWords}`}`,
+            `cluster: lost contact with ${name}${shutdownReason === null ? '' : `: ${shutdownReason}`}`,
           )
       }
     }

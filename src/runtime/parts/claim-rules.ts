@@ -54,16 +54,16 @@ const fewMax = 5000
 type Pair = readonly [AggregateKey, AggregateKey]
 
 /** Unique values of a type that two aggregates hold. */
-export interface TwiceHeld {
+export interface DuplicateClaims {
   readonly type: string
   readonly count: number
   /** Some of the conflicting pairs. */
   readonly holders: readonly Pair[]
 }
 
-export interface ClaimRules {
+export interface ClaimReservations {
   /** Returns the latest known conflicts of the types whose marker this node leads. */
-  twiceHeld(): readonly TwiceHeld[]
+  duplicateClaims(): readonly DuplicateClaims[]
   /** Resolves when the claims of this type are reliable. Throws UNAVAILABLE with the reason for the wait. */
   ready(type: string): Promise<void>
   stop(): void
@@ -72,7 +72,7 @@ export interface ClaimRules {
 interface ClaimCheck {
   readonly result: Promise<void>
   /** When to retry after a failure, in clock time. */
-  againAt: number
+  retryAtMs: number
   /** The number of aggregates reserved so far, or null while sampling. */
   reserved: number | null
 }
@@ -91,7 +91,7 @@ interface Reserved extends Partial<Conflicts> {
 const codeOf = ({ claims }: AnyAggregate): string =>
   createHash('sha256').update(String(claims)).digest('base64url').slice(0, 22)
 
-export function createClaimRules(init: {
+export function createClaimReservations(init: {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -106,7 +106,7 @@ export function createClaimRules(init: {
   readonly engine: Pick<RaftEngine, 'status'>
   readonly registersOf: (claim: string) => Promise<readonly string[]>
   readonly send: ClaimsInit['send']
-}): ClaimRules {
+}): ClaimReservations {
   const { clock, random, log, feed, router, remote, partitionOf } = init
   const checks = new WeakMap<AnyAggregate, ClaimCheck>()
   const stopped = new AbortController()
@@ -249,7 +249,7 @@ export function createClaimRules(init: {
   }
 
   /** Returns the conflicts of the last pass that are still unresolved. */
-  async function findConflicts(definition: AnyAggregate): Promise<readonly TwiceHeld[]> {
+  async function findConflicts(definition: AnyAggregate): Promise<readonly DuplicateClaims[]> {
     const { type } = definition
     const mark = await markOf(type)
     const partition = partitionOf(mark)
@@ -280,7 +280,7 @@ export function createClaimRules(init: {
     return one.some(claim => isAmong(other, claim))
   }
 
-  let conflicts: readonly TwiceHeld[] = []
+  let conflicts: readonly DuplicateClaims[] = []
   let nextCheckAtMs = Number.NEGATIVE_INFINITY
 
   function refreshConflicts(): void {
@@ -351,19 +351,19 @@ export function createClaimRules(init: {
   function begin(definition: AnyAggregate): ClaimCheck {
     const began = clock.now()
     const { promise, resolve } = Promise.withResolvers<void>()
-    const check: ClaimCheck = { result: promise, againAt: Number.POSITIVE_INFINITY, reserved: null }
+    const check: ClaimCheck = { result: promise, retryAtMs: Number.POSITIVE_INFINITY, reserved: null }
     checks.set(definition, check)
     const making = ensureReserved(definition, check)
     making.catch(() => {
       const now = clock.now()
-      check.againAt = check.reserved === null ? now : now + Math.max(pauseMsMin, now - began)
+      check.retryAtMs = check.reserved === null ? now : now + Math.max(pauseMsMin, now - began)
     })
     resolve(making)
     return check
   }
 
   return {
-    twiceHeld() {
+    duplicateClaims() {
       refreshConflicts()
       return conflicts
     },
@@ -371,7 +371,7 @@ export function createClaimRules(init: {
       const definition = init.aggregates.get(type)?.definition
       if (definition?.claims === undefined) return
       const known = checks.get(definition)
-      const check = known === undefined || clock.now() >= known.againAt ? begin(definition) : known
+      const check = known === undefined || clock.now() >= known.retryAtMs ? begin(definition) : known
       const why = (): string =>
         check.reserved === null
           ? `it is being looked whether what ${type} aggregates hold is reserved`

@@ -8,7 +8,7 @@ import type { RaftEngine } from '../../partition/raft-engine.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { ClusterView } from './change-log.ts'
 import type { ClusterLookup } from './cluster-lookup.ts'
-import { missingInShort } from './missing-replicas.ts'
+import { summarizeMissing } from './missing-replicas.ts'
 
 export function createClusterView(parts: {
   readonly mesh: Pick<Mesh, 'peerId' | 'isConnected'>
@@ -17,7 +17,7 @@ export function createClusterView(parts: {
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
   readonly lookup: Pick<ClusterLookup, 'missingOf' | 'revision'>
-  readonly lastWordsOf: (peerId: string) => string | null
+  readonly shutdownReasonOf: (peerId: string) => string | null
 }): () => ClusterView {
   const { mesh, engine, table, lookup } = parts
   let cached = { revision: -1, ...emptyView }
@@ -29,7 +29,7 @@ export function createClusterView(parts: {
     for (const partition of [controllerPartition, ...parts.dataPartitions()]) {
       const missing = lookup.missingOf(partition)
       if (table.leaderOf(partition).leader === null || missing?.hasMajority === false)
-        leaderless.set(partition, missing === null ? '' : missingInShort(missing))
+        leaderless.set(partition, missing === null ? '' : summarizeMissing(missing))
       if (engine.leaderOf(partition)?.leader !== mesh.peerId) continue
       const status = engine.status(partition)
       if (status === undefined || !status.canServe) continue
@@ -68,7 +68,7 @@ export function createClusterView(parts: {
           role,
           state: memberState,
           isConnected: mesh.isConnected(peerId),
-          lastWords: parts.lastWordsOf(peerId),
+          shutdownReason: parts.shutdownReasonOf(peerId),
         },
       ]),
     )

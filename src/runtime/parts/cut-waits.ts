@@ -10,7 +10,7 @@ import type { Position, Positions } from '../../core/position.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { Router } from '../../registry/router.ts'
 import { pause, withDeadline } from '../../time/waiting.ts'
-import type { AskedReach, CutWriter } from './cut-writer.ts'
+import type { CutWriter, ReachRequest } from './cut-writer.ts'
 
 const method = 'order.reach'
 /** How long handlers and processes wait for a cut. */
@@ -53,7 +53,7 @@ export interface CutWaits {
 interface Wait extends Position {
   readonly fromMs: number
   /** True if the wait must not proceed without a cut. */
-  readonly isFirm: boolean
+  readonly isStrict: boolean
   end(): void
 }
 
@@ -64,7 +64,7 @@ interface UnorderedRange {
   from: number
   through: number
   /** While true, waits are skipped. The next cut resets it. */
-  isOpen: boolean
+  isBypassed: boolean
 }
 
 export function createCutWaits(init: {
@@ -91,13 +91,13 @@ export function createCutWaits(init: {
 
   rpc.serve(method, async (from, body) => {
     init.checkMember(from)
-    return encodeJson(await writer.reach(decodeJson<AskedReach>(body)))
+    return encodeJson(await writer.reach(decodeJson<ReachRequest>(body)))
   })
 
   const isReached = ({ partition, index }: Position): boolean => index <= (reached.get(partition) ?? 0)
   const isNeeded = (): boolean => waits.size + unorderedRanges.size > 0 && !stopped.signal.aborted
 
-  function wait({ partition, index }: Position, signal: AbortSignal, isFirm = false): Promise<void> {
+  function wait({ partition, index }: Position, signal: AbortSignal, isStrict = false): Promise<void> {
     return new Promise(resolve => {
       const end = (): void => {
         waits.delete(one)
@@ -105,7 +105,7 @@ export function createCutWaits(init: {
         resolve()
         if (!isNeeded()) asking?.abort()
       }
-      const one: Wait = { partition, index, fromMs: clock.now(), isFirm, end }
+      const one: Wait = { partition, index, fromMs: clock.now(), isStrict, end }
       waits.add(one)
       signal.addEventListener('abort', end)
       if (signal.aborted) end()
@@ -115,16 +115,16 @@ export function createCutWaits(init: {
   }
 
   /** Returns, per partition, the first awaited index and the last index known to be committed. */
-  function wanted(): AskedReach {
+  function wanted(): ReachRequest {
     const awaited = new Map<number, number>()
     const committed = new Map<number, number>()
-    for (const { partition, index, isFirm } of waits) {
+    for (const { partition, index, isStrict } of waits) {
       awaited.set(partition, Math.min(index, awaited.get(partition) ?? index))
       // A client can send any token, so its position does not prove a commit.
-      if (!isFirm) committed.set(partition, Math.max(index, committed.get(partition) ?? index))
+      if (!isStrict) committed.set(partition, Math.max(index, committed.get(partition) ?? index))
     }
-    for (const [partition, { isOpen, from, through }] of unorderedRanges) {
-      const index = isOpen ? from : through
+    for (const [partition, { isBypassed, from, through }] of unorderedRanges) {
+      const index = isBypassed ? from : through
       awaited.set(partition, Math.min(index, awaited.get(partition) ?? index))
       committed.set(partition, Math.max(through, committed.get(partition) ?? through))
     }
@@ -168,7 +168,7 @@ export function createCutWaits(init: {
     for (const one of [...waits]) if (isReached(one)) one.end()
     const late = unorderedRanges.get(partition)
     if (late === undefined) return
-    if (index >= late.from) late.isOpen = false
+    if (index >= late.from) late.isBypassed = false
     if (index < late.through) return
     unorderedRanges.delete(partition)
     const since = new Date(late.sinceMs).toISOString()
@@ -185,7 +185,7 @@ export function createCutWaits(init: {
     cancelWatch = clock.after(Math.max(1, oldest.fromMs + patienceMs - clock.now()), () => {
       cancelWatch = undefined
       const lateMs = clock.now() - patienceMs
-      for (const one of [...waits]) if (one.fromMs <= lateMs && !one.isFirm) proceedWithoutCut(one)
+      for (const one of [...waits]) if (one.fromMs <= lateMs && !one.isStrict) proceedWithoutCut(one)
       scheduleTimeout()
     })
   }
@@ -193,14 +193,19 @@ export function createCutWaits(init: {
   /** Proceeds without a cut, along with all other non-strict waits of this partition. */
   function proceedWithoutCut({ partition, index }: Wait): void {
     const late = unorderedRanges.get(partition)
-    if (late?.isOpen !== true) {
+    if (late?.isBypassed !== true) {
       const sinceMs = late?.sinceMs ?? clock.wallTime()
-      unorderedRanges.set(partition, { sinceMs, from: index, through: late?.through ?? index, isOpen: true })
+      unorderedRanges.set(partition, {
+        sinceMs,
+        from: index,
+        through: late?.through ?? index,
+        isBypassed: true,
+      })
       const text = `order of events: no cut has reached event ${partition}:${index} for ${patienceMs / 1000} s. Handlers and processes go on, and what they do may come before its cause`
       log.warn({ partition, why }, why === undefined ? text : `${text}: ${why}`)
     }
     for (const one of [...waits]) {
-      if (one.partition !== partition || one.isFirm) continue
+      if (one.partition !== partition || one.isStrict) continue
       recordUnordered(one)
       one.end()
     }
@@ -214,7 +219,7 @@ export function createCutWaits(init: {
   return {
     whenReached(position, signal) {
       if (!init.isOn() || isReached(position)) return undefined
-      if (unorderedRanges.get(position.partition)?.isOpen !== true) return wait(position, signal)
+      if (unorderedRanges.get(position.partition)?.isBypassed !== true) return wait(position, signal)
       recordUnordered(position)
       return undefined
     },

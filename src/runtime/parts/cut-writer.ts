@@ -11,7 +11,7 @@ import {
   type Reach,
   type Stretch,
 } from '../../core/event-order.ts'
-import { HistoryElsewhere } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
@@ -19,7 +19,7 @@ import type { AggregateHost } from '../../partition/aggregate-host.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { seldom } from '../../time/seldom.ts'
+import { throttledLog } from '../../time/seldom.ts'
 import { backoffMs, nextTurn, within } from '../../time/waiting.ts'
 
 /** The interval between cuts while a reader waits for them. */
@@ -36,7 +36,7 @@ const pageEvents = 200
 /** `reach` answers within this time, even without a new cut. */
 const answerMsMax = 1000
 
-export interface AskedReach {
+export interface ReachRequest {
   readonly places: readonly Reach[]
   /** The commit indexes that the caller knows, so that the next cut need not wait for this node to learn them. */
   readonly committed: readonly Reach[]
@@ -44,15 +44,15 @@ export interface AskedReach {
 
 export interface CutWriter {
   /** Signals that a reader waits for the next cut. */
-  awaited(): void
+  markAwaited(): void
   /** Writes or schedules a cut if one is due. Call it after a commit, or when the order is enabled. */
-  look(): void
+  poll(): void
   /**
    * Returns how far cuts reach in the requested partitions. It answers immediately if they cover one of the positions,
    * and otherwise after the next cut or a timeout. Returns null if no order exists yet. Throws NOT_LEADER, or
    * UNAVAILABLE while it is unknown whether an order exists.
    */
-  reach(asked: AskedReach): Promise<readonly Reach[] | null>
+  reach(asked: ReachRequest): Promise<readonly Reach[] | null>
   stop(): void
 }
 
@@ -129,9 +129,9 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     return now
   }
 
-  async function reach({ places: positions, committed }: AskedReach): Promise<readonly Reach[] | null> {
+  async function reach({ places: positions, committed }: ReachRequest): Promise<readonly Reach[] | null> {
     for (const [partition, index] of committed) feed.updateHead(partition, index)
-    awaited()
+    markAwaited()
     const first = reachOf(positions)
     const isFirstEnough = first === null || first.some(([, index], at) => index >= (positions[at]?.[1] ?? 0))
     if (isFirstEnough) return first
@@ -153,7 +153,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     ])
   }
 
-  function awaited(): void {
+  function markAwaited(): void {
     awaitedUntilMs = clock.now() + awaitedMs
     poll()
   }
@@ -182,7 +182,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
       failures += 1
       pauseFromMs = clock.now() + backoffMs(failures, failureBackoff)
       const text = `order of events: no cut could be written, and queries with \`order: 'cluster'\` wait for it: ${String(error)}`
-      if (failures > 3) seldom(log, clock, text).warn({ partition: cutsPartition }, text)
+      if (failures > 3) throttledLog(log, clock, text).warn({ partition: cutsPartition }, text)
     } finally {
       isWriting = false
       // Retry a failed cut even if nothing else is committed.
@@ -197,7 +197,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
       return lastIndex > 0 || init.store.readAggregate(cutsKey(list), range).length > 0
     } catch (error) {
       // A first cut exists, but it was offloaded to the archive.
-      if (error instanceof HistoryElsewhere) return true
+      if (error instanceof HistoryOffloaded) return true
       throw error
     }
   }
@@ -237,8 +237,8 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
   }
 
   return {
-    awaited,
-    look: poll,
+    markAwaited,
+    poll,
     reach,
     stop() {
       stopped.abort()

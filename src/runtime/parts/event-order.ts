@@ -77,12 +77,12 @@ export function createEventOrder(
 
   controller.onChange(() => {
     if (listOf() === undefined) return
-    stopListening ??= feed.onAdvance(writer.look)
-    writer.look()
+    stopListening ??= feed.onAdvance(writer.poll)
+    writer.poll()
   })
   rpc.serve(awaitedMethod, async from => {
     init.checkMember(from)
-    writer.awaited()
+    writer.markAwaited()
     return encodeJson(null)
   })
 
@@ -113,7 +113,7 @@ export function createEventOrder(
     const { leader } = table.leaderOf(cutsPartition)
     if (leader === null) return
     notifiedAtMs = clock.now()
-    if (leader === self) writer.awaited()
+    if (leader === self) writer.markAwaited()
     else
       rpc
         .request(leader, awaitedMethod, new Uint8Array(), { timeoutMs })

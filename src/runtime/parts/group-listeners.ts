@@ -9,7 +9,7 @@ import type { Announcer } from '../../registry/announcer.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { LocalPartitions } from './local-partitions.ts'
 import type { NodePubsub } from './node-pubsub.ts'
-import type { ReactionLeads } from './reaction-leads.ts'
+import type { ReactionLeadership } from './reaction-leads.ts'
 
 export function createGroupListeners(parts: {
   readonly controller: ControllerLog
@@ -18,11 +18,11 @@ export function createGroupListeners(parts: {
   readonly host: AggregateHost
   readonly erasure: Erasure
   readonly reactions: Reactions
-  readonly reactionLeads: ReactionLeads
+  readonly reactionLeadership: ReactionLeadership
   readonly pubsub: Pick<NodePubsub, 'feed' | 'sharedFeed' | 'publisher'>
   readonly announcer: Announcer
 }): (partition: number) => GroupListener {
-  const { controller, table, locals, host, erasure, reactions, reactionLeads, announcer } = parts
+  const { controller, table, locals, host, erasure, reactions, reactionLeadership, announcer } = parts
   const { feed, sharedFeed, publisher } = parts.pubsub
 
   const controllerListener: GroupListener = {
@@ -40,7 +40,7 @@ export function createGroupListeners(parts: {
     return {
       committed(range) {
         host.committed(partition, range)
-        if (!locals.has(partition)) locals.forget()
+        if (!locals.has(partition)) locals.invalidate()
         // On a shared store, the store reports the commits.
         if (sharedFeed !== undefined) return
         feed.committed(partition, range.to)
@@ -52,8 +52,8 @@ export function createGroupListeners(parts: {
         isLeader = change.role === 'leader'
         host.roleChanged(partition, change)
         erasure.roleChanged(partition, { isLeader, canServe: change.canServe })
-        reactionLeads.roleChanged(partition, change)
-        locals.forget()
+        reactionLeadership.roleChanged(partition, change)
+        locals.invalidate()
         table.changed(partition)
         if (isLeader && change.canServe) announcer.announce(partition)
       },

@@ -14,7 +14,7 @@ import type { AggregateBinding, AggregateHost } from '../../partition/aggregate-
 import type { LeaderWait } from '../../registry/leader-wait.ts'
 import type { Router } from '../../registry/router.ts'
 import { firstEvent } from '../../store/event-page.ts'
-import { readElsewhere } from '../../store/read-elsewhere.ts'
+import { readWithFetch } from '../../store/read-elsewhere.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { pause } from '../../time/waiting.ts'
 
@@ -60,7 +60,7 @@ export function createGroupedTypes(init: {
     const filter = { aggregateTypes: [type] }
     const read: LocalStore['readPartition'] = (id, range) =>
       init.store.readPartition(id, { ...range, filter })
-    const first = await readElsewhere(init.store, () =>
+    const first = await readWithFetch(init.store, () =>
       firstEvent(read, partition, { afterIndex: 0, throughIndex }),
     )
     return first !== undefined

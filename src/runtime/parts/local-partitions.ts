@@ -6,7 +6,7 @@ import type { RaftEngine } from '../../partition/raft-engine.ts'
 export interface LocalPartitions {
   has(partition: number): boolean
   /** Clears the cache after a possible change of membership or placement. */
-  forget(): void
+  invalidate(): void
 }
 
 /** A replica that the placement no longer includes does not count, because it may be far out of date. */
@@ -35,6 +35,6 @@ export function createLocalPartitions(init: {
       }
       return isLocal
     },
-    forget: () => known.clear(),
+    invalidate: () => known.clear(),
   }
 }

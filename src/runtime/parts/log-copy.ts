@@ -3,7 +3,7 @@
 import type { Gap } from '../../backup/backup-contents.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
-import { HistoryElsewhere, isLostInArchive } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded, isLostInArchive } from '../../core/history-elsewhere.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
@@ -81,7 +81,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
       return engine.group(partition)?.entries(range.afterIndex + 1, to, pageBytes) ?? []
     } catch (error) {
       // The entries before an offloaded block are readable even if that block is not.
-      const throughIndex = error instanceof HistoryElsewhere ? (error.blocks[0]?.firstIndex ?? 0) - 1 : 0
+      const throughIndex = error instanceof HistoryOffloaded ? (error.blocks[0]?.firstIndex ?? 0) - 1 : 0
       if (throughIndex <= range.afterIndex || throughIndex >= to) throw error
       return localEntries(partition, { ...range, throughIndex })
     }
@@ -93,7 +93,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
       localEntries(partition, { afterIndex, throughIndex: afterIndex + 1 })
       return null
     } catch (error) {
-      const [block] = error instanceof HistoryElsewhere ? error.blocks : []
+      const [block] = error instanceof HistoryOffloaded ? error.blocks : []
       if (block === undefined) throw error
       try {
         await init.store.fetch?.([block])

@@ -54,5 +54,5 @@ export function missingReplicas(init: {
 }
 
 /** `no contact with 2 of its 3 voters: b, c`. */
-export const missingInShort = ({ voters, missing }: MissingReplicas): string =>
+export const summarizeMissing = ({ voters, missing }: MissingReplicas): string =>
   `no contact with ${missing.length} of its ${voters} voters: ${missing.map(({ name }) => name).join(', ')}`

@@ -10,23 +10,23 @@ const pollIntervalMs = 1000
 const firstWarningMs = 30_000
 const warningIntervalMsMax = 3_600_000
 
-export interface NoContact {
+export interface IsolationWarning {
   /** Describes the problem and the fix. Returns null if a member is connected or was recently. */
   text(): string | null
   start(): void
   stop(): void
 }
 
-export function createNoContact(init: {
+export function createIsolationWarning(init: {
   readonly clock: Clock
   /** Peer ids of the other members, as far as they are known. */
   readonly others: () => readonly string[]
   readonly isConnected: (peerId: string) => boolean
-  readonly tell: (text: string) => void
-  readonly tellAfterMs?: number
-}): NoContact {
+  readonly warn: (text: string) => void
+  readonly warnAfterMs?: number
+}): IsolationWarning {
   const { clock, others, isConnected } = init
-  const firstMs = init.tellAfterMs ?? firstWarningMs
+  const firstMs = init.warnAfterMs ?? firstWarningMs
   /** The last time at which a member was connected, or at which there were no other members. */
   let lastAt = clock.now()
   let nextWarningMs = firstMs
@@ -58,7 +58,7 @@ export function createNoContact(init: {
     const warning = clock.now() - lastAt >= nextWarningMs ? text() : null
     if (warning === null) return
     nextWarningMs = clock.now() - lastAt + Math.min(nextWarningMs, warningIntervalMsMax)
-    init.tell(warning)
+    init.warn(warning)
   }
 
   return {

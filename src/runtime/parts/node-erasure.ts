@@ -74,7 +74,7 @@ export function assembleErasure(init: {
 }
 
 /** Wraps a feed so that it decrypts events. It waits for keys that this node does not have yet. */
-export function openingFeed(feed: Feed, cipher: SubjectCipher): Feed {
+export function decryptingFeed(feed: Feed, cipher: SubjectCipher): Feed {
   const decryptAll = async (events: readonly StoredEvent[]): Promise<readonly StoredEvent[]> => {
     try {
       return events.map(cipher.open)

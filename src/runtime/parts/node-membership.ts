@@ -56,7 +56,7 @@ const retiredLogTimeouts = 20
 /** A member that does not report its feature level within this time is asked again later. */
 const askLevelMsMax = 1000
 
-export interface NodeMembership {
+export interface ClusterParts {
   readonly controller: ControllerLog
   readonly membership: Membership
   readonly reconciler: Reconciler
@@ -76,7 +76,7 @@ export interface NodeMembership {
   failure(): Error | undefined
 }
 
-export function assembleMembership(init: {
+export function assembleCluster(init: {
   readonly mesh: Mesh
   readonly rpc: Rpc
   readonly store: LocalStore
@@ -100,10 +100,10 @@ export function assembleMembership(init: {
   readonly memberContacts: Pick<MemberContacts, 'isThere' | 'lastingLossesOf'>
   readonly erasure: Pick<Erasure, 'gate'>
   /** Called when the replica of a partition has moved off this node. */
-  readonly onRest: (partition: number) => void
+  readonly onReplicaRetired: (partition: number) => void
   /** Called when the local log of a partition is dropped and can no longer be read. */
-  readonly onGivenUp: (partition: number) => void
-}): NodeMembership {
+  readonly onLogDropped: (partition: number) => void
+}): ClusterParts {
   const { mesh, rpc, store, clock, log, engine, lookup, erasure } = init
   /** A member that this node cannot reach may still be running and voting. */
   const { isThere } = init.memberContacts
@@ -230,7 +230,7 @@ export function assembleMembership(init: {
     clock,
     log,
     controller,
-    heard: peerId => membership.heardLevel(peerId),
+    reportedLevel: peerId => membership.reportedLevel(peerId),
     ask: peerId => membership.askLevel(peerId, { timeoutMs: askLevelMsMax }),
   })
   const leaving = createLeaving({
@@ -288,11 +288,11 @@ export function assembleMembership(init: {
       partitions: () => engine.partitions(),
       statusOf: partition => engine.status(partition),
       rest(partition) {
-        engine.rest(partition)
-        init.onRest(partition)
+        engine.deactivate(partition)
+        init.onReplicaRetired(partition)
       },
       giveUp(partition) {
-        if (engine.giveUp(partition)) init.onGivenUp(partition)
+        if (engine.dropLog(partition)) init.onLogDropped(partition)
       },
       restMsMin: retiredLogTimeouts * electionMs,
     }),

@@ -40,7 +40,7 @@ import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
-import type { TwiceHeld } from './claim-rules.ts'
+import type { DuplicateClaims } from './claim-rules.ts'
 import type { Contacts } from './contacts.ts'
 import type { EventOrder } from './event-order.ts'
 import type { LogCopy } from './log-copy.ts'
@@ -103,7 +103,7 @@ export interface NodePartsInit {
   /** Called when this node is no longer a member. `hasLeft` is true if it asked to leave. */
   readonly onRemoved?: (error: GlynError, options: { readonly hasLeft: boolean }) => void
   /** How and when to warn that no member is reachable. Defaults to a warning in the log. */
-  readonly noContact?: { readonly tell: (text: string) => void; readonly tellAfterMs?: number }
+  readonly isolationWarning?: { readonly warn: (text: string) => void; readonly warnAfterMs?: number }
   /** The maximum number of cached actors. */
   readonly actorsMax?: number
   /** The maximum number of entries in one part of the reactions' checkpoints. */
@@ -159,9 +159,9 @@ export interface NodeParts {
   /** Why this node is about to stop. */
   failure(): Error | undefined
   /** Returns a warning if no member has been reachable for some time, and otherwise null. */
-  noContact(): string | null
+  isolationWarning(): string | null
   /** Unique values that two aggregates hold. */
-  twiceHeld(): readonly TwiceHeld[]
+  duplicateClaims(): readonly DuplicateClaims[]
   /** Opens the stored partitions and starts all timers except those of membership. */
   start(): void
   /** Starts the membership timers. Call it once the node belongs to a cluster. */

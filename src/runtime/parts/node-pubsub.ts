@@ -87,7 +87,7 @@ export function assemblePubsub(init: {
     // On a shared store, Raft entries hold no events. Readers query the store.
     entries: (partition, { from, to, bytesMax }) =>
       shared === undefined ? (engine.group(partition)?.entries(from, to, bytesMax) ?? []) : [],
-    isTold: (partition, peerId) =>
+    learnsThroughRaft: (partition, peerId) =>
       shared === undefined &&
       engine.status(partition)?.progress.some(({ id, caughtUp }) => caughtUp && peerIdOf(id) === peerId) ===
         true,

@@ -23,16 +23,16 @@ import { createReactions, type Reactions } from '../../reaction/reactions.ts'
 import { createReasons } from '../../reaction/reasons.ts'
 import type { Router } from '../../registry/router.ts'
 import type { EventPage } from '../../store/event-page.ts'
-import { readElsewhere } from '../../store/read-elsewhere.ts'
+import { readWithFetch } from '../../store/read-elsewhere.ts'
 import type { SharedLog } from '../../store/shared-log.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { EventOrder } from './event-order.ts'
-import { openingFeed } from './node-erasure.ts'
-import { createReactionPlaces } from './reaction-places.ts'
+import { decryptingFeed } from './node-erasure.ts'
+import { createCheckpointNotes } from './reaction-places.ts'
 import { readEvent } from './read-event.ts'
-import { createToldProcess } from './told-process.ts'
+import { createProcessProgressWait } from './told-process.ts'
 import { type EventUpcaster, upcastPage } from './upcast-events.ts'
 
 export function assembleReactions(init: {
@@ -85,7 +85,7 @@ export function assembleReactions(init: {
           ? {
               readAggregate: (aggregate, range) =>
                 upcastPage({ upcaster, clock }, range, page =>
-                  opened(readElsewhere(store, () => store.readAggregate(aggregate, { ...range, ...page }))),
+                  opened(readWithFetch(store, () => store.readAggregate(aggregate, { ...range, ...page }))),
                 ),
               readPartition(partition, { filter, ...range }) {
                 const recent = filter === undefined ? host().recent(partition, range) : undefined
@@ -97,7 +97,7 @@ export function assembleReactions(init: {
                   events: upcaster.upcast(events.map(cipher.open)),
                   throughIndex,
                 })
-                const page = readElsewhere(store, () =>
+                const page = readWithFetch(store, () =>
                   store.readPartition(partition, { ...range, ...stored }),
                 )
                 return page instanceof Promise ? page.then(openPage) : openPage(page)
@@ -110,7 +110,7 @@ export function assembleReactions(init: {
       reasons: createReasons(cipher, init.isPersonal),
       level: init.level,
       ...(shared === undefined ? {} : { checkpointScope: () => `${init.clusterId()}/` }),
-      ...(shared === undefined ? { places: createReactionPlaces(init) } : {}),
+      ...(shared === undefined ? { places: createCheckpointNotes(init) } : {}),
       clock,
       log,
       execute: (partition, command) => host().execute(partition, command),
@@ -126,7 +126,7 @@ export function assembleReactions(init: {
         ? {}
         : { checkpointsPerPartMax: init.checkpointsPerPartMax }),
       whenReached: (position, signal) => init.order()?.whenReached(position, signal),
-      whenTold: createToldProcess({ ...init, reactions: () => reactions }),
+      whenTold: createProcessProgressWait({ ...init, reactions: () => reactions }),
       readEvent: (...event) => readEvent({ ...init, host: host() }, ...event),
       // The function is async so that it rejects instead of throwing while the partitions are unknown.
       send: async (command, options) =>
@@ -150,7 +150,7 @@ function readAll(init: {
   readonly onForgotten: (listener: () => void) => void
 }): AllEvents {
   const { upcaster, clock, partitionOf } = init
-  const feed = openingFeed(init.feed, init.cipher)
+  const feed = decryptingFeed(init.feed, init.cipher)
   const order = (): EventOrder => {
     const found = init.order()
     invariant(found !== undefined, 'only on a shared store there is no order')

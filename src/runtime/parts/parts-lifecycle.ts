@@ -6,24 +6,27 @@ import type { LevelRaiser } from '../../cluster/raise-level.ts'
 import type { MemberReplacing } from '../../cluster/replace-members.ts'
 import type { Mesh, RecordRules, TopicHandler } from '../../mesh/mesh.ts'
 import type { ChangeLog } from './change-log.ts'
-import type { ClaimRules } from './claim-rules.ts'
-import type { NoContact } from './no-contact.ts'
+import type { ClaimReservations } from './claim-rules.ts'
+import type { IsolationWarning } from './no-contact.ts'
 import type { NodeParts } from './node-parts.ts'
-import type { ReactionLeads } from './reaction-leads.ts'
+import type { ReactionLeadership } from './reaction-leads.ts'
 
-type ManagedParts = Omit<NodeParts, 'start' | 'startMembership' | 'stop' | 'noContact' | 'twiceHeld'> & {
+type ManagedParts = Omit<
+  NodeParts,
+  'start' | 'startMembership' | 'stop' | 'isolationWarning' | 'duplicateClaims'
+> & {
   readonly mesh: Mesh
   readonly topic: string
   readonly topicGate: TopicHandler
   readonly recordRules: RecordRules
-  readonly claimRules: ClaimRules
-  readonly reactionLeads: ReactionLeads
+  readonly claimReservations: ClaimReservations
+  readonly reactionLeadership: ReactionLeadership
   readonly departures: Departures
   readonly leftReplicas: LeftReplicas
   readonly levelRaiser: LevelRaiser
   readonly memberReplacing: MemberReplacing
   readonly changeLog: ChangeLog
-  readonly noContact: NoContact
+  readonly isolationWarning: IsolationWarning
 }
 
 export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'startMembership' | 'stop'> {
@@ -43,7 +46,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.membership.start()
       parts.memberContacts.start()
       parts.changeLog.start()
-      parts.noContact.start()
+      parts.isolationWarning.start()
       parts.slowDisks.start()
       parts.reconciler.start()
       if (parts.sharedFeed === undefined) parts.removalMarks.start()
@@ -57,12 +60,12 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
      * Stops the sources of new work first, then the parts that carry it, and last those that answer waiting callers.
      */
     async stop() {
-      parts.claimRules.stop()
+      parts.claimReservations.stop()
       parts.removalMarks.stop()
       parts.order?.stop()
-      parts.reactionLeads.stop()
+      parts.reactionLeadership.stop()
       parts.changeLog.stop()
-      parts.noContact.stop()
+      parts.isolationWarning.stop()
       parts.slowDisks.stop()
       parts.reconciler.stop()
       parts.leaving.stop()

@@ -11,20 +11,20 @@ import { pause } from '../../time/waiting.ts'
 /** The retry delay for an unreachable shared store. */
 const retryDelayMs = 500
 
-export interface ReactionLeads {
+export interface ReactionLeadership {
   roleChanged(partition: number, change: RoleChange): void
   /** Prevents reactions from starting on further partitions. */
   stop(): void
 }
 
-export function createReactionLeads(init: {
+export function createReactionLeadership(init: {
   readonly self: string
   readonly clock: Clock
   readonly log: Log
   readonly engine: RaftEngine
   readonly reactions: Reactions
   readonly sharedFeed: SharedFeed | undefined
-}): ReactionLeads {
+}): ReactionLeadership {
   const { self, clock, log, engine, reactions, sharedFeed } = init
   let isStopped = false
 

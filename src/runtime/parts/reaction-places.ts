@@ -8,8 +8,8 @@ import { peerIdOf } from '../../core/replica-id.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import type { LogReader } from '../../raft/raft.ts'
-import type { ReactionPlaces } from '../../reaction/reaction.ts'
-import { readElsewhere } from '../../store/read-elsewhere.ts'
+import type { PositionStore } from '../../reaction/reaction.ts'
+import { readWithFetch } from '../../store/read-elsewhere.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 const keepMethod = 'reactions.keep'
@@ -32,7 +32,7 @@ interface Note {
 
 const settingOf = (partition: number): string => `places/${partition}`
 
-export function createReactionPlaces(init: {
+export function createCheckpointNotes(init: {
   readonly self: string
   readonly rpc: Rpc
   readonly store: Pick<LocalStore, 'settings' | 'write' | 'log' | 'fetch'>
@@ -40,7 +40,7 @@ export function createReactionPlaces(init: {
   /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
   readonly isConnected: (peerId: string) => boolean
-}): ReactionPlaces {
+}): PositionStore {
   const { self, rpc, store, engine } = init
   let number = 0
 
@@ -110,7 +110,7 @@ export function createReactionPlaces(init: {
       let index = indexes.length === 0 ? commitIndex : Math.max(...indexes)
       const log = store.log(partition)
       const hashAt = async (): Promise<Uint8Array | undefined> =>
-        await readElsewhere(store, () => log.hash(index))
+        await readWithFetch(store, () => log.hash(index))
       let hash = await hashAt()
       // In a run of removed entries, only the last one has a hash.
       while (hash === undefined && index < commitIndex && isRemovedIn(log, index)) {
@@ -132,7 +132,7 @@ export function createReactionPlaces(init: {
       const positions: Record<string, number> = {}
       for (const note of [noteOf(partition), ...notes]) {
         if (note === undefined) continue
-        const hash = await readElsewhere(store, () => store.log(partition).hash(note.index))
+        const hash = await readWithFetch(store, () => store.log(partition).hash(note.index))
         // A removed entry may have lost its hash. It is still the same entry, because committed entries never change.
         const isSame =
           hash === undefined ? isRemovedIn(store.log(partition), note.index) : toText(hash) === note.hash

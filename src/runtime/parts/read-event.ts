@@ -1,7 +1,7 @@
 // Reads one event from the leader of its partition and upcasts it.
 import type { RemoteAggregates } from '../../client/remote-aggregates.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import type { EventPlace, StoredEvent } from '../../core/record.ts'
+import type { EventLocator, StoredEvent } from '../../core/record.ts'
 import type { AggregateHost } from '../../partition/aggregate-host.ts'
 import type { Router } from '../../registry/router.ts'
 import type { EventUpcaster } from './upcast-events.ts'
@@ -18,7 +18,7 @@ export async function readEvent(
     readonly partitionOf: (aggregate: AggregateKey) => number
     readonly upcaster: EventUpcaster
   },
-  { aggregate, sequence, part }: EventPlace,
+  { aggregate, sequence, part }: EventLocator,
   options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
 ): Promise<readonly StoredEvent[]> {
   const { router, host, remote, upcaster } = parts

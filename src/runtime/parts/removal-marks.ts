@@ -7,7 +7,7 @@ import type { Log } from '../../core/log.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
-import { readElsewhere } from '../../store/read-elsewhere.ts'
+import { readWithFetch } from '../../store/read-elsewhere.ts'
 import { removalsOf, removingTypes } from '../../store/removed-events.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { createOneAtATime, nextTurn, pause, repeat } from '../../time/waiting.ts'
@@ -42,14 +42,14 @@ interface ScanRequest {
 
 export interface RemovalMarks {
   /** Resolves when every responding replica has applied the removals up to this entry. The others follow soon. */
-  tell(partition: number, index: number): Promise<void>
+  notify(partition: number, index: number): Promise<void>
   /**
    * Like `notify`, for the removal in this one entry. It skips the scan of earlier entries, which takes seconds on a
    * busy node.
    */
-  tellEntry(partition: number, index: number): Promise<void>
+  notifyEntry(partition: number, index: number): Promise<void>
   /** Applies all committed removals to the local store, and returns the index that the scan has reached. */
-  look(partition: number): Promise<number>
+  scan(partition: number): Promise<number>
   start(): void
   stop(): void
 }
@@ -127,8 +127,8 @@ export function createRemovalMarks(init: {
   /** Marks the removals in one page of the range, and returns where that page ends. */
   async function markPage(partition: number, afterIndex: number, throughIndex: number) {
     const range = { afterIndex, throughIndex, limit: marksAtOnce, filter: { eventTypes: removingTypes } }
-    const page = await readElsewhere(store, () => store.readPartition(partition, range))
-    const removals = await readElsewhere(store, () => page.events.flatMap(one => removalsOf(one, store)))
+    const page = await readWithFetch(store, () => store.readPartition(partition, range))
+    const removals = await readWithFetch(store, () => page.events.flatMap(one => removalsOf(one, store)))
     for (let at = 0; at < removals.length; at += marksAtOnce)
       await store.removeEvents(partition, removals.slice(at, at + marksAtOnce))
     return { throughIndex: page.throughIndex, hasRemovals: removals.length > 0 }
@@ -196,9 +196,9 @@ export function createRemovalMarks(init: {
   }
 
   return {
-    tell: (partition, index) => notifyReplicas({ partition, index }),
-    tellEntry: (partition, index) => notifyReplicas({ partition, index, isSingle: true }),
-    async look(partition) {
+    notify: (partition, index) => notifyReplicas({ partition, index }),
+    notifyEntry: (partition, index) => notifyReplicas({ partition, index, isSingle: true }),
+    async scan(partition) {
       await turns.run(() => scanPartition(partition))
       return scanPositionOf(partition)
     },

@@ -89,7 +89,7 @@ export function createRestorePoints(init: {
   readonly clock: Clock
   readonly log: Log
   readonly host: AggregateHost
-  readonly reactions: Pick<Reactions, 'hold' | 'logPlaces'>
+  readonly reactions: Pick<Reactions, 'hold' | 'logPositions'>
   readonly engine: Pick<RaftEngine, 'status'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly router: Router
@@ -136,7 +136,7 @@ export function createRestorePoints(init: {
     async close(partition, name) {
       const closing = begin(partition, name)
       try {
-        await reactions.logPlaces(partition)
+        await reactions.logPositions(partition)
         if (closings.get(partition) !== closing)
           throw new GlynError('UNAVAILABLE', `partition ${partition} could not be closed in time`)
         closing.closed = host.close(partition)

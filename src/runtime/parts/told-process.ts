@@ -12,20 +12,20 @@ const method = 'reactions.told'
 const timeoutMs = 10_000
 const pollIntervalMs = 100
 
-type ProcessProgress = NonNullable<ReturnType<Reactions['toldOf']>>
+type ProcessProgress = NonNullable<ReturnType<Reactions['progressOf']>>
 
-export function createToldProcess(init: {
+export function createProcessProgressWait(init: {
   readonly rpc: Rpc
   readonly router: Router
   readonly clock: Clock
   readonly checkMember: (peerId: string) => void
   readonly dataPartitions: () => readonly number[]
-  readonly reactions: () => Pick<Reactions, 'toldOf'>
+  readonly reactions: () => Pick<Reactions, 'progressOf'>
 }): (process: string, signal: AbortSignal) => Promise<void> {
   const { rpc, router, clock, dataPartitions } = init
 
   function localProgress(process: string, partition: number): ProcessProgress {
-    const progress = init.reactions().toldOf(process, partition)
+    const progress = init.reactions().progressOf(process, partition)
     if (progress !== undefined) return progress
     const text = `it is not known yet how far process ${process} is on partition ${partition}`
     throw new GlynError('UNAVAILABLE', text)

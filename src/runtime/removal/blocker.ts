@@ -19,7 +19,7 @@ export interface Reason {
 }
 
 /** A reason on one node. */
-export interface Line extends Reason {
+export interface NodeReason extends Reason {
   readonly node: string
 }
 
@@ -27,6 +27,6 @@ export interface Line extends Reason {
 export interface Blocker extends NotReached, Reason {}
 
 /** Returns what blocks the removal of one aggregate's events. */
-export type Check = (last: LastEvent) => readonly string[]
+export type BlockerCheck = (last: LastEvent) => readonly string[]
 
 export const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`

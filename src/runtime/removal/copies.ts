@@ -14,7 +14,7 @@ const method = 'removals.settled'
 /** The longest duration of a deletion attempt: members and replicas get five seconds each to answer. */
 const attemptMsMax = 15_000
 
-export interface Copy {
+export interface RunningCopy {
   /** The name in messages, such as `a backup`. */
   readonly name: string
   readonly filter: EventFilter
@@ -22,31 +22,35 @@ export interface Copy {
 }
 
 /** Describes a backup that starts now, and so ends at these heads or later. */
-export const backupFrom = (heads: Positions): Copy => ({ name: 'a backup', filter: {}, ends: new Map(heads) })
+export const backupFrom = (heads: Positions): RunningCopy => ({
+  name: 'a backup',
+  filter: {},
+  ends: new Map(heads),
+})
 
-export interface Copies {
+export interface RunningCopies {
   /**
    * Registers a copy, which blocks removals from now on. Resolves when the deletions that missed it have finished,
    * their nodes time out, or the signal is aborted.
    */
-  begin(copy: Copy, signal?: AbortSignal): Promise<void>
-  end(copy: Copy): void
+  begin(copy: RunningCopy, signal?: AbortSignal): Promise<void>
+  end(copy: RunningCopy): void
   /** `deleter` is the peer id of a member that will delete if no copy blocks it. */
-  list(deleter?: string): readonly Copy[]
+  list(deleter?: string): readonly RunningCopy[]
   /** Runs a deletion attempt on the deleting member, from asking for the copies to the removal. */
   deleting<Result>(attempt: () => Promise<Result>): Promise<Result>
 }
 
-export function createCopies(init: {
+export function createRunningCopies(init: {
   readonly self: string
   readonly rpc: Pick<Rpc, 'serve' | 'request'>
   readonly clock: Clock
   readonly log: Log
   /** Throws unless the peer is a member. */
   readonly checkMember: (peerId: string) => void
-}): Copies {
+}): RunningCopies {
   const { self, rpc, clock, log } = init
-  const copies = new Set<Copy>()
+  const copies = new Set<RunningCopy>()
   /** When each deleting member last asked, by peer id. */
   const deleters = new Map<string, number>()
   const attempts = new Set<Promise<unknown>>()

@@ -9,13 +9,13 @@ import { checkAggregateKey } from '../../core/names.ts'
 import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../../core/system-types.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { AggregateHost } from '../../partition/aggregate-host.ts'
-import type { RemoveOrder } from '../../partition/own-decisions.ts'
+import type { RemoveCommandData } from '../../partition/own-decisions.ts'
 import { pause, within } from '../../time/waiting.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import { type Blocker, nameOf } from './blocker.ts'
-import type { Copies } from './copies.ts'
-import { type Answers, askTimeoutMs, copiesInTheWay, type Holders } from './holders.ts'
-import { notReachedBy, withStoreLine } from './not-reached.ts'
+import type { RunningCopies } from './copies.ts'
+import { askTimeoutMs, type BlockerFinder, blockingCopies, type MemberAnswers } from './holders.ts'
+import { remainingDataOf, withStoreLine } from './not-reached.ts'
 
 const method = 'aggregate.delete'
 /** The delay before a blocked deletion is tried again. */
@@ -61,10 +61,10 @@ export function createDeleteAggregate(init: {
     NodeParts,
     'router' | 'leaderWait' | 'host' | 'partitionOf' | 'state' | 'controller' | 'removalMarks'
   >
-  readonly holders: Holders
-  readonly copies: Pick<Copies, 'deleting'>
+  readonly blockerFinder: BlockerFinder
+  readonly copies: Pick<RunningCopies, 'deleting'>
 }): DeleteAggregate {
-  const { rpc, clock, parts, holders: blockerFinder } = init
+  const { rpc, clock, parts, blockerFinder } = init
   const { router, leaderWait, host, partitionOf } = parts
 
   const deleteLocally = (partition: number, request: Request): Promise<Attempt> =>
@@ -78,11 +78,11 @@ export function createDeleteAggregate(init: {
     if (sequence === 0)
       throw new GlynError('ENTITY_NOT_FOUND', `${nameOf(aggregate)} has no events; look at how it is written`)
     const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
-    const ask = (aggregates: readonly AggregateKey[]): Promise<Answers> =>
+    const ask = (aggregates: readonly AggregateKey[]): Promise<MemberAnswers> =>
       blockerFinder.ask(partition, { isDeleting: true, aggregates, timeoutMs: askMs })
     const askedMs = clock.now()
     const answers = await ask([aggregate])
-    const notReached = notReachedBy(aggregate, answers)
+    const notReached = remainingDataOf(aggregate, answers)
     const blocked = (blockers: readonly Blocker[]): Attempt => ({
       isDeleted: false,
       waitsFor: blockers.map(({ text, nodes }) => ({ text, nodes })),
@@ -92,16 +92,16 @@ export function createDeleteAggregate(init: {
     let index: number | null = last.index
     if (!isDeletion(last)) {
       const target = { aggregate, partition, index }
-      const [held = []] = await blockerFinder.whoHolds([target], { answers, purpose: 'delete' })
+      const [held = []] = await blockerFinder.findBlockers([target], { answers, purpose: 'delete' })
       const isStale = held.length === 0 && clock.now() - askedMs > answersMsMax
-      const blockers = isStale ? copiesInTheWay(await ask([]), target) : held
+      const blockers = isStale ? blockingCopies(await ask([]), target) : held
       if (blockers.length > 0) return blocked(blockers)
       index = await appendRemoved(host, { ...target, sequence }, { isAgain: last.type === removedEventType })
       if (index === null) return blocked([])
     }
     // The deletion is committed. A slow replica finds it in its own log later, and must not turn it into a timeout.
     const waitMs = Math.min(askMs, Math.max(replyMs, replyByMs - clock.now()))
-    await within(clock, waitMs, parts.removalMarks.tellEntry(partition, index))
+    await within(clock, waitMs, parts.removalMarks.notifyEntry(partition, index))
     return { isDeleted: true, waitsFor: [], notReached }
   }
 
@@ -161,14 +161,14 @@ export function createDeleteAggregate(init: {
 }
 
 /** Marks all events through the last one, `sequence`, as removed. Returns false if the aggregate has changed meanwhile. */
-export const remove = async (...parameters: Parameters<typeof appendRemoved>): Promise<boolean> =>
+export const markRemoved = async (...parameters: Parameters<typeof appendRemoved>): Promise<boolean> =>
   (await appendRemoved(...parameters)) !== null
 
-/** As {@link remove}, but returns the index of the new entry, or null. */
+/** As {@link markRemoved}, but returns the index of the new entry, or null. */
 async function appendRemoved(
   host: Pick<AggregateHost, 'execute'>,
   { aggregate, partition, sequence }: { aggregate: AggregateKey; partition: number; sequence: number },
-  order: RemoveOrder,
+  order: RemoveCommandData,
 ): Promise<number | null> {
   try {
     const outcome = await host.execute(partition, {

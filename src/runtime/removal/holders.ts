@@ -15,11 +15,18 @@ import type { QueryReads } from '../../query/define-query.ts'
 import type { QueryHost } from '../../query/query-host.ts'
 import type { StoredConsumer } from '../../reaction/consumer.ts'
 import { isOnlyLag, type LastEvent, mayRead, readsType } from '../../reaction/not-through.ts'
-import { isSame } from '../../reaction/parked-events.ts'
+import { isSameAggregateKey } from '../../reaction/parked-events.ts'
 import { processOf } from '../../reaction/process-aggregate.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
-import { type Blocker, type Check, type Line, nameOf, type Purpose, type Reason } from './blocker.ts'
-import type { Copies, Copy } from './copies.ts'
+import {
+  type Blocker,
+  type BlockerCheck,
+  type NodeReason,
+  nameOf,
+  type Purpose,
+  type Reason,
+} from './blocker.ts'
+import type { RunningCopies, RunningCopy } from './copies.ts'
 import { createProcessBlockers } from './process-blockers.ts'
 
 const method = 'removals.readers'
@@ -31,7 +38,7 @@ const queryTimeShare = 0.5
 const pageEvents = 1000
 
 /** The progress of one member's query in a partition. */
-export interface QueryPlace extends Pick<QueryReads, 'form' | 'filter'> {
+export interface QueryRemovalProgress extends Pick<QueryReads, 'form' | 'filter'> {
   readonly name: string
   /** True if the query has loaded and does not declare that it can be rebuilt without ended aggregates. */
   readonly needsEnded: boolean
@@ -48,7 +55,7 @@ export interface QueryPlace extends Pick<QueryReads, 'form' | 'filter'> {
 }
 
 /** What a leader wants to remove. Releases up to 0.4.0 neither send nor read these fields. */
-export interface Wanted {
+export interface RemovalRequest {
   /** If absent, any aggregate may be removed. */
   readonly aggregates?: readonly AggregateKey[]
   /** How long the leader waits for the answer. */
@@ -56,8 +63,8 @@ export interface Wanted {
 }
 
 /** The local information from which a member answers. */
-export interface HoldersHere {
-  queries(partition: number, wanted: Wanted): Promise<readonly QueryPlace[]>
+export interface LocalBlockerSources {
+  queries(partition: number, wanted: RemovalRequest): Promise<readonly QueryRemovalProgress[]>
   /** Returns the `unclaimedReadModels` of the member's queries. Defaults to none. */
   unclaimed?(): readonly string[]
   /** Returns null if the member has no archive. */
@@ -65,10 +72,10 @@ export interface HoldersHere {
 }
 
 interface MemberAnswer {
-  readonly queries: readonly QueryPlace[]
+  readonly queries: readonly QueryRemovalProgress[]
   /** The read model files of deleted queries, which may be restored. */
   readonly unclaimed: readonly string[]
-  readonly copies: readonly (Omit<Copy, 'ends'> & { readonly index: number })[]
+  readonly copies: readonly (Omit<RunningCopy, 'ends'> & { readonly index: number })[]
   /** The last index that this member has verified in the archive, or null if it has no archive. */
   readonly archived: number | null
   /** The member overwrites removed events in its database. Releases up to 0.4.0 do not, and leave this out. */
@@ -76,43 +83,43 @@ interface MemberAnswer {
 }
 
 /** `answer` is the error message if the member did not answer. */
-export type Answers = readonly { readonly node: string; readonly answer: MemberAnswer | string }[]
+export type MemberAnswers = readonly { readonly node: string; readonly answer: MemberAnswer | string }[]
 
-interface ReadersRequest extends Wanted {
+interface ReadersRequest extends RemovalRequest {
   readonly partition: number
   readonly isDeleting?: boolean
 }
 
-export interface Holders {
+export interface BlockerFinder {
   /** Returns this member's name as it appears in answers. */
   ownName(): string
-  /** Asks all members. Set `isDeleting` when calling from {@link Copies.deleting}. */
-  ask(partition: number, options?: Omit<ReadersRequest, 'partition'>): Promise<Answers>
+  /** Asks all members. Set `isDeleting` when calling from {@link RunningCopies.deleting}. */
+  ask(partition: number, options?: Omit<ReadersRequest, 'partition'>): Promise<MemberAnswers>
   /**
    * Returns the blockers of each aggregate. All must share a type and a partition. Throws like any call to a leader.
    */
-  whoHolds(
+  findBlockers(
     lasts: readonly LastEvent[],
-    facts: { readonly answers: Answers; readonly purpose: Purpose },
+    facts: { readonly answers: MemberAnswers; readonly purpose: Purpose },
   ): Promise<readonly (readonly Blocker[])[]>
 }
 
-export interface HoldersInit {
+export interface BlockerFinderInit {
   readonly self: string
   readonly rpc: Rpc
   readonly parts: Pick<
     NodeParts,
     'router' | 'host' | 'remote' | 'partitionOf' | 'state' | 'reactions' | 'upcaster'
   >
-  readonly here: HoldersHere
-  readonly copies: Copies
+  readonly here: LocalBlockerSources
+  readonly copies: RunningCopies
   /** Loads the up-to-date list of consumers. Throws if it is unavailable. */
   readonly consumers: () => Promise<readonly StoredConsumer[]>
   /** Needed for consumers in the global order, whose checkpoints are stored in another partition. */
   readonly consumersApi: Pick<ConsumersApi, 'list' | 'parked'>
 }
 
-export function createHolders(init: HoldersInit): Holders {
+export function createBlockerFinder(init: BlockerFinderInit): BlockerFinder {
   const { self, rpc, parts, here } = init
   const { host, state, reactions, upcaster } = parts
   const { listedBy, neededByInstances } = createProcessBlockers(parts)
@@ -141,7 +148,10 @@ export function createHolders(init: HoldersInit): Holders {
     return encodeJson(await localAnswer(from, decodeJson<ReadersRequest>(body)))
   })
 
-  async function ask(partition: number, options: Omit<ReadersRequest, 'partition'> = {}): Promise<Answers> {
+  async function ask(
+    partition: number,
+    options: Omit<ReadersRequest, 'partition'> = {},
+  ): Promise<MemberAnswers> {
     const { timeoutMs = askTimeoutMs } = options
     const request: ReadersRequest = { ...options, partition, timeoutMs }
     const members = [...state().nodes.values()].filter(node => node.state !== 'removed')
@@ -158,10 +168,10 @@ export function createHolders(init: HoldersInit): Holders {
     )
   }
 
-  async function consumersInOrder(consumers: readonly StoredConsumer[]): Promise<readonly Check[]> {
+  async function consumersInOrder(consumers: readonly StoredConsumer[]): Promise<readonly BlockerCheck[]> {
     const known = consumers.length === 0 ? [] : await init.consumersApi.list()
     return await Promise.all(
-      consumers.map(async ({ name, filter }): Promise<Check> => {
+      consumers.map(async ({ name, filter }): Promise<BlockerCheck> => {
         const { token, parked = 0 } = known.find(one => one.name === name) ?? {}
         if (token === undefined)
           return last => (mayRead(filter, last) ? [`consumer ${name}: its position is not known yet`] : [])
@@ -171,7 +181,7 @@ export function createHolders(init: HoldersInit): Holders {
           if (!mayRead(filter, last)) return []
           if ((parseToken(token).get(partition) ?? 0) < index)
             return [`consumer ${name} has not handled all events of ${nameOf(aggregate)}`]
-          if (!parkedEvents.some(one => isSame(one.aggregate, aggregate))) return []
+          if (!parkedEvents.some(one => isSameAggregateKey(one.aggregate, aggregate))) return []
           return [
             `consumer ${name} has put events of ${nameOf(aggregate)} aside: glyn-node consumers parked ${name}, then retry or drop them`,
           ]
@@ -187,7 +197,7 @@ export function createHolders(init: HoldersInit): Holders {
       const page = await host
         .loadEvents(last.partition, last.aggregate, { fromSequence, limit: pageEvents })
         .catch((error: unknown) => {
-          whyUnloaded(last.aggregate, error)
+          describeLoadFailure(last.aggregate, error)
           return null
         })
       if (page === null) return last
@@ -203,8 +213,8 @@ export function createHolders(init: HoldersInit): Holders {
 
   async function findBlockers(
     lasts: readonly LastEvent[],
-    { answers, purpose }: Parameters<Holders['whoHolds']>[1],
-  ): ReturnType<Holders['whoHolds']> {
+    { answers, purpose }: Parameters<BlockerFinder['findBlockers']>[1],
+  ): ReturnType<BlockerFinder['findBlockers']> {
     const [first] = lasts
     if (first === undefined) return []
     const process = processOf(first.aggregate.type)
@@ -218,7 +228,7 @@ export function createHolders(init: HoldersInit): Holders {
     )
     const targets = hasEventFilter ? await Promise.all(lasts.map(last => withHistory(last, purpose))) : lasts
     // Positions are read first, so that an event that is parked meanwhile is on the lists when those are read.
-    const behind = await Promise.all(targets.map(last => reactions.notThrough(last, byPartition)))
+    const behind = await Promise.all(targets.map(last => reactions.pendingReaders(last, byPartition)))
     const processes = reactions
       .reads()
       .filter(({ kind, formerly, filter }) => kind === 'process' && (formerly === process || reads(filter)))
@@ -234,20 +244,20 @@ export function createHolders(init: HoldersInit): Holders {
         const lines = [
           ...reasonsIn(answers, last, { purpose, reads }),
           ...texts.map(
-            (text): Line =>
+            (text): NodeReason =>
               isOnlyLag(text, last.aggregate) ? { node: own, text, wait: 'lag' } : { node: own, text },
           ),
         ]
-        if (lines.length > 0 || !isReadByProcess) return byText(lines)
+        if (lines.length > 0 || !isReadByProcess) return groupByText(lines)
         const needed = await neededByInstances(last, purpose).catch((error: unknown) => [
-          { text: whyUnloaded(last.aggregate, error) },
+          { text: describeLoadFailure(last.aggregate, error) },
         ])
         return needed.map(reason => ({ ...reason, nodes: [own] }))
       }),
     )
   }
 
-  return { ownName, ask, whoHolds: findBlockers }
+  return { ownName, ask, findBlockers }
 }
 
 function storedTypesOf(filter: EventFilter, renamed: RenamedTypes): readonly string[] | undefined {
@@ -256,20 +266,20 @@ function storedTypesOf(filter: EventFilter, renamed: RenamedTypes): readonly str
   return toStoredFilter(filter, renamed).eventTypes?.filter(type => !isAddedForStores(type))
 }
 
-const archivedOf = (archive: ReturnType<HoldersHere['archive']>, partition: number): number | null =>
+const archivedOf = (archive: ReturnType<LocalBlockerSources['archive']>, partition: number): number | null =>
   archive && (parseToken(archive.token ?? '').get(partition) ?? 0)
 
 /** Checks only the members' answers. For a deletion whose other checks have passed already. */
-export const copiesInTheWay = (answers: Answers, last: LastEvent): readonly Blocker[] =>
-  byText(reasonsIn(answers, last, { purpose: 'delete', reads: () => false }))
+export const blockingCopies = (answers: MemberAnswers, last: LastEvent): readonly Blocker[] =>
+  groupByText(reasonsIn(answers, last, { purpose: 'delete', reads: () => false }))
 
 /** The blockers in the members' answers. */
 function reasonsIn(
-  answers: Answers,
+  answers: MemberAnswers,
   { aggregate, partition, index, history }: LastEvent,
   { purpose, reads }: { readonly purpose: Purpose; readonly reads: (filter: EventFilter) => boolean },
-): readonly Line[] {
-  const lines = answers.flatMap(({ node, answer }): readonly Line[] => {
+): readonly NodeReason[] {
+  const lines = answers.flatMap(({ node, answer }): readonly NodeReason[] => {
     if (typeof answer === 'string')
       return [
         {
@@ -291,7 +301,7 @@ function reasonsIn(
         .filter(isReader)
         .flatMap(ofQuery)
         .map(reason => ({ ...reason, node })),
-      ...planned.map((text): Line => ({ node, text, wait: 'planned' })),
+      ...planned.map((text): NodeReason => ({ node, text, wait: 'planned' })),
     ]
   })
   const archives = answers.flatMap(({ node, answer }) =>
@@ -299,14 +309,20 @@ function reasonsIn(
   )
   if (purpose !== 'release' || archives.some(({ through }) => through >= index)) return lines
   const text = `the archive does not have entry ${index} of partition ${partition} yet`
-  return [...lines, ...archives.map(({ node }): Line => ({ node, text, wait: 'lag' }))]
+  return [...lines, ...archives.map(({ node }): NodeReason => ({ node, text, wait: 'lag' }))]
 
-  function isReader({ filter, storedTypes }: QueryPlace): boolean {
+  function isReader({ filter, storedTypes }: QueryRemovalProgress): boolean {
     if (!reads(filter)) return false
     return storedTypes === undefined || (history?.eventTypes.some(type => storedTypes.includes(type)) ?? true)
   }
 
-  function ofQuery({ name, index: position, standing, wait, parked }: QueryPlace): readonly Reason[] {
+  function ofQuery({
+    name,
+    index: position,
+    standing,
+    wait,
+    parked,
+  }: QueryRemovalProgress): readonly Reason[] {
     if (position < index)
       return [
         {
@@ -314,7 +330,7 @@ function reasonsIn(
           ...(wait === undefined ? {} : { wait }),
         },
       ]
-    if (!parked.some(one => isSame(one, aggregate))) return []
+    if (!parked.some(one => isSameAggregateKey(one, aggregate))) return []
     return [
       {
         text: `query ${name} has put events of it aside: glyn-node queries retry ${name} ${aggregate.id}, or drop`,
@@ -332,14 +348,14 @@ function reasonsIn(
 }
 
 /** The positions of this node's queries. Only a query that reads a wanted aggregate is asked for its parked events. */
-export async function placesOfQueries(
+export async function progressOfQueries(
   queries: Pick<QueryHost, 'status' | 'reads' | 'ask'>,
   partition: number,
-  { aggregates, timeoutMs = olderLeaderTimeoutMs }: Wanted = {},
-): Promise<readonly QueryPlace[]> {
+  { aggregates, timeoutMs = olderLeaderTimeoutMs }: RemovalRequest = {},
+): Promise<readonly QueryRemovalProgress[]> {
   const reads = new Map(queries.reads().map(one => [one.name, one]))
 
-  async function withParked(progress: QueryPlace): Promise<QueryPlace> {
+  async function withParked(progress: QueryRemovalProgress): Promise<QueryRemovalProgress> {
     const among = aggregates?.filter(
       one => processOf(one.type) === undefined && readsType(progress.filter, one),
     )
@@ -362,7 +378,7 @@ export async function placesOfQueries(
       const why = reason === undefined ? '' : `: ${reason}`
       const isHealthy = ['running', 'catching-up', 'loading'].includes(building?.state ?? state)
       const wait = building === null ? 'lag' : 'planned'
-      const progress: QueryPlace = {
+      const progress: QueryRemovalProgress = {
         name,
         form,
         filter: next === undefined ? filter : unionOf(filter, next.filter),
@@ -386,12 +402,12 @@ const unionOf = (one: EventFilter, other: EventFilter): EventFilter => ({
 })
 
 /** An aggregate that cannot be loaded must not block the others. Rethrows every other error. */
-export function whyUnloaded(aggregate: AggregateKey, error: unknown): string {
+export function describeLoadFailure(aggregate: AggregateKey, error: unknown): string {
   if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'AGGREGATE_FAILED', 'KEY_UNAVAILABLE')) throw error
   return `${nameOf(aggregate)}: ${error.message}`
 }
 
-export const byText = (lines: readonly Line[]): readonly Blocker[] =>
+export const groupByText = (lines: readonly NodeReason[]): readonly Blocker[] =>
   [...Map.groupBy(lines, ({ text }) => text)].map(([text, all]) => {
     const wait = all.every(line => line.wait === all[0]?.wait) ? all[0]?.wait : undefined
     return {

@@ -3,7 +3,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import type { NotReached } from '../../erasure/forgetting.ts'
 import { readsType } from '../../reaction/not-through.ts'
-import { type Answers, byText, type QueryPlace } from './holders.ts'
+import { groupByText, type MemberAnswers, type QueryRemovalProgress } from './holders.ts'
 
 const erasingStore =
   'glyn.db: the events are overwritten in the background, but the type and id stay, and unused space in the file can keep fragments of the text. To remove those, stop the node and run VACUUM on the file'
@@ -23,7 +23,7 @@ export function withStoreLine(notReached: readonly NotReached[]): readonly NotRe
   return [...notReached, { text: mixedStores, nodes }]
 }
 
-export function notReachedBy(aggregate: AggregateKey, answers: Answers): readonly NotReached[] {
+export function remainingDataOf(aggregate: AggregateKey, answers: MemberAnswers): readonly NotReached[] {
   const readModels = answers.flatMap(({ node, answer }) =>
     (typeof answer === 'string' ? [] : answer.queries)
       .filter(({ filter }) => readsType(filter, aggregate))
@@ -33,10 +33,10 @@ export function notReachedBy(aggregate: AggregateKey, answers: Answers): readonl
     if (typeof answer === 'string') return { node, text: unknownStore }
     return { node, text: answer.erasesRows === true ? erasingStore : olderStore }
   })
-  return byText([...readModels, ...stores, ...answers.map(({ node }) => ({ node, text: outside }))])
+  return groupByText([...readModels, ...stores, ...answers.map(({ node }) => ({ node, text: outside }))])
 }
 
-function describeReadModel({ name, form, filter }: QueryPlace): string {
+function describeReadModel({ name, form, filter }: QueryRemovalProgress): string {
   if (form === 'function')
     return `query ${name} is a function: what it wrote anywhere is for it to delete, or for you`
   return filter.eventTypes?.includes(removedEventType) === false

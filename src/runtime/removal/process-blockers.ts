@@ -1,13 +1,13 @@
 // Finds the instances of process managers that still need the events of an aggregate.
 import type { AggregateKey } from '../../core/command.ts'
-import type { EventPlace } from '../../core/record.ts'
+import type { EventLocator } from '../../core/record.ts'
 import type { LastEvent } from '../../reaction/not-through.ts'
-import { isSame } from '../../reaction/parked-events.ts'
+import { isSameAggregateKey } from '../../reaction/parked-events.ts'
 import { type InstanceState, instanceType } from '../../reaction/process-aggregate.ts'
 import { type RefusedCommands, refusedKey } from '../../reaction/refused-commands.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
-import { type Check, nameOf, type Purpose, type Reason } from './blocker.ts'
+import { type BlockerCheck, nameOf, type Purpose, type Reason } from './blocker.ts'
 
 const loadTimeoutMs = 5000
 const pageEvents = 1000
@@ -22,7 +22,7 @@ interface Instance {
 
 export interface ProcessBlockers {
   /** Checks the failed events and refused commands of one process. */
-  listedBy(process: { readonly name: string; readonly formerly: string }): Promise<Check>
+  listedBy(process: { readonly name: string; readonly formerly: string }): Promise<BlockerCheck>
   /** Checks the instances that received events of the aggregate. */
   neededByInstances(last: LastEvent, purpose: Purpose): Promise<readonly Reason[]>
 }
@@ -54,7 +54,7 @@ export function createProcessBlockers(
   }
 
   /** Events queue up in an instance behind one that failed, and a refused command is stored with the step that decided it. */
-  async function listedBy({ name, formerly }: { name: string; formerly: string }): Promise<Check> {
+  async function listedBy({ name, formerly }: { name: string; formerly: string }): Promise<BlockerCheck> {
     const listed = Object.values(await load<RefusedCommands>(refusedKey(formerly)))
     const type = instanceType(formerly)
     const kept = listed.map(({ instance: id, aggregate }) => (id === '' ? aggregate : { type, id }))
@@ -63,7 +63,7 @@ export function createProcessBlockers(
     for await (const { state } of loadInstances([...failed].map(id => ({ name, key: { type, id } }))))
       kept.push(...(state.waiting ?? []).flatMap(one => (one.type === 'event' ? one.aggregate : [])))
     return ({ aggregate }) => {
-      if (!kept.some(one => isSame(one, aggregate))) return []
+      if (!kept.some(one => isSameAggregateKey(one, aggregate))) return []
       const what =
         aggregate.type === type
           ? `something of its instance ${aggregate.id}`
@@ -99,8 +99,8 @@ export function createProcessBlockers(
   async function neededByInstances(last: LastEvent, purpose: Purpose): Promise<readonly Reason[]> {
     const { aggregate } = last
     const { instances, through } = await recipientsOf(last, purpose)
-    const isRemoved = (event: EventPlace): boolean =>
-      isSame(event.aggregate, aggregate) && event.sequence <= through
+    const isRemoved = (event: EventLocator): boolean =>
+      isSameAggregateKey(event.aggregate, aggregate) && event.sequence <= through
     for await (const { name, key, state } of loadInstances(instances)) {
       const { timers, waiting = [] } = state
       if (waiting.some(one => one.type === 'event' && isRemoved(one)))

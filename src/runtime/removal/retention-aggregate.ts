@@ -22,7 +22,7 @@ export interface RetentionState {
   readonly rules: Readonly<Record<string, RuleProgress>>
 }
 
-export interface RuleNews {
+export interface RuleUpdate {
   readonly through: number
   /**
    * The index of the last expired sample in `seen`. Earlier samples are dropped. This one stays, because the rule's
@@ -34,12 +34,12 @@ export interface RuleNews {
 }
 
 /** The data of the event {@link scannedEventType}. */
-export interface Looked {
+export interface RetentionScanned {
   readonly ageMs: number
-  readonly rules: Readonly<Record<string, RuleNews>>
+  readonly rules: Readonly<Record<string, RuleUpdate>>
 }
 
-export const lookedType = 'Looked'
+export const scannedEventType = 'Looked'
 export const noProgress: RuleProgress = { through: 0, seen: [] }
 const retentionType = `${systemPrefix}retention`
 
@@ -55,10 +55,10 @@ export const retentionAggregate: AnyAggregate = {
   snapshotEvery: 500,
   handle: (_: RetentionState, command: Command) => command,
   apply: (state: RetentionState, { type, data }: DomainEvent) =>
-    type === lookedType ? applyScanned(state, data as Looked) : state,
+    type === scannedEventType ? applyScanned(state, data as RetentionScanned) : state,
 }
 
-function applyScanned(state: RetentionState, { ageMs, rules }: Looked): RetentionState {
+function applyScanned(state: RetentionState, { ageMs, rules }: RetentionScanned): RetentionState {
   const changed = Object.entries(rules).map(([key, { through, due, seen }]) => {
     const before = (state.rules[key] ?? noProgress).seen.filter(([index]) => index > through && index >= due)
     return [

@@ -32,8 +32,8 @@ import {
 } from '../../reaction/process-aggregate.ts'
 import type { EventKind } from '../../store/store.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
-import { remove } from './delete-aggregate.ts'
-import { type Answers, byText, type Holders, whyUnloaded } from './holders.ts'
+import { markRemoved } from './delete-aggregate.ts'
+import { type BlockerFinder, describeLoadFailure, groupByText, type MemberAnswers } from './holders.ts'
 import { retentionKey } from './retention-aggregate.ts'
 
 /**
@@ -44,13 +44,13 @@ const instancesKeptFor = '30d'
 const lastEventsMax = 2000
 
 /** An expired event whose removal is blocked. */
-export interface Held {
+export interface BlockedEvent {
   readonly event: StoredEvent
   /** If empty, the event is retried without being reported. */
   readonly by: readonly NotReached[]
 }
 
-export interface Rule {
+export interface RetentionRule {
   /** Identifies the rule's progress in each partition. A new key restarts both the scan and `keepFor`. */
   readonly key: string
   /** The events' owner as shown to operators, such as `order` or `process payment`. */
@@ -58,17 +58,17 @@ export interface Rule {
   /** Null if another rule writes the matching events, which are then processed in the next round. */
   readonly keepMs: number | null
   readonly filter: EventFilter
-  isMeant(event: StoredEvent): boolean
+  matches(event: StoredEvent): boolean
   /**
    * Processes expired events of one partition, in order, and returns the blocked ones. Throws like any call to a
    * leader.
    */
-  act(partition: number, events: readonly StoredEvent[]): Promise<readonly Held[]>
+  act(partition: number, events: readonly StoredEvent[]): Promise<readonly BlockedEvent[]>
 }
 
-export interface RulesInit {
+export interface RetentionRulesInit {
   readonly parts: Pick<NodeParts, 'host' | 'reactions' | 'removalMarks'>
-  readonly holders: Holders
+  readonly blockerFinder: BlockerFinder
   readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
   /** True if this node compresses old events. */
   readonly compresses: boolean
@@ -92,15 +92,19 @@ function isEnd(definition: AnyAggregate, storedType: string, { type, version, da
 }
 
 /** Returns a function that lists the rules of the currently loaded code. */
-export function createRules(init: RulesInit): () => readonly Rule[] {
-  const { holders: blockerFinder, aggregates } = init
+export function createRetentionRules(init: RetentionRulesInit): () => readonly RetentionRule[] {
+  const { blockerFinder, aggregates } = init
   const { host, reactions, removalMarks } = init.parts
 
   /** While a query needs these events, all of them stay and no other check runs. */
   const unlessNeeded =
     (
-      act: (partition: number, events: readonly StoredEvent[], answers: Answers) => Promise<readonly Held[]>,
-    ): Rule['act'] =>
+      act: (
+        partition: number,
+        events: readonly StoredEvent[],
+        answers: MemberAnswers,
+      ) => Promise<readonly BlockedEvent[]>,
+    ): RetentionRule['act'] =>
     async (partition, events) => {
       const type = events[0]?.aggregateType
       if (type === undefined) return []
@@ -121,7 +125,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
               text: `query ${name} needs them when it is built again, until it says needsEnded: false`,
             },
       )
-      const by = byText(lines)
+      const by = groupByText(lines)
       return events.map(event => ({ event, by }))
     }
 
@@ -149,26 +153,27 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     return last === undefined ? null : { aggregate, partition, index: last.index, sequence }
   }
 
-  const endAction = (findEnd: FindEnd): Rule['act'] =>
+  const endAction = (findEnd: FindEnd): RetentionRule['act'] =>
     unlessNeeded(async (_, events, answers) => {
-      const blocked: Held[] = []
+      const blocked: BlockedEvent[] = []
       const orBlocked = <Result>(event: StoredEvent, action: Promise<Result>): Promise<Result | null> =>
         action.catch((error: unknown) => {
-          blocked.push({ event, by: [{ text: whyUnloaded(keyOf(event), error), nodes: [] }] })
+          blocked.push({ event, by: [{ text: describeLoadFailure(keyOf(event), error), nodes: [] }] })
           return null
         })
       const found = await Promise.all(
         events.map(async event => ({ event, last: await orBlocked(event, findEnd(event)) })),
       )
       const ended = found.flatMap(({ event, last }) => (last === null ? [] : { event, last }))
-      const blockers = await blockerFinder.whoHolds(
+      const blockers = await blockerFinder.findBlockers(
         ended.map(({ last }) => last),
         { answers, purpose: 'end' },
       )
       await Promise.all(
         ended.map(async ({ event, last }, at) => {
           const by = blockers[at] ?? []
-          const isDone = by.length === 0 && (await orBlocked(event, remove(host, last, { reason: 'ended' })))
+          const isDone =
+            by.length === 0 && (await orBlocked(event, markRemoved(host, last, { reason: 'ended' })))
           if (isDone === false) blocked.push({ event, by })
         }),
       )
@@ -177,13 +182,13 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
 
   const releaseAction = unlessNeeded(async (partition, events, answers) => {
     const lasts = events.map(event => ({ aggregate: keyOf(event), partition, index: event.index }))
-    const blockers = await blockerFinder.whoHolds(lasts, { answers, purpose: 'release' })
+    const blockers = await blockerFinder.findBlockers(lasts, { answers, purpose: 'release' })
     const all = events.map((event, at) => ({ event, by: blockers[at] ?? [] }))
     const free = all.flatMap(({ event, by }) => (by.length === 0 ? event : []))
     const [first] = free
     if (first !== undefined) {
       // Checkpoint first, so that the next leader does not need a removed step to learn that a timer is gone.
-      if (first.aggregateType.startsWith(processPrefix)) await reactions.logPlaces(partition)
+      if (first.aggregateType.startsWith(processPrefix)) await reactions.logPositions(partition)
       const data: Released = {
         type: first.aggregateType,
         through: free.map(({ aggregateId, sequence }) => [aggregateId, sequence - 1]),
@@ -193,7 +198,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
         // The id includes the head, because a retry may release other aggregates.
         commandId: `${ownIdPrefix}release/${first.index}/${await host.head(partition)}`,
       })
-      if (outcome.type === 'accepted') await removalMarks.tell(partition, outcome.position.index)
+      if (outcome.type === 'accepted') await removalMarks.notify(partition, outcome.position.index)
     }
     return all.filter(({ by }) => by.length > 0)
   })
@@ -202,40 +207,40 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
     { type, owner }: { readonly type: string; readonly owner: string },
     reason: NonNullable<Removed['reason']>,
     keepMs: number | null,
-  ): Rule => ({
+  ): RetentionRule => ({
     ...{ key: `${reason}/${type}`, owner, keepMs, act: releaseAction },
     filter: { aggregateTypes: [type], eventTypes: [removedEventType] },
-    isMeant: event =>
+    matches: event =>
       event.type === removedEventType && (JSON.parse(event.data) as Removed).reason === reason,
   })
 
   /** The release rule runs first, because no reader has seen a tombstone that was written in the same round. */
-  function rulesOfType(definition: AnyAggregate): readonly Rule[] {
+  function rulesOfType(definition: AnyAggregate): readonly RetentionRule[] {
     const { type, ends, carry } = definition
     const own = { type, owner: type }
     const carried = carry === undefined ? [] : [release(own, 'carried', durationMs(carry.keepFor))]
     if (ends === undefined) return carried
-    const end: Rule = {
+    const end: RetentionRule = {
       ...{
         key: `ends/${type}/${ends.events.toSorted().join()}`,
         owner: type,
         keepMs: durationMs(ends.keepFor),
       },
       filter: { aggregateTypes: [type] },
-      isMeant: event => currentTypes(definition, event.type).some(now => ends.events.includes(now)),
+      matches: event => currentTypes(definition, event.type).some(now => ends.events.includes(now)),
       act: endAction(event => lastOfAggregate(definition, event)),
     }
     return [...carried, release(own, 'ended', null), end]
   }
 
-  function rulesOfProcess(process: ReturnType<typeof reactions.ending>[number]): readonly Rule[] {
+  function rulesOfProcess(process: ReturnType<typeof reactions.ending>[number]): readonly RetentionRule[] {
     const { name, formerly, keepFor = init.compresses ? instancesKeptFor : 'forever' } = process
     if (keepFor === 'forever') return []
     const own = { type: instanceType(formerly), owner: `process ${name}` }
-    const end: Rule = {
+    const end: RetentionRule = {
       ...{ key: `ends/${own.type}`, owner: own.owner, keepMs: durationMs(keepFor) },
       filter: { aggregateTypes: [own.type] },
-      isMeant: ({ type, data }) => type === reactedType && (JSON.parse(data) as Reacted).ended === true,
+      matches: ({ type, data }) => type === reactedType && (JSON.parse(data) as Reacted).ended === true,
       act: endAction(lastOfInstance),
     }
     return [release(own, 'ended', null), end]
@@ -245,8 +250,8 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
    * An operator who removes `ends` may want to keep the events, so they are not released. The tombstone cannot be
    * undone, so it is reported.
    */
-  const reportAction: Rule['act'] = async (partition, events) => {
-    const blocked: Held[] = []
+  const reportAction: RetentionRule['act'] = async (partition, events) => {
+    const blocked: BlockedEvent[] = []
     for (const event of events) {
       const { aggregateType: type, aggregateId: id, sequence } = event
       const [before] = await host.loadEvents(
@@ -262,7 +267,7 @@ export function createRules(init: RulesInit): () => readonly Rule[] {
   }
 
   /** These rules resume from the progress of the former release rule. */
-  function rulesOfFormerEnds(): readonly Rule[] {
+  function rulesOfFormerEnds(): readonly RetentionRule[] {
     const types = init
       .eventKinds()
       .flatMap(({ aggregateType, eventType }) => (eventType === removedEventType ? aggregateType : []))

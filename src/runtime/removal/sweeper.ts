@@ -6,22 +6,22 @@ import type { Log } from '../../core/log.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
 import { messageOf } from '../../core/upcast.ts'
-import { readElsewhere } from '../../store/read-elsewhere.ts'
+import { readWithFetch } from '../../store/read-elsewhere.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { createWaker } from '../../time/waker.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import type { Blocker } from './blocker.ts'
 import {
-  type Looked,
-  lookedType,
   noProgress,
+  type RetentionScanned,
   type RetentionState,
-  type RuleNews,
   type RuleProgress,
+  type RuleUpdate,
   retentionKey,
+  scannedEventType,
 } from './retention-aggregate.ts'
-import type { Held, Rule } from './retention-rules.ts'
+import type { BlockedEvent, RetentionRule } from './retention-rules.ts'
 
 const roundMsMin = 1000
 const roundMsMax = 60_000
@@ -46,7 +46,7 @@ const blockedMax = 200
 const unwrittenEntriesMax = 50_000
 
 /** Expired events whose removal is blocked. */
-export interface HeldUp {
+export interface BlockedRemoval {
   /** See {@link RetentionRule}. */
   readonly owner: string
   /** The aggregate that has waited longest, or null if the partition cannot be scanned. */
@@ -62,11 +62,11 @@ interface Scan {
   scanned: number
   /** Matching events up to this index are covered by a sample in `seen`. */
   covered: number
-  held: readonly Held[]
+  blocked: readonly BlockedEvent[]
   /** Why the last round failed. */
   failure: string | null
   /** The blocked entry and the monotonic time since which it has been blocked. */
-  standing: { readonly index: number; readonly sinceMs: number } | null
+  blockedAt: { readonly index: number; readonly sinceMs: number } | null
   readonly owner: string
 }
 
@@ -88,9 +88,9 @@ export function startSweeper(init: {
   readonly log: Log
   readonly parts: Pick<NodeParts, 'engine' | 'host' | 'state' | 'dataPartitions'>
   readonly store: Pick<LocalStore, 'readPartition' | 'fetch'>
-  readonly rules: () => readonly Rule[]
+  readonly rules: () => readonly RetentionRule[]
   readonly closed: AbortSignal
-}): () => readonly HeldUp[] {
+}): () => readonly BlockedRemoval[] {
   const { clock, log, store, closed } = init
   const { engine, host, state, dataPartitions } = init.parts
   const leaderships = new Map<number, Leadership>()
@@ -105,48 +105,53 @@ export function startSweeper(init: {
   const ageOf = ({ began }: Leadership): number => Math.floor(began.ageMs + runningTime(clock) - began.atMs)
 
   /** Scans one step from `afterIndex` towards `end`. */
-  async function scanStep(partition: number, rule: Rule, afterIndex: number, end: number) {
+  async function scanStep(partition: number, rule: RetentionRule, afterIndex: number, end: number) {
     await nextTurn(clock)
     closed.throwIfAborted()
     const throughIndex = Math.min(end, afterIndex + entriesPerStep)
     const range = { afterIndex, throughIndex, limit: eventsPerStep, filter: rule.filter }
-    const page = await readElsewhere(store, () => store.readPartition(partition, range))
+    const page = await readWithFetch(store, () => store.readPartition(partition, range))
     if (page.throughIndex <= afterIndex) throw new Error(`nothing beyond entry ${afterIndex} can be read`)
-    return { events: page.events.filter(rule.isMeant), throughIndex: page.throughIndex }
+    return { events: page.events.filter(rule.matches), throughIndex: page.throughIndex }
   }
 
   async function actOn(
     partition: number,
-    rule: Rule,
+    rule: RetentionRule,
     events: readonly StoredEvent[],
-  ): Promise<readonly Held[]> {
-    const held: Held[] = []
+  ): Promise<readonly BlockedEvent[]> {
+    const blocked: BlockedEvent[] = []
     for (let at = 0; at < events.length; at += eventsAtOnce) {
       const some = events.slice(at, at + eventsAtOnce)
-      const isFull = held.length >= blockedMax || closed.aborted
-      held.push(...(isFull ? some.map(event => ({ event, by: [] })) : await rule.act(partition, some)))
+      const isFull = blocked.length >= blockedMax || closed.aborted
+      blocked.push(...(isFull ? some.map(event => ({ event, by: [] })) : await rule.act(partition, some)))
     }
-    return held
+    return blocked
   }
 
   /** Processes the matching events up to `due`. Returns true if any was processed. */
-  async function work(partition: number, rule: Rule, scan: Scan, due: number): Promise<boolean> {
+  async function work(partition: number, rule: RetentionRule, scan: Scan, due: number): Promise<boolean> {
     // The rule's retention time may have grown since they were blocked.
-    const again = scan.held.flatMap(({ event }) => (event.index <= due ? event : []))
-    const early = scan.held.slice(again.length).map(({ event }) => ({ event, by: [] }))
-    let open = scan.held.length
-    scan.held = [...(await actOn(partition, rule, again)), ...early]
-    while (scan.scanned < due && scan.held.length < blockedMax) {
+    const again = scan.blocked.flatMap(({ event }) => (event.index <= due ? event : []))
+    const early = scan.blocked.slice(again.length).map(({ event }) => ({ event, by: [] }))
+    let open = scan.blocked.length
+    scan.blocked = [...(await actOn(partition, rule, again)), ...early]
+    while (scan.scanned < due && scan.blocked.length < blockedMax) {
       const { events, throughIndex } = await scanStep(partition, rule, scan.scanned, due)
       open += events.length
-      scan.held = [...scan.held, ...(await actOn(partition, rule, events))]
+      scan.blocked = [...scan.blocked, ...(await actOn(partition, rule, events))]
       scan.scanned = throughIndex
     }
-    return open > scan.held.length
+    return open > scan.blocked.length
   }
 
   /** Whether a matching event up to `head` is not covered by a sample yet. */
-  async function hasUnseen(partition: number, rule: Rule, scan: Scan, head: number): Promise<boolean> {
+  async function hasUnseen(
+    partition: number,
+    rule: RetentionRule,
+    scan: Scan,
+    head: number,
+  ): Promise<boolean> {
     while (scan.covered < head) {
       const { events, throughIndex } = await scanStep(partition, rule, scan.covered, head)
       if (events.length > 0) return true
@@ -158,30 +163,30 @@ export function startSweeper(init: {
   /** Returns an update if the progress is worth recording. */
   async function sweep(
     partition: number,
-    rule: Rule,
+    rule: RetentionRule,
     scan: Scan,
     { progress, ageMs, head }: { progress: RuleProgress; ageMs: number; head: number },
-  ): Promise<RuleNews | undefined> {
+  ): Promise<RuleUpdate | undefined> {
     const keepMs = rule.keepMs ?? 0
     const [lastSeen = 0, lastSeenMs = Number.NEGATIVE_INFINITY] = progress.seen.at(-1) ?? []
     const due = keepMs === 0 ? head : (progress.seen.findLast(([, atMs]) => ageMs - atMs >= keepMs)?.[0] ?? 0)
     const hasActed = await work(partition, rule, scan, due)
     scan.covered = Math.max(scan.covered, scan.scanned, lastSeen)
     // If the rule's retention time was zero until now, its blocked events have no sample.
-    const holdsUnseen = scan.held.some(({ event }) => event.index > lastSeen)
+    const holdsUnseen = scan.blocked.some(({ event }) => event.index > lastSeen)
     const isSeen =
       ageMs - lastSeenMs >= stepMsOf(rule) &&
       keepMs > 0 &&
       (holdsUnseen || (await hasUnseen(partition, rule, scan, head)))
     // No matching event lies in between.
     if (scan.scanned >= lastSeen) scan.scanned = scan.covered
-    const through = (scan.held[0]?.event.index ?? scan.scanned + 1) - 1
+    const through = (scan.blocked[0]?.event.index ?? scan.scanned + 1) - 1
     if (isSeen) return { through, due, seen: head }
     const isFurther = through >= (progress.seen[0]?.[0] ?? progress.through + unwrittenEntriesMax)
     return isFurther || (hasActed && through > progress.through) ? { through, due } : undefined
   }
 
-  async function round(partition: number, term: number, rules: readonly Rule[]): Promise<void> {
+  async function round(partition: number, term: number, rules: readonly RetentionRule[]): Promise<void> {
     const known = leaderships.get(partition)
     const own = known?.term === term ? known : undefined
     const before =
@@ -192,7 +197,7 @@ export function startSweeper(init: {
     leaderships.set(partition, led)
     const ageNow = (): number => ageOf(led)
     for (const key of led.scans.keys()) if (!rules.some(rule => rule.key === key)) led.scans.delete(key)
-    const updates: Record<string, RuleNews> = {}
+    const updates: Record<string, RuleUpdate> = {}
     let isAgeDue = false
     for (const rule of rules) {
       const progress = before.rules[rule.key] ?? noProgress
@@ -209,9 +214,9 @@ export function startSweeper(init: {
         if (closed.aborted || termOf(partition) !== term) return
         scan.failure = failureOf(partition, error)
       }
-      const index = scan.failure === null ? firstToReport(scan.held)?.event.index : 0
-      if (index !== scan.standing?.index)
-        scan.standing = index === undefined ? null : { index, sinceMs: clock.now() }
+      const index = scan.failure === null ? firstToReport(scan.blocked)?.event.index : 0
+      if (index !== scan.blockedAt?.index)
+        scan.blockedAt = index === undefined ? null : { index, sinceMs: clock.now() }
       // Record often at first, so that short leaderships count too.
       const everyMs = Math.min(stepMsOf(rule), ageMsMax, Math.max(roundMsMax, before.ageMs - led.began.ageMs))
       const isWaiting = progress.seen.some(([, atMs]) => before.ageMs - atMs < (rule.keepMs ?? 0))
@@ -221,7 +226,10 @@ export function startSweeper(init: {
     led.state = undefined
     await host.execute(partition, {
       aggregate: retentionKey(partition),
-      command: { type: lookedType, data: { ageMs: ageNow(), rules: updates } satisfies Looked },
+      command: {
+        type: scannedEventType,
+        data: { ageMs: ageNow(), rules: updates } satisfies RetentionScanned,
+      },
       // Do not use a counter: this node may restart within a term, and a reused id writes nothing.
       commandId: `${ownIdPrefix}looked/${term}/${engine.status(partition)?.commitIndex}`,
       metadata: {},
@@ -252,7 +260,7 @@ export function startSweeper(init: {
       ({ state, scans }) =>
         state === undefined ||
         [...scans.values()].some(
-          ({ standing }) => standing !== null && clock.now() - standing.sinceMs < briefBlockMs,
+          ({ blockedAt }) => blockedAt !== null && clock.now() - blockedAt.sinceMs < briefBlockMs,
         ),
     )
 
@@ -282,7 +290,7 @@ export function startSweeper(init: {
     unregister?.()
   }
 
-  const blockedByFailure = (owner: string, text: string, sinceMs: number): HeldUp => ({
+  const blockedByFailure = (owner: string, text: string, sinceMs: number): BlockedRemoval => ({
     ...{ owner, id: null, by: [{ text, nodes: [] }] },
     sinceMs: toWallTime(sinceMs),
   })
@@ -293,11 +301,11 @@ export function startSweeper(init: {
     const scans = [...leaderships].flatMap(([partition, { term, scans }]) =>
       termOf(partition) === term ? [...scans.values()] : [],
     )
-    const all = scans.flatMap(({ owner, standing, failure, held }): readonly HeldUp[] => {
-      if (standing === null) return []
-      if (failure !== null) return [blockedByFailure(owner, failure, standing.sinceMs)]
-      const sinceMs = toWallTime(standing.sinceMs)
-      const first = firstToReport(held)
+    const all = scans.flatMap(({ owner, blockedAt, failure, blocked }): readonly BlockedRemoval[] => {
+      if (blockedAt === null) return []
+      if (failure !== null) return [blockedByFailure(owner, failure, blockedAt.sinceMs)]
+      const sinceMs = toWallTime(blockedAt.sinceMs)
+      const first = firstToReport(blocked)
       return first === undefined ? [] : [{ owner, id: first.event.aggregateId, by: first.by, sinceMs }]
     })
     const failed = [...failing.values()].flatMap(({ text, sinceMs }) =>
@@ -311,7 +319,10 @@ export function startSweeper(init: {
 }
 
 /** Replaces the sweeper's report on a shared store, from which nothing is removed. */
-export const keptByStore = (rules: readonly Rule[], clock: Clock): readonly HeldUp[] =>
+export const blockedBySharedStore = (
+  rules: readonly RetentionRule[],
+  clock: Clock,
+): readonly BlockedRemoval[] =>
   [...new Set(rules.map(({ owner }) => owner))].map(owner => ({
     ...{ owner, id: null, sinceMs: clock.wallTime() },
     by: [{ text: 'nothing is removed from a shared store, so leave out keepFor', nodes: [] }],
@@ -324,13 +335,13 @@ function urgencyOf(by: readonly Blocker[]): number {
 }
 
 /** The oldest of the most urgent events. */
-const firstToReport = (held: readonly Held[]): Held | undefined =>
-  held.filter(({ by }) => by.length > 0).sort((a, b) => urgencyOf(b.by) - urgencyOf(a.by))[0]
+const firstToReport = (blocked: readonly BlockedEvent[]): BlockedEvent | undefined =>
+  blocked.filter(({ by }) => by.length > 0).sort((a, b) => urgencyOf(b.by) - urgencyOf(a.by))[0]
 
 const failureOf = (partition: number, error: unknown): string => `partition ${partition}: ${messageOf(error)}`
 
-const stepMsOf = ({ keepMs }: Rule): number => Math.max(roundMsMin, (keepMs ?? 0) * precision)
+const stepMsOf = ({ keepMs }: RetentionRule): number => Math.max(roundMsMin, (keepMs ?? 0) * precision)
 
-const newScan = ({ owner }: Rule, { through }: RuleProgress): Scan => ({
-  ...{ owner, scanned: through, covered: through, held: [], failure: null, standing: null },
+const newScan = ({ owner }: RetentionRule, { through }: RuleProgress): Scan => ({
+  ...{ owner, scanned: through, covered: through, blocked: [], failure: null, blockedAt: null },
 })

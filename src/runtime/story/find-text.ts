@@ -6,18 +6,18 @@ import type { EventKind } from '../../store/store.ts'
 import type { StorySources } from './tell-story.ts'
 
 /** The names that a search can match. */
-export interface Names {
+export interface SearchableNames {
   /** The aggregate types. */
   readonly types: readonly string[]
   readonly kinds: readonly EventKind[]
   /** Returns the locally stored aggregates of a type whose id has this prefix. */
-  readonly beginningWith: (type: string, text: string) => readonly AggregateKey[]
+  readonly findByPrefix: (type: string, text: string) => readonly AggregateKey[]
 }
 
 export async function findText(
-  sources: Pick<StorySources, 'sequenceOf' | 'finder' | 'silent'>,
+  sources: Pick<StorySources, 'sequenceOf' | 'finder' | 'unreachable'>,
   text: string,
-  { types, kinds, beginningWith }: Names,
+  { types, kinds, findByPrefix }: SearchableNames,
 ): Promise<FoundList> {
   const slash = text.indexOf('/')
   const named = slash > 0 ? [{ type: text.slice(0, slash), id: text.slice(slash + 1) }] : []
@@ -27,7 +27,7 @@ export async function findText(
     parsed === null ? 0 : sources.sequenceOf(parsed.aggregate),
     ...keys.map(async key => ((await sources.sequenceOf(key)) > 0 ? [key] : [])),
   ])
-  const prefixMatches = text === '' ? [] : types.flatMap(type => beginningWith(type, text))
+  const prefixMatches = text === '' ? [] : types.flatMap(type => findByPrefix(type, text))
   const wanted = text.toLowerCase()
   const found: readonly Found[] = [
     ...(parsed !== null && sequence >= parsed.sequence
@@ -40,7 +40,7 @@ export async function findText(
         ...{ kind: 'type' as const, aggregateType, eventType, events },
       })),
   ]
-  const notAsked = [...sources.silent.values()]
+  const notAsked = [...sources.unreachable.values()]
   if (found.length > 0) return { found, notAsked, lookedBackTo: null }
   // Search by id last, because it is slow and such ids are only entered in full.
   const { ids, lookedBackTo } = await sources.finder.byId(text)

@@ -14,7 +14,13 @@ import { withHardDeadline } from '../../time/waiting.ts'
 import type { NodeParts } from '../parts/node-parts.ts'
 import { createEventFinder } from './find-events.ts'
 import { findText } from './find-text.ts'
-import { askingOnce, type CommandResult, orNothing, type StorySources, tellStory } from './tell-story.ts'
+import {
+  buildStory,
+  type CommandResult,
+  orNothing,
+  type StorySources,
+  skippingLeaderless,
+} from './tell-story.ts'
 
 const timeoutMsDefault = 10_000
 /** Elections finish sooner. A partition that still has no leader after this time is left out of the story. */
@@ -59,7 +65,9 @@ export function createStoryApi(init: {
     })
   }
 
-  function sourcesFor(options: ReadOptions & { readonly timeoutMs: number }): Omit<StorySources, 'silent'> {
+  function sourcesFor(
+    options: ReadOptions & { readonly timeoutMs: number },
+  ): Omit<StorySources, 'unreachable'> {
     /** Reads a command's events from the partition of `near`, which may be a different aggregate. */
     const readCommand = (
       near: AggregateKey,
@@ -111,7 +119,7 @@ export function createStoryApi(init: {
 
   /** Creates sources that wait only once for each leaderless partition. */
   const sourcesUntil = (timeoutMs: number, signal: AbortSignal | undefined): StorySources =>
-    askingOnce(
+    skippingLeaderless(
       sourcesFor({ timeoutMs: Math.min(timeoutMs, askMsMax), ...(signal === undefined ? {} : { signal }) }),
       partitionOf,
     )
@@ -124,7 +132,7 @@ export function createStoryApi(init: {
       return await findText(sourcesUntil(timeoutMs, signal), text, {
         types,
         kinds,
-        beginningWith: findByPrefix,
+        findByPrefix,
       })
     },
     async story(of, { timeoutMs = timeoutMsDefault, signal } = {}) {
@@ -135,7 +143,7 @@ export function createStoryApi(init: {
         )
       checkPositive('timeoutMs', timeoutMs)
       const build = (deadline: AbortSignal) =>
-        tellStory(sourcesUntil(timeoutMs, deadline), of, { nowMs: clock.wallTime() })
+        buildStory(sourcesUntil(timeoutMs, deadline), of, { nowMs: clock.wallTime() })
       const story = await withHardDeadline(clock, timeoutMs, build, {
         late: () => new GlynError('TIMEOUT', `the story of ${of} could not be read within ${timeoutMs} ms`),
         outer: signal,

@@ -47,7 +47,7 @@ export interface StorySources {
   refusalsOf(aggregate: AggregateKey): Promise<readonly Refusal[]>
   readonly finder: EventFinder
   /** The aggregates whose partition has no reachable leader, by display name. */
-  readonly silent: Map<string, AggregateKey>
+  readonly unreachable: Map<string, AggregateKey>
 }
 
 const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
@@ -88,7 +88,7 @@ async function findStart(sources: StorySources, of: string): Promise<StoryStart 
     }
     const events = await loadEvent(sources, of)
     // The name is an event id, so the failed lookup of an aggregate with that name does not matter.
-    if (events.length > 0) sources.silent.clear()
+    if (events.length > 0) sources.unreachable.clear()
     if (events.length > 0) return { about: { kind: 'event', id: of }, events, notes: [] }
     checkAllReachable(sources)
   }
@@ -119,15 +119,15 @@ async function loadEvent(sources: StorySources, id: string): Promise<readonly Ev
 }
 
 /** Throws if an aggregate was unreachable, because it may hold the missing events. */
-function checkAllReachable({ silent }: StorySources): void {
-  if (silent.size > 0) throw new GlynError('UNAVAILABLE', describeUnreachable(silent))
+function checkAllReachable({ unreachable }: StorySources): void {
+  if (unreachable.size > 0) throw new GlynError('UNAVAILABLE', describeUnreachable(unreachable))
 }
 
 const namedMax = 5
 
-function describeUnreachable(silent: ReadonlyMap<string, AggregateKey>): string {
-  const named = [...silent.keys()].slice(0, namedMax).join(', ')
-  const more = silent.size > namedMax ? ` and ${silent.size - namedMax} more` : ''
+function describeUnreachable(unreachable: ReadonlyMap<string, AggregateKey>): string {
+  const named = [...unreachable.keys()].slice(0, namedMax).join(', ')
+  const more = unreachable.size > namedMax ? ` and ${unreachable.size - namedMax} more` : ''
   return `${named}${more} could not be asked, because no leader can be reached`
 }
 
@@ -135,11 +135,11 @@ function describeUnreachable(silent: ReadonlyMap<string, AggregateKey>): string 
  * Wraps the sources so that unreachable aggregates are recorded, and each leaderless partition delays the story only
  * once.
  */
-export function askingOnce(
-  sources: Omit<StorySources, 'silent'>,
+export function skippingLeaderless(
+  sources: Omit<StorySources, 'unreachable'>,
   partitionOf: (aggregate: AggregateKey) => number,
 ): StorySources {
-  const silent = new Map<string, AggregateKey>()
+  const unreachable = new Map<string, AggregateKey>()
   const leaderless = new Set<number>()
   async function ask<Answer>(
     aggregate: AggregateKey,
@@ -154,7 +154,7 @@ export function askingOnce(
       leaderless.add(partition)
     }
     const process = processOf(aggregate.type)
-    silent.set(
+    unreachable.set(
       process === undefined ? nameOf(aggregate) : `${sources.nameOf(process)} for ${aggregate.id}`,
       aggregate,
     )
@@ -162,7 +162,7 @@ export function askingOnce(
   }
   return {
     ...sources,
-    silent,
+    unreachable,
     events: (aggregate, range) => ask(aggregate, [], () => sources.events(aggregate, range)),
     sequenceOf: aggregate => ask(aggregate, 0, () => sources.sequenceOf(aggregate)),
     resultOf: (aggregate, commandId) =>
@@ -172,7 +172,7 @@ export function askingOnce(
 }
 
 /** Returns null if nothing has this name. `nowMs` is the wall time. */
-export async function tellStory(
+export async function buildStory(
   sources: StorySources,
   of: string,
   { nowMs }: { readonly nowMs: number },
@@ -336,7 +336,8 @@ export async function tellStory(
         of: { kind: 'aggregate', name: nameOf(aggregate), aggregate },
       })
     }
-  if (sources.silent.size > 0) notes.add(`Without what others know: ${describeUnreachable(sources.silent)}.`)
+  if (sources.unreachable.size > 0)
+    notes.add(`Without what others know: ${describeUnreachable(sources.unreachable)}.`)
   return { about: beginning.about, ...arrange([...boxes.values()], aggregate), notes: [...notes] }
 }
 

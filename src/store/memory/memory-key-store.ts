@@ -82,8 +82,8 @@ export function createMemoryKeyStore(): KeyStore {
         forgotten: [...forgotten].filter(isIn).sort().slice(0, limit),
       }
     },
-    untold: () => [...keys.values()].filter(({ id, key }) => key === null && !recorded.has(id)),
-    markTold(ids) {
+    unrecorded: () => [...keys.values()].filter(({ id, key }) => key === null && !recorded.has(id)),
+    markRecorded(ids) {
       for (const id of ids) recorded.add(id)
       return Promise.resolve()
     },

@@ -15,7 +15,7 @@ import { type Block, checkBlock, encodeBlock } from '../block.ts'
 import { checkWrite, emptyHardState, storageIdIsReserved, storageIdSetting } from '../check-write.ts'
 import { hashEntry } from '../hash-entry.ts'
 import { decodeRecord } from '../record-codec.ts'
-import { memoryIn, memoryOf, removedEntry } from '../removed-entry.ts'
+import { removedEntry, shortDigestIn, shortDigestOf } from '../removed-entry.ts'
 import { beginnings, fromRemoval, isWhole } from '../removed-events.ts'
 import { writeInstead } from '../sent-blocks.ts'
 import type {
@@ -155,7 +155,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       const record = records.get(entry) ?? null
       partition.rows.push({ entry, record })
       if (record !== null) remember(record, { partition: number, index: entry.index })
-      if (entry.kind === 'removed') removedCommands.add(`${number}/${memoryIn(entry.payload)}`)
+      if (entry.kind === 'removed') removedCommands.add(`${number}/${shortDigestIn(entry.payload)}`)
       statistics.entries += 1
       statistics.bytes += entry.payload.length
     }
@@ -374,7 +374,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       const events = index === undefined || index > throughIndex ? [] : eventsAt(partition, index)
       const [first] = events
       if (first !== undefined && isLeft(first)) return events
-      const memory = `${partition}/${memoryIn(memoryOf(aggregate, commandId))}`
+      const memory = `${partition}/${shortDigestIn(shortDigestOf(aggregate, commandId))}`
       if (first === undefined && !removedCommands.has(memory)) return []
       const range = { partition, fromSequence: 1, throughIndex, limit: Number.MAX_SAFE_INTEGER }
       const all = store.readAggregate(aggregate, range)

@@ -4,11 +4,17 @@ import { createHash } from 'node:crypto'
 import type { PoolClient } from 'pg'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { backoffMs, pause, realTimers, repeat } from '../../time/waiting.ts'
-import { cut, idleInTransactionMs, openPool, type ServerFacts, type ServerPool } from './open-pool.ts'
+import {
+  destroyConnection,
+  idleInTransactionMs,
+  openPool,
+  type ServerInfo,
+  type ServerPool,
+} from './open-pool.ts'
 import {
   isForeignName,
-  isGivenUp,
   isReadOnly,
+  isSerializationFailure,
   leavesConnectionGood,
   standbyError,
   toStoreError,
@@ -53,7 +59,7 @@ export function createConnections(settings: PostgresSettings): Connections {
   const { location, connectTimeoutMs, statementTimeoutMs } = settings
   let opening: Promise<ServerPool> | null = null
   let finding: Promise<void> | null = null
-  let probing: Promise<ServerFacts | null> | null = null
+  let probing: Promise<ServerInfo | null> | null = null
   const names = new Map<string, string>()
   /** False once a pooler has proved unable to handle named statements. */
   let mayName = true
@@ -95,7 +101,7 @@ export function createConnections(settings: PostgresSettings): Connections {
         const made = generations.get(client) ?? current
         generations.set(client, made)
         if (made === generation) return client
-        cut(client)
+        destroyConnection(client)
         client.release(true)
       } catch (error) {
         finding = null
@@ -117,7 +123,7 @@ export function createConnections(settings: PostgresSettings): Connections {
     }
     const client = await connect(server)
     const made = generations.get(client) ?? generation
-    const serverInfo = server.factsOf(client)
+    const serverInfo = server.infoOf(client)
     failures = 0
     sent()
     let isGood = true
@@ -126,7 +132,7 @@ export function createConnections(settings: PostgresSettings): Connections {
       const stopProbing = repeat(realTimers, probeIntervalMs, async () => {
         if (!(await hasMoved(server, serverInfo)) || !isWaiting) return
         retireGeneration(made)
-        cut(client)
+        destroyConnection(client)
       })
       try {
         const { rows } = await client.query({ ...nameOf(text, values), text, values: [...values] })
@@ -164,7 +170,7 @@ export function createConnections(settings: PostgresSettings): Connections {
     } finally {
       // Destroy a suspect connection, because a graceful close could wait indefinitely.
       if (!isGood) {
-        cut(client)
+        destroyConnection(client)
         retireGeneration(made)
       }
       client.release(!isGood)
@@ -175,7 +181,7 @@ export function createConnections(settings: PostgresSettings): Connections {
    * A server that lost power sends nothing, and its address may already lead to the new primary. If another server
    * answers there, statements that wait for the old one are abandoned with an unknown outcome.
    */
-  async function hasMoved(server: ServerPool, known: ServerFacts | undefined): Promise<boolean> {
+  async function hasMoved(server: ServerPool, known: ServerInfo | undefined): Promise<boolean> {
     if (known === undefined || known.isPooled) return false
     probing ??= server
       .findPrimary()
@@ -211,7 +217,7 @@ export function createConnections(settings: PostgresSettings): Connections {
         const isOutage = isLost || isReadOnly(error)
         if (isOutage) failures += 1
         const pauseMs = backoffMs(isOutage ? failures : number, backoff, Math.random)
-        const mayTry = isGivenUp(error)
+        const mayTry = isSerializationFailure(error)
           ? number < attemptsMax
           : isOutage && performance.now() + pauseMs < deadline
         if (!mayTry) throw storeError

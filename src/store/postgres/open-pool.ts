@@ -7,7 +7,7 @@ import type { PostgresHost } from './postgres-hosts.ts'
 import type { PostgresSettings } from './postgres-options.ts'
 
 /** Information about the server behind a connection. */
-export interface ServerFacts {
+export interface ServerInfo {
   /** The server's start time, which identifies both the server and its current run. */
   readonly started: string
   /** True if the server was read-only at the handshake, by configuration or because it is a permitted standby. */
@@ -18,14 +18,14 @@ export interface ServerFacts {
 
 export interface ServerPool {
   readonly pool: Pool
-  factsOf(client: PoolClient): ServerFacts | undefined
+  infoOf(client: PoolClient): ServerInfo | undefined
   /**
    * Finds the primary among several hosts, or returns immediately if there is one host. Throws UNAVAILABLE or a
    * connection error.
    */
   findPrimary(): Promise<void>
   /** Returns information about the server that a new connection reaches now. */
-  probe(): Promise<ServerFacts>
+  probe(): Promise<ServerInfo>
   /** Closes all connections, without waiting for an unresponsive server. */
   end(): Promise<void>
 }
@@ -58,12 +58,12 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
       )
     }
   }
-  const infos = new WeakMap<object, ServerFacts>()
+  const infos = new WeakMap<object, ServerInfo>()
   const hostMs = hosts.length === 1 ? connectTimeoutMs : Math.ceil(connectTimeoutMs / hostShare)
   let primary = hosts[0]?.connectionString ?? ''
 
   /** The handshake before a connection is used. It identifies the server and applies the session settings. */
-  async function handshake(client: ClientBase): Promise<ServerFacts> {
+  async function handshake(client: ClientBase): Promise<ServerInfo> {
     const values = [
       `${statementTimeoutMs}`,
       `${idleInTransactionMs}`,
@@ -72,19 +72,19 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     // The driver's types lack the per-statement timeout.
     const handshakeQuery = { text: handshakeSql, values, query_timeout: connectTimeoutMs }
     try {
-      const { rows } = await client.query<ServerFacts & { readonly isStandby: boolean }>(handshakeQuery)
+      const { rows } = await client.query<ServerInfo & { readonly isStandby: boolean }>(handshakeQuery)
       const [row] = rows
       if (row === undefined || (row.isStandby && needsPrimary)) throw standbyError(location)
       infos.set(client, row)
       return row
     } catch (error) {
       // A graceful close could wait indefinitely.
-      cut(client)
+      destroyConnection(client)
       throw error
     }
   }
 
-  async function probe({ connectionString }: Pick<PostgresHost, 'connectionString'>): Promise<ServerFacts> {
+  async function probe({ connectionString }: Pick<PostgresHost, 'connectionString'>): Promise<ServerInfo> {
     const client = new Client({ connectionString, connectionTimeoutMillis: hostMs })
     // Errors also reject the pending call, which reports them.
     client.on('error', () => {})
@@ -92,7 +92,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
       await client.connect()
       return await handshake(client)
     } finally {
-      cut(client)
+      destroyConnection(client)
     }
   }
 
@@ -130,7 +130,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
 
   return {
     pool,
-    factsOf: client => infos.get(client),
+    infoOf: client => infos.get(client),
     async findPrimary() {
       if (hosts.length === 1) return
       const failures = new Map<PostgresHost, Error>()
@@ -152,7 +152,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     probe: () => probe({ connectionString: primary }),
     async end() {
       const timer = setTimeout(() => {
-        for (const client of clients) cut(client)
+        for (const client of clients) destroyConnection(client)
       }, closeTimeoutMs)
       await pool.end()
       clearTimeout(timer)
@@ -161,7 +161,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
 }
 
 /** Destroys a connection without a graceful close. */
-export function cut(client: ClientBase): void {
+export function destroyConnection(client: ClientBase): void {
   ;(client as unknown as DriverInternals).connection?.stream?.destroy()
 }
 

@@ -9,7 +9,7 @@ export function codeOf(error: unknown): string {
 }
 
 /** Detects a serialization failure or deadlock. Nothing was written, and a retry may succeed. */
-export const isGivenUp = (error: unknown): boolean => ['40001', '40P01'].includes(codeOf(error))
+export const isSerializationFailure = (error: unknown): boolean => ['40001', '40P01'].includes(codeOf(error))
 
 /** Detects a refused write on a server that became a standby or is configured read-only. Nothing was written. */
 export const isReadOnly = (error: unknown): boolean => codeOf(error) === '25006'

@@ -2,7 +2,7 @@
 import { GlynError } from '../../core/errors.ts'
 import type { StoreBinding } from '../shared-store.ts'
 import type { Connections, Session } from './connections.ts'
-import { codeOf, isGivenUp } from './postgres-errors.ts'
+import { codeOf, isSerializationFailure } from './postgres-errors.ts'
 
 export interface PostgresMigration {
   /** The format after this migration, stored in `store.format`. Versions ascend from 1. */
@@ -187,7 +187,9 @@ async function findStore(session: Session, schema: string): Promise<Found | null
 function isRaceOf(error: unknown): boolean {
   const cause = error instanceof GlynError ? error.cause : error
   const isTuple = cause instanceof Error && cause.message.includes('concurrently updated')
-  return ['23505', '42P07', '42P06', '42710'].includes(codeOf(cause)) || isGivenUp(cause) || isTuple
+  return (
+    ['23505', '42P07', '42P06', '42710'].includes(codeOf(cause)) || isSerializationFailure(cause) || isTuple
+  )
 }
 
 async function hasTables(connections: Connections, schema: string): Promise<boolean> {

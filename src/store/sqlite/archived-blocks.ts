@@ -5,15 +5,15 @@ import type { Database, Statement } from 'better-sqlite3'
 import { invariant } from '../../core/assert.ts'
 import type {
   ArchivableBlocks,
-  ArchivePlace,
+  ArchivedBlockLocation,
   BlockEnd,
   BlockText,
   FetchedBlock,
-  LeavingBlock,
+  OffloadableBlock,
 } from '../archivable.ts'
 import type { Block } from '../block.ts'
-import { restOf } from '../block-rest.ts'
-import { allEvents, commandBitsDefault, hashOfMemory } from './block-tables.ts'
+import { localPartOf } from '../block-rest.ts'
+import { allEvents, commandBitsDefault, hashOfDigest } from './block-tables.ts'
 import { plainBytes } from './log-entries.ts'
 
 /** `increment` is the archive increment that holds the block's first entry. */
@@ -62,7 +62,7 @@ const fetchedShareLeft = 31 / 32
 
 export interface ArchivedBlocks {
   /** Returns undefined if the block is not offloaded. */
-  placeOf(block: number): ArchivePlace | undefined
+  locationOf(block: number): ArchivedBlockLocation | undefined
   /** Returns the cached content of an offloaded block. */
   fetched(block: number): BlockText | undefined
   /** See `ArchivableBlocks.lastArchived`. */
@@ -73,7 +73,7 @@ export interface ArchivedBlocks {
 }
 
 const nothingArchived: ArchivedBlocks = {
-  placeOf: () => undefined,
+  locationOf: () => undefined,
   fetched: () => undefined,
   last: () => undefined,
   ends: () => [],
@@ -86,13 +86,13 @@ export const hasArchivedBlocks = (database: Database): boolean =>
 
 export function readArchivedBlocks(database: Database, commandBits = commandBitsDefault): ArchivedBlocks {
   if (!hasArchivedBlocks(database)) return nothingArchived
-  const readLocation = database.prepare<[number], ArchivePlace>(
+  const readLocation = database.prepare<[number], ArchivedBlockLocation>(
     'select series, increment from archived_blocks where block = ?',
   )
   const readFetched = database.prepare<[number], BlockText>(
     'select text_bytes as textBytes, lines_bytes as linesBytes, text from fetched_blocks where block = ?',
   )
-  const readLast = database.prepare<[number], ArchivePlace & { readonly lastIndex: number }>(
+  const readLast = database.prepare<[number], ArchivedBlockLocation & { readonly lastIndex: number }>(
     `select last_idx as lastIndex, series, increment from archived_blocks
      where partition = ? order by last_idx desc limit 1`,
   )
@@ -109,8 +109,8 @@ export function readArchivedBlocks(database: Database, commandBits = commandBits
   )
   return {
     hadCommand: (block, { payload }) =>
-      readCommand.get(hashOfMemory(payload, commandBits), block) !== undefined,
-    placeOf: block => readLocation.get(block),
+      readCommand.get(hashOfDigest(payload, commandBits), block) !== undefined,
+    locationOf: block => readLocation.get(block),
     fetched: block => readFetched.get(block),
     last: partition => readLast.get(partition),
     ends: (partition, { afterIndex, throughIndex, limit }) =>
@@ -126,7 +126,7 @@ export function readArchivedBlocks(database: Database, commandBits = commandBits
  */
 function localPartIfIntact(block: Block): Block | null {
   try {
-    return restOf(block)
+    return localPartOf(block)
   } catch {
     return null
   }
@@ -134,7 +134,7 @@ function localPartIfIntact(block: Block): Block | null {
 
 export interface ArchivedBlocksWriter {
   /** Must be called in a transaction. */
-  leave(blocks: readonly LeavingBlock[]): void
+  offload(blocks: readonly OffloadableBlock[]): void
   /** Caches the blocks, replacing earlier copies and evicting the oldest others. Must be called in a transaction. */
   keepFetched(blocks: readonly FetchedBlock[]): void
 }
@@ -177,7 +177,7 @@ export function writeArchivedBlocks(
   let bytes: number | undefined
 
   return {
-    leave(leaving) {
+    offload(leaving) {
       for (const { number: block, hash, series, increment } of leaving) {
         const found = readBlock.get(block)
         // The block was discarded or replaced meanwhile.

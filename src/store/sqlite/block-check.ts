@@ -4,7 +4,7 @@ import type { Database, Statement } from 'better-sqlite3'
 import type { StoredEvent } from '../../core/record.ts'
 import { type Block, openBlock } from '../block.ts'
 import { hasArchivedBlocks } from './archived-blocks.ts'
-import { commandBitsDefault, commandHash, hasBlockTables, hashOfMemory } from './block-tables.ts'
+import { commandBitsDefault, commandHash, hasBlockTables, hashOfDigest } from './block-tables.ts'
 import { streamsIn } from './block-writer.ts'
 
 interface Row extends Omit<Block, 'terms'> {
@@ -81,7 +81,7 @@ export function* checkBlockIndexes(
         faults.push(`${where}: no index leads to command ${commandId} of ${type}/${id}`)
     }
     for (const payload of removedPayloads) {
-      const hash = hashOfMemory(payload, commandBitsDefault)
+      const hash = hashOfDigest(payload, commandBitsDefault)
       hashes.add(hash)
       if (hasCommand.get(hash, number) === undefined)
         faults.push(`${where}: no index leads to a command whose events were removed`)

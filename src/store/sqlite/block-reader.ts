@@ -3,13 +3,13 @@
 import type { Database, Statement } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
-import { type ElsewhereBlock, HistoryElsewhere } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded, type OffloadedBlock } from '../../core/history-elsewhere.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { type ConfigurationEntry, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, genesisHash } from '../../raft/entry.ts'
 import type { BlockText } from '../archivable.ts'
 import { type Block, type OpenBlock, openBlock, termIn } from '../block.ts'
-import { staysHere } from '../block-rest.ts'
+import { staysLocal } from '../block-rest.ts'
 import { archiveSetting } from '../check-write.ts'
 import type { EventPage } from '../event-page.ts'
 import { hashEntry } from '../hash-entry.ts'
@@ -103,7 +103,7 @@ interface BlockRow {
 }
 
 const columns =
-  'number, blocks.partition as partition, first_idx as firstIndex, last_idx as lastIndex, terms, blocks.hash as hash, ' +
+  'number, blocks.partition, first_idx as firstIndex, last_idx as lastIndex, terms, blocks.hash, ' +
   'text_bytes as textBytes, lines_bytes as linesBytes'
 
 /** The reader throws SQLite errors, and STORE_CORRUPT for a damaged block. */
@@ -154,7 +154,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
   /** A cached block from the archive may still contain events that were removed since. */
   const stateOf = (number: number): ReturnType<typeof removals.ofBlock> => {
     const state = removals.ofBlock(number)
-    return archived.placeOf(number) === undefined ? state : { ...state, isDue: 2 }
+    return archived.locationOf(number) === undefined ? state : { ...state, isDue: 2 }
   }
 
   /** Throws `HistoryOffloaded` for an offloaded block that is not cached, unless its local part is enough. */
@@ -186,7 +186,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     return { ...row, terms, text }
   }
 
-  const isArchived = ({ number }: BlockRow): boolean => archived.placeOf(number) !== undefined
+  const isArchived = ({ number }: BlockRow): boolean => archived.locationOf(number) !== undefined
   const readFetched = ({ number }: BlockRow): BlockText | undefined =>
     unlessCorrupt(
       () => archived.fetched(number),
@@ -209,16 +209,16 @@ export function createBlockReader(database: Database, options: BlockReaderOption
   const hashBefore = ({ partition, firstIndex }: BlockRow): Uint8Array =>
     plainBytes((firstIndex === 1 ? undefined : readAfter.get(partition, firstIndex - 2)?.hash) ?? genesisHash)
 
-  function offloadedError(rows: readonly BlockRow[]): HistoryElsewhere {
-    const blocks = rows.flatMap((row): ElsewhereBlock[] => {
+  function offloadedError(rows: readonly BlockRow[]): HistoryOffloaded {
+    const blocks = rows.flatMap((row): OffloadedBlock[] => {
       const { number, partition, firstIndex, lastIndex, hash } = row
-      const blockRow = archived.placeOf(number)
+      const blockRow = archived.locationOf(number)
       const hashes = { previousHash: hashBefore(row), hash: plainBytes(hash) }
       return blockRow === undefined
         ? []
         : [{ number, partition, firstIndex, lastIndex, ...hashes, ...blockRow }]
     })
-    return new HistoryElsewhere(blocks, readArchive.get(archiveSetting))
+    return new HistoryOffloaded(blocks, readArchive.get(archiveSetting))
   }
 
   /** Returns the following offloaded blocks, which a scan of the partition needs next. */
@@ -237,7 +237,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       return read()
     } catch (error) {
       // The error is already specific, or is not caused by the block's content.
-      const isNamed = hasCode(error, 'STORE_CORRUPT') || error instanceof HistoryElsewhere
+      const isNamed = hasCode(error, 'STORE_CORRUPT') || error instanceof HistoryOffloaded
       if (isNamed || sqliteCodeOf(error) !== null) throw error
       const { partition, firstIndex, lastIndex } = row
       const why = error instanceof Error ? error.message : String(error)
@@ -251,7 +251,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
   /** Returns one aggregate's events in one block, in order. */
   const eventsOf = (row: BlockRow, aggregate: AggregateKey): readonly StoredEvent[] =>
     guarded(row, () =>
-      open(row, { isLocalPartEnough: staysHere(aggregate.type) }).eventsOf(aggregate, row.partition),
+      open(row, { isLocalPartEnough: staysLocal(aggregate.type) }).eventsOf(aggregate, row.partition),
     )
 
   /**
@@ -266,13 +266,13 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     try {
       return eventsOf(blockRow, aggregate)
     } catch (error) {
-      if (!(error instanceof HistoryElsewhere)) throw error
+      if (!(error instanceof HistoryOffloaded)) throw error
       const rows: BlockRow[] = [blockRow]
       let next = readBlockFrom.get(number, blockRow.sequence + 1)
       while (
         next !== undefined &&
         rows.length < fetchBatchMax &&
-        archived.placeOf(next.number) !== undefined
+        archived.locationOf(next.number) !== undefined
       ) {
         if (needsFetch(next)) rows.push(next)
         next = readBlockFrom.get(number, next.sequence + 1)

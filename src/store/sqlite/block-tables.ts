@@ -10,7 +10,7 @@
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import { eventsAt } from '../block.ts'
-import { memoryOf } from '../removed-entry.ts'
+import { shortDigestOf } from '../removed-entry.ts'
 import { removalsTable } from './removals.ts'
 import { eventsInRows } from './sqlite-schema.ts'
 
@@ -35,7 +35,7 @@ where ${isLeft('rows.aggregate_type', 'rows.aggregate_id', 'rows.sequence')};
 export const allEvents = `
 select
   json_extract(line.value, '$[0]') as aggregate_type, json_extract(line.value, '$[1]') as aggregate_id,
-  json_extract(line.value, '$[2]') + event.key - ${eventsAt} as sequence, blocks.partition as partition,
+  json_extract(line.value, '$[2]') + event.key - ${eventsAt} as sequence, blocks.partition,
   first_idx + line.key as "index", event.key - ${eventsAt} as offset, json_extract(event.value, '$[0]') as type,
   json_extract(event.value, '$[1]') as version, 
   cast(substr(unpacked, lines_bytes + 1 + json_extract(event.value, '$[2]'), json_extract(event.value, '$[3]')) as text) as data,
@@ -146,11 +146,11 @@ export const hasBlockTables = (database: Database): boolean =>
 export const commandBitsDefault = 48
 
 export function commandHash(aggregate: AggregateKey, commandId: string, bits: number): number {
-  return hashOfMemory(memoryOf(aggregate, commandId), bits)
+  return hashOfDigest(shortDigestOf(aggregate, commandId), bits)
 }
 
 /** Returns the index hash for a command digest, such as that of a removed entry. */
-export function hashOfMemory(stored: Uint8Array, bits: number): number {
+export function hashOfDigest(stored: Uint8Array, bits: number): number {
   const digest = Buffer.from(stored.buffer, stored.byteOffset, stored.length)
   return Math.floor(digest.readUIntBE(0, commandBitsDefault / 8) / 2 ** (commandBitsDefault - bits))
 }

@@ -7,9 +7,9 @@ import type { StoredEvent } from '../../core/record.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { type Block, openBlock } from '../block.ts'
 import { decodeRecord, isEncodingOf } from '../record-codec.ts'
-import { memoryIn } from '../removed-entry.ts'
+import { shortDigestIn } from '../removed-entry.ts'
 import type { BlockReader } from './block-reader.ts'
-import { commandBitsDefault, commandHash, hashOfMemory } from './block-tables.ts'
+import { commandBitsDefault, commandHash, hashOfDigest } from './block-tables.ts'
 import type { KindsOfLog } from './event-kinds.ts'
 import type { Removals } from './removals.ts'
 import { rowId, rowsBetween } from './row-id.ts'
@@ -183,14 +183,14 @@ export function createBlockWriter(
       ),
     ...entries
       .filter(({ kind }) => kind === 'removed')
-      .map(({ payload }) => hashOfMemory(payload, commandBits)),
+      .map(({ payload }) => hashOfDigest(payload, commandBits)),
   ]
 
   function insertEntry(partition: number, entry: Entry): void {
     const { index, term, kind, hash, payload } = entry
     if (kind !== 'command') {
       const none = Array.from({ length: 7 }, () => null)
-      const digest = kind === 'removed' ? memoryIn(payload) : null
+      const digest = kind === 'removed' ? shortDigestIn(payload) : null
       insertRow.run(partition, index, 0, term, kind, ...none, digest, null, hash, payload)
       return
     }

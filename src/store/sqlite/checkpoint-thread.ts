@@ -9,14 +9,14 @@ export interface CheckpointInit {
   readonly path: string
   readonly port: MessagePort
   /** A flag that is 1 from the request of a checkpoint until its end. */
-  readonly isUnderWay: Int32Array
+  readonly isRunning: Int32Array
 }
 
 export type ToCheckpoint = 'checkpoint' | 'close'
 /** The error of a failed checkpoint. A successful one sends no message. */
 export type FromCheckpoint = ErrorMessage
 
-const { path, port, isUnderWay } = workerData as CheckpointInit
+const { path, port, isRunning } = workerData as CheckpointInit
 let connection: { readonly database: Database.Database; readonly wal: Wal } | undefined
 
 function open(): NonNullable<typeof connection> {
@@ -39,6 +39,6 @@ port.on('message', (message: ToCheckpoint) => {
     // If another program holds a lock, the next checkpoint copies the remaining pages.
     if (!isLocked(error)) port.postMessage(toErrorMessage(toStoreError(error, path)) satisfies FromCheckpoint)
   }
-  Atomics.store(isUnderWay, 0, 0)
-  Atomics.notify(isUnderWay, 0)
+  Atomics.store(isRunning, 0, 0)
+  Atomics.notify(isRunning, 0)
 })

@@ -73,7 +73,7 @@ export function createCheckpoints(components: {
   readonly onLong: (bytes: number | null) => void
 }): Checkpoints {
   const { path, wal, onCrash, onLong } = components
-  const isUnderWay = new Int32Array(new SharedArrayBuffer(4))
+  const isRunning = new Int32Array(new SharedArrayBuffer(4))
   const { port1: port, port2 } = new MessageChannel()
   let worker: Worker | undefined
   let isAwaited = false
@@ -96,7 +96,7 @@ export function createCheckpoints(components: {
   const send = (message: ToCheckpoint): void => port.postMessage(message)
 
   function start(): Worker {
-    const workerData: CheckpointInit = { path, port: port2, isUnderWay }
+    const workerData: CheckpointInit = { path, port: port2, isRunning }
     const thread = entryPointUrl('store/sqlite/checkpoint-thread')
     const started = new Worker(thread, { workerData, transferList: [port2], name: 'glyn-checkpoint' })
     started.on('error', onCrash)
@@ -109,7 +109,7 @@ export function createCheckpoints(components: {
     worker ??= start()
     pagesAtRequest = pages
     isAwaited = true
-    Atomics.store(isUnderWay, 0, 1)
+    Atomics.store(isRunning, 0, 1)
     send('checkpoint')
   }
 
@@ -119,7 +119,7 @@ export function createCheckpoints(components: {
   }
 
   function waitForEnd(): void {
-    if (Atomics.wait(isUnderWay, 0, 1, waitTimeoutMs) !== 'timed-out') return
+    if (Atomics.wait(isRunning, 0, 1, waitTimeoutMs) !== 'timed-out') return
     const why = `a checkpoint of the WAL has not ended after ${waitTimeoutMs} ms`
     throw new GlynError('EVENT_STORE_ERROR', `store ${path}: ${why}`)
   }
@@ -139,7 +139,7 @@ export function createCheckpoints(components: {
   /** Returns false while the thread is working. Throws if the checkpoint failed. */
   function hasEnded(): boolean {
     if (!isAwaited) return true
-    if (Atomics.load(isUnderWay, 0) === 1) return false
+    if (Atomics.load(isRunning, 0) === 1) return false
     isAwaited = false
     throwFailure()
     const { pages, left } = wal.state()
@@ -170,7 +170,7 @@ export function createCheckpoints(components: {
     keepUp() {
       purge()
       if (isAwaited) {
-        if (Atomics.load(isUnderWay, 0) === 1) {
+        if (Atomics.load(isRunning, 0) === 1) {
           if (isBlocked() || wal.state().pages < pagesMax) return
           waitForEnd()
         }

@@ -59,7 +59,7 @@ export interface Packer {
    * Call this while idle. It packs up to `blocksMax` blocks in one transaction, so that they share page writes. Returns
    * false if there was nothing to do.
    */
-  packOn(blocksMax: number): boolean
+  packStep(blocksMax: number): boolean
   /** Invalidates the cached information about a partition's oldest rows. */
   truncated(partition: number): void
 }
@@ -250,7 +250,7 @@ export function createPacker(components: {
         owedEvents -= done
       }
     },
-    packOn(blocksMax) {
+    packStep(blocksMax) {
       if (!isAllowed() || eventsInRows() <= newestEvents || !hasRoom(database)) return false
       return pack(blocksMax) > 0
     },

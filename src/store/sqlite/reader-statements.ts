@@ -41,11 +41,11 @@ export interface ReaderStatements {
   readonly readCounts: Statement<[], { readonly events: number; readonly entries: number }>
   readonly readBytes: Statement<[], { readonly bytes: number; readonly freeBytes: number }>
   readonly nextAggregate: Statement<[string, string], AggregateKey>
-  readonly readPlaceAt: Statement<
+  readonly readPositionAt: Statement<
     [string, string, number],
     { readonly idx: number; readonly sequence: number }
   >
-  readonly readPlaces: Statement<
+  readonly readPositions: Statement<
     [string, string],
     { readonly partition: number; readonly idx: number; readonly sequence: number }
   >
@@ -78,7 +78,7 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
         readonly commit: number
       }
     >(
-      `select tail.partition as partition, last_idx as logEnd, idx as "index", tail.commit_idx as "commit"
+      `select tail.partition, last_idx as logEnd, idx as "index", tail.commit_idx as "commit"
        from tail cross join partitions on partitions.partition = tail.partition
        where idx > last_idx and offset = 0 order by id`,
     ),
@@ -86,7 +86,7 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
       [],
       { readonly partition: number; readonly index: number; readonly payload: Buffer }
     >(
-      `select tail.partition as partition, idx as "index", payload
+      `select tail.partition, idx as "index", payload
        from tail cross join partitions on partitions.partition = tail.partition
        where kind = 'config' and idx > last_idx order by id`,
     ),
@@ -127,7 +127,7 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
     readTailAggregates: database.prepare<[{ readonly type: string | null }], AggregateRow>(
       // Skip rows that are also in the log. They may be outdated, because another replica's blocks can add later
       // events.
-      `select aggregate_type as type, aggregate_id as id, tail.partition as partition, idx, sequence
+      `select aggregate_type as type, aggregate_id as id, tail.partition, idx, sequence
        from tail cross join partitions on partitions.partition = tail.partition
        where idx > last_idx and aggregate_type is not null and (:type is null or aggregate_type = :type)
        order by aggregate_type, aggregate_id, sequence desc`,
@@ -164,14 +164,14 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
        where aggregate_type is not null and (aggregate_type, aggregate_id) > (?, ?)
        order by aggregate_type, aggregate_id limit 1`,
     ),
-    readPlaceAt: database.prepare<
+    readPositionAt: database.prepare<
       [string, string, number],
       { readonly idx: number; readonly sequence: number }
     >(
       `select idx, sequence from log indexed by log_by_aggregate
        where aggregate_type = ? and aggregate_id = ? and sequence <= ? order by sequence desc limit 1`,
     ),
-    readPlaces: database.prepare<
+    readPositions: database.prepare<
       [string, string],
       { readonly partition: number; readonly idx: number; readonly sequence: number }
     >(

@@ -1,6 +1,6 @@
 // Fills an empty `event_kinds` table from the history, after the old one was damaged.
 import type { Database } from 'better-sqlite3'
-import { HistoryElsewhere } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
 import { toStoredEvents } from '../../core/record.ts'
 import { decodeRecord } from '../record-codec.ts'
 import { createBlockReader } from './block-reader.ts'
@@ -28,7 +28,7 @@ export function recountEventKinds(database: Database): void {
         kind === 'command' ? toStoredEvents(decodeRecord(payload), { partition, index }) : [],
       )
     } catch (error) {
-      if (isDamage(error) || error instanceof HistoryElsewhere) return null
+      if (isDamage(error) || error instanceof HistoryOffloaded) return null
       throw error
     }
   }

@@ -5,7 +5,7 @@
 import type { Database } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { Entry } from '../../raft/entry.ts'
-import { memoryIn } from '../removed-entry.ts'
+import { shortDigestIn } from '../removed-entry.ts'
 import { type EntryRow, entriesOfRows } from './log-entries.ts'
 import { hasRoom, isDamage } from './packer.ts'
 import type { Removals } from './removals.ts'
@@ -40,7 +40,7 @@ export function createRowEraser(components: {
   readonly database: Database
   readonly partitions: ReadonlyMap<number, WrittenPartition>
   readonly removals: Removals
-  readonly fold: Pick<TailFold, 'foldOn'>
+  readonly fold: Pick<TailFold, 'foldStep'>
   readonly lastTailId: () => number
   readonly writePartition: (partition: number, written: WrittenPartition) => void
   readonly waiting: LockWaiting
@@ -129,7 +129,7 @@ export function createRowEraser(components: {
       }
       for (const { index, payload } of cleared) {
         deleteOtherRows.run(partition, index - 1, partition, index)
-        fillFirstRow.run(memoryIn(payload), payload, partition, index)
+        fillFirstRow.run(shortDigestIn(payload), payload, partition, index)
       }
       const written = partitions.get(partition)
       if (written === undefined) return
@@ -172,7 +172,7 @@ export function createRowEraser(components: {
       if (batch === null || !components.isAllowed() || !hasRoom(database)) return false
       const { aggregates, tailId } = batch
       // Readers remember the rows of the tail by id, so those rows are folded into the log first.
-      if ((readFirstTailId.get() ?? Number.POSITIVE_INFINITY) <= tailId && fold.foldOn(1)) return true
+      if ((readFirstTailId.get() ?? Number.POSITIVE_INFINITY) <= tailId && fold.foldStep(1)) return true
       for (const aggregate of aggregates.slice(-aggregatesPerStep).reverse()) {
         if (skippingDamage(aggregate, () => eraseSome(aggregate)) === true) return true
         aggregates.pop()

@@ -25,7 +25,7 @@ export const rowsBetween = `id > ${rowId('?', '?', String(rowOffsetMax))} and id
 export const boundedIndex = (index: number): number => Math.min(Math.max(0, index), rowIndexMax)
 
 /** Throws an InvariantError if an entry's rows would overflow into the keys of others. */
-export function checkPlace(entry: {
+export function checkRowIdRange(entry: {
   readonly partition: number
   readonly index: number
   readonly rows: number

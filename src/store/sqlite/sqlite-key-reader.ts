@@ -11,7 +11,7 @@ const busyMs = 5000
 
 export interface SqliteKeyReader extends KeyReader {
   keysOf(subject: string): readonly SubjectKey[]
-  untold(): readonly SubjectKey[]
+  unrecorded(): readonly SubjectKey[]
   isForgotten(subject: string): boolean
   between(from: string, to: string, limit: number): KnownKeys
   each(visit: (item: string, state: 'live' | 'destroyed' | 'forgotten') => void): void
@@ -81,7 +81,7 @@ export function openSqliteKeyReader(directory: string): SqliteKeyReader {
           return row === undefined ? undefined : toKey(row)
         }),
       keysOf: subject => safely(() => ofSubject.all(subject).map(toKey)),
-      untold: () => safely(() => readUnrecorded.all().map(toKey)),
+      unrecorded: () => safely(() => readUnrecorded.all().map(toKey)),
       isForgotten: subject => safely(() => forgotten.get(subject) !== undefined),
       between: (from, to, limit) =>
         safely(() => ({

@@ -74,7 +74,7 @@ function write(writer: SqliteKeyWriter, first: ToKeyThread): ToKeyThread | undef
   }
   try {
     // `join` runs last, because it reports its changes only once.
-    if (recorded.length > 0) writer.markTold(recorded)
+    if (recorded.length > 0) writer.markRecorded(recorded)
     const changes = known.length > 0 ? writer.join(known) : noKeyChanges
     send({ type: 'done', through, changes })
   } catch (error) {

@@ -24,7 +24,7 @@ export const noKeyChanges: KeyChanges = { added: [], destroyed: [], forgotten: [
 export interface SqliteKeyWriter {
   /** When it returns, the keys are durable and destroyed ones are overwritten. Throws SQLite and file system errors. */
   join(known: readonly KnownKeys[]): KeyChanges
-  markTold(ids: readonly string[]): void
+  markRecorded(ids: readonly string[]): void
   close(): void
 }
 
@@ -203,7 +203,7 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
   wipe()
   return {
     join,
-    markTold(ids) {
+    markRecorded(ids) {
       database.transaction(() => {
         for (const id of ids) setRecorded.run(id)
       })()

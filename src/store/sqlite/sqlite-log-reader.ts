@@ -3,7 +3,7 @@ import type { Database, Statement } from 'better-sqlite3'
 import { GlynError } from '../../core/errors.ts'
 import { type EventFilter, passesStored } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
-import { staysHere } from '../block-rest.ts'
+import { staysLocal } from '../block-rest.ts'
 import type { EventPage } from '../event-page.ts'
 import { type BlockReader, createBlockReader } from './block-reader.ts'
 import { uncountedKind } from './event-kinds.ts'
@@ -12,7 +12,7 @@ import { boundedIndex, rowIndexMax, rowOffsetMax, rowsBetween } from './row-id.t
 import { openReadConnection, readTransaction } from './sqlite-connection.ts'
 import { toStoreError, unlessCorrupt } from './sqlite-errors.ts'
 import { applicationId, formatsOf, migrations, readLevel } from './sqlite-schema.ts'
-import { createTailPlaces, type TailPlaces } from './tail-follower.ts'
+import { createTailIndex, type TailIndex } from './tail-follower.ts'
 
 export interface PartitionRange {
   readonly afterIndex: number
@@ -80,7 +80,7 @@ export function checkFormat(database: Database, path: string): void {
 /** The parts of the history other than the rows of `log`. */
 interface HistoryParts {
   readonly blocks: BlockReader
-  readonly tail: TailPlaces
+  readonly tail: TailIndex
   /** The events to filter out. */
   readonly removals: Removals
 }
@@ -90,7 +90,7 @@ export function preparePartitionReader(
   database: Database,
   { blocks, tail, removals }: HistoryParts = {
     blocks: createBlockReader(database, { location: database.name, openMax: openBlocksMax }),
-    tail: createTailPlaces(database),
+    tail: createTailIndex(database),
     removals: readRemovals(database),
   },
 ): (partition: number, range: PartitionRange) => EventPage {
@@ -157,7 +157,7 @@ export function preparePartitionReader(
     const through = Math.min(end, range.throughIndex)
     const afterIndex = Math.min(through, Math.max(range.afterIndex, wantedKinds(partition, filter).before))
     const passes = (event: StoredEvent): boolean => passesStored(filter, event)
-    const isOfNode = filter.aggregateTypes?.every(staysHere) ?? false
+    const isOfNode = filter.aggregateTypes?.every(staysLocal) ?? false
     const page = blocks.readPartition(partition, { ...range, afterIndex, passes, isOfNode })
     return page ?? { events: [], throughIndex: afterIndex, isFull: false }
   }

@@ -9,7 +9,7 @@ import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import { storageIdSetting } from '../check-write.ts'
 import { wholeEntries } from '../event-page.ts'
-import { memoryIn, memoryOf } from '../removed-entry.ts'
+import { shortDigestIn, shortDigestOf } from '../removed-entry.ts'
 import { fromRemoval, isWhole } from '../removed-events.ts'
 import type { LocalStore, RecoveredPartition, StoreStatistics } from '../store.ts'
 import { type ArchivedBlocks, readArchivedBlocks } from './archived-blocks.ts'
@@ -28,7 +28,7 @@ import { boundedIndex, rowIndexMax, rowOffsetMax } from './row-id.ts'
 import { readTransaction } from './sqlite-connection.ts'
 import { unlessCorrupt } from './sqlite-errors.ts'
 import { prepareLastIndex, preparePartitionReader, sequenceColumn, toEvents } from './sqlite-log-reader.ts'
-import { createTailAggregates, createTailPlaces } from './tail-follower.ts'
+import { createTailAggregates, createTailIndex } from './tail-follower.ts'
 
 export type SqliteReader = Pick<
   LocalStore,
@@ -68,7 +68,7 @@ export function createSqliteReader(
     onDamage,
     ...(commandBits === undefined ? {} : { commandBits }),
   })
-  const tailIndex = createTailPlaces(database)
+  const tailIndex = createTailIndex(database)
   const streams = createTailAggregates(database)
   const removals = readRemovals(database)
   const readAllOf = preparePartitionReader(database, { blocks, tail: tailIndex, removals })
@@ -194,10 +194,10 @@ export function createSqliteReader(
   function firstSequenceAfter({ type, id }: AggregateKey, afterIndex: number): number {
     if (afterIndex <= 0) return 1
     let low = 1
-    let high = (statements.readPlaceAt.get(type, id, Number.MAX_SAFE_INTEGER)?.sequence ?? 0) + 1
+    let high = (statements.readPositionAt.get(type, id, Number.MAX_SAFE_INTEGER)?.sequence ?? 0) + 1
     while (low < high) {
       const middle = Math.floor((low + high) / 2)
-      const position = statements.readPlaceAt.get(type, id, middle)
+      const position = statements.readPositionAt.get(type, id, middle)
       if (position !== undefined && position.idx > afterIndex) high = middle
       else low = middle + 1
     }
@@ -279,11 +279,11 @@ export function createSqliteReader(
    */
   function isRemembered(aggregate: AggregateKey, command: Parameters<LocalStore['readCommand']>[1]): boolean {
     const { partition, commandId } = command
-    const digest = memoryIn(memoryOf(aggregate, commandId))
+    const digest = shortDigestIn(shortDigestOf(aggregate, commandId))
     return (
       blocks.remembers(aggregate, command) ||
       statements.findRemoved.get(partition, digest) !== undefined ||
-      streams.hasMemory(partition, digest)
+      streams.hasRemovedCommand(partition, digest)
     )
   }
 
@@ -358,7 +358,7 @@ export function createSqliteReader(
     committed: (partition: number) => number,
   ): number | null {
     for (const row of inTail) if (row.idx <= committed(row.partition)) return row.sequence
-    for (const row of statements.readPlaces.iterate(key.type, key.id)) {
+    for (const row of statements.readPositions.iterate(key.type, key.id)) {
       if (row.idx <= committed(row.partition)) return row.sequence
     }
     return blocks.committedSequence(key, committed)

@@ -1,7 +1,7 @@
 // A node's SQLite store. A separate thread writes with group commit, and reads run on the calling thread.
 import { dirname, resolve } from 'node:path'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { HistoryElsewhere } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
 import { type Log, silentLog } from '../../core/log.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import type { ArchivableBlocks } from '../archivable.ts'
@@ -102,7 +102,7 @@ function createStore(components: {
     ends: (partition, range) => read(() => reader.archived.ends(partition, range)),
     entriesLeft: entries => read(() => reader.entriesLeft(entries)),
     hadCommand: (block, removed) => read(() => reader.archived.hadCommand(block, removed)),
-    leave: leaving => writer.archived({ leaving }),
+    offload: leaving => writer.archived({ leaving }),
     async keep(fetched) {
       await writer.archived({ fetched })
     },
@@ -143,7 +143,7 @@ function createStore(components: {
     removeEvents: writer.removeEvents,
     archivable,
     async fetch(blocks) {
-      const { message } = new HistoryElsewhere(blocks, reader.settings().get(archiveSetting))
+      const { message } = new HistoryOffloaded(blocks, reader.settings().get(archiveSetting))
       if (fetching === undefined)
         throw new GlynError('UNAVAILABLE', `${message}: start this node with --archive again`)
       await fetching(blocks)

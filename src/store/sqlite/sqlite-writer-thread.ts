@@ -229,7 +229,7 @@ function run(): void {
   function moveArchived({ number, leaving, fetched }: Extract<ToWriter, { type: 'archived' }>): void {
     try {
       if (fetched.length > 0) writer.keepFetched(fetched)
-      if (leaving.length > 0) writer.leaveBlocks(leaving)
+      if (leaving.length > 0) writer.offloadBlocks(leaving)
       send({ type: 'did', number, end: null })
     } catch (error) {
       if (!isDamage(error)) throw error
@@ -251,9 +251,9 @@ function run(): void {
   async function close(): Promise<void> {
     clearInterval(fileCheckTimer)
     files.close()
-    while (writer.foldOn(1));
+    while (writer.foldStep(1));
     const erasedByMs = performance.now() + closeEraseMsMax
-    while (performance.now() < erasedByMs && writer.eraseOn());
+    while (performance.now() < erasedByMs && writer.eraseStep());
     await checkpoints.close()
     // This leaves little work for the last connection to close.
     writer.wal.checkpoint()
@@ -262,13 +262,14 @@ function run(): void {
     port.close()
   }
 
-  const packStep = (): boolean => writer.packOn(performance.now() - committedAtMs > quietMs ? quietBlocks : 1)
+  const packStep = (): boolean =>
+    writer.packStep(performance.now() - committedAtMs > quietMs ? quietBlocks : 1)
 
   /** Returns false if no aggregate is waiting for consolidation. */
   function consolidateStep(): boolean {
     const [aggregate] = scattered
     if (aggregate === undefined) return false
-    if (!writer.gatherOn(aggregate)) scattered.shift()
+    if (!writer.consolidateStep(aggregate)) scattered.shift()
     return true
   }
 
@@ -276,7 +277,7 @@ function run(): void {
   function foldWhileIdle(): void {
     idle = undefined
     try {
-      while (writer.foldOn(idleRowsMin) || writer.eraseOn() || consolidateStep() || packStep()) {
+      while (writer.foldStep(idleRowsMin) || writer.eraseStep() || consolidateStep() || packStep()) {
         checkpoints.keepUp()
         const next = receive()
         if (next === undefined) continue

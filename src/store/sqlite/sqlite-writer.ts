@@ -4,11 +4,11 @@ import Database from 'better-sqlite3'
 import { invariant } from '../../core/assert.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
-import { HistoryElsewhere } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { checkWrite, levelSetting, storageIdIsReserved, storageIdSetting } from '../check-write.ts'
 import { decodeRecord, isEncodingOf } from '../record-codec.ts'
-import { memoryIn } from '../removed-entry.ts'
+import { shortDigestIn } from '../removed-entry.ts'
 import type { PartitionWrite } from '../store.ts'
 import { archivedBlocksTables, readArchivedBlocks, writeArchivedBlocks } from './archived-blocks.ts'
 import { createBlockReader } from './block-reader.ts'
@@ -24,7 +24,7 @@ import { createPacker, hasRoom, isDamage, type Packer } from './packer.ts'
 import { readRemovals } from './removals.ts'
 import { createRepairingWriter, type PlainWriter } from './repairing-writer.ts'
 import { createRowEraser } from './row-eraser.ts'
-import { checkPlace, rowIndexMax } from './row-id.ts'
+import { checkRowIdRange, rowIndexMax } from './row-id.ts'
 import { syncCommits } from './sqlite-connection.ts'
 import { keepOlderReleasesOut, migrate, migrations, readLevel } from './sqlite-schema.ts'
 import { createTailFold } from './tail-fold.ts'
@@ -259,14 +259,14 @@ function createWriter(
     const events = entry.kind === 'command' ? insertEvents(partition, entry, commit) : 0
     if (entry.kind !== 'command') {
       lastId += 1
-      checkPlace({ partition, index, rows: 1 })
+      checkRowIdRange({ partition, index, rows: 1 })
       statements.insertOther.run(
         lastId,
         partition,
         index,
         entry.term,
         entry.kind,
-        entry.kind === 'removed' ? memoryIn(payload) : null,
+        entry.kind === 'removed' ? shortDigestIn(payload) : null,
         entry.hash,
         payload,
         commit,
@@ -284,7 +284,7 @@ function createWriter(
     const { index, term, payload, hash } = entry
     const record = decodeRecord(payload)
     const { aggregate, commandId, firstSequence, metadata, timeMs, events } = record
-    checkPlace({ partition, index, rows: events.length })
+    checkRowIdRange({ partition, index, rows: events.length })
     lastSequences.take(record, { partition, index })
     const isCanonical = isEncodingOf(record, payload)
     for (let offset = 0; offset < events.length; offset += 1) {
@@ -390,7 +390,7 @@ function createWriter(
       truncate(partition, written, from)
     },
     foldAll(written) {
-      while (written.tail.length > 0) fold.foldOn(1)
+      while (written.tail.length > 0) fold.foldStep(1)
     },
   })
 
@@ -437,17 +437,17 @@ function createWriter(
       if (beganMs < rewriteAtMs || isBusy()) return
       rewriteAtMs = rewriteBlock() ? beganMs + rewriteShare * (performance.now() - beganMs) : beganMs + 1000
     },
-    foldOn: fold.foldOn,
-    eraseOn: eraser.step,
-    packOn: (blocksMax = 1) => packer?.packOn(blocksMax) === true || rewriteBlock(),
-    gatherOn(aggregate) {
+    foldStep: fold.foldStep,
+    eraseStep: eraser.step,
+    packStep: (blocksMax = 1) => packer?.packStep(blocksMax) === true || rewriteBlock(),
+    consolidateStep(aggregate) {
       if (!hasRoom(database)) return false
       try {
         unsynced(database, () => gather(aggregate))
         return hasMore
       } catch (error) {
         // No copy is made. Readers of these blocks get the error.
-        if (isDamage(error) || error instanceof HistoryElsewhere) return false
+        if (isDamage(error) || error instanceof HistoryOffloaded) return false
         throw error
       }
     },
@@ -462,7 +462,7 @@ function createWriter(
       for (const removal of wanted.slice(-1)) removeEvents(partition, removal)
       for (const { aggregate } of wanted) eraser.add(aggregate)
     },
-    leaveBlocks: prepareTransaction(database, archivedWriter.leave, waiting),
+    offloadBlocks: prepareTransaction(database, archivedWriter.offload, waiting),
     keepFetched: fetched => unsynced(database, () => keepFetched(fetched)),
     wal: createWal(database),
     close: () => database.close(),

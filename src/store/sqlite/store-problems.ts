@@ -19,7 +19,7 @@ export type StoreTrouble =
   | { readonly type: 'rebuilding' | 'rebuilt'; readonly tables: readonly string[] }
 
 export interface StoreProblems {
-  heard(trouble: StoreTrouble): void
+  record(trouble: StoreTrouble): void
   /** Returns the current problems. */
   list(): readonly StoreProblem[]
 }
@@ -42,7 +42,7 @@ export function createStoreProblems({
   let rebuilding: readonly string[] = []
   const rebuilt = new Set<string>()
   return {
-    heard(trouble) {
+    record(trouble) {
       switch (trouble.type) {
         case 'locked':
           lock = trouble

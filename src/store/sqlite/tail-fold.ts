@@ -52,7 +52,7 @@ export interface TailFold {
    * Folds one slice of the current round, or starts a round if `rowsMin` rows are waiting. Returns false if there was
    * nothing to do.
    */
-  foldOn(rowsMin: number): boolean
+  foldStep(rowsMin: number): boolean
 }
 
 export function createTailFold(components: {
@@ -199,7 +199,7 @@ export function createTailFold(components: {
         }
       })
     },
-    foldOn(rowsMin) {
+    foldStep(rowsMin) {
       if (round === null && (rows < rowsMin || !begin())) return false
       unsynced(database, () => {
         if (round !== null) step(round, sliceRowsMax)

@@ -42,7 +42,7 @@ export function followTail<Row extends [id: number, ...rest: unknown[]]>(
 }
 
 /** Indexes the tail by partition. Some rows may already be in the log, so ask only for those after the log's end. */
-export interface TailPlaces {
+export interface TailIndex {
   catchUp(): void
   /** Ids of the rows with `afterIndex` < index <= `throughIndex`, in order, at most `limit`. */
   idsBetween(
@@ -58,7 +58,7 @@ interface PartitionRows {
   readonly indexes: number[]
 }
 
-export function createTailPlaces(database: Database): TailPlaces {
+export function createTailIndex(database: Database): TailIndex {
   const partitions = new Map<number, PartitionRows>()
   return {
     catchUp: followTail<[id: number, partition: number, index: number]>(database, {
@@ -100,7 +100,7 @@ export interface TailAggregates {
   catchUp(): void
   /** Ids of the rows with sequence >= `fromSequence` and `afterIndex` < index <= `throughIndex`, in order, at most `limit`. */
   idsFrom(
-    aggregate: AggregatePlace,
+    aggregate: PartitionAggregate,
     range: {
       readonly fromSequence: number
       readonly afterIndex: number
@@ -109,12 +109,12 @@ export interface TailAggregates {
     },
   ): readonly number[]
   /** Returns the index of the command's first entry. */
-  indexOfCommand(aggregate: AggregatePlace, commandId: string): number | undefined
+  indexOfCommand(aggregate: PartitionAggregate, commandId: string): number | undefined
   /** Returns whether a removed entry has this command digest. */
-  hasMemory(partition: number, digest: string): boolean
+  hasRemovedCommand(partition: number, digest: string): boolean
 }
 
-export interface AggregatePlace {
+export interface PartitionAggregate {
   readonly partition: number
   readonly type: string
   readonly id: string
@@ -142,7 +142,8 @@ const removed = { type: '', id: '' }
 
 export function createTailAggregates(database: Database): TailAggregates {
   const streams = new Map<string, Stream>()
-  const keyOf = ({ partition, type, id }: AggregatePlace): string => `${partition}\u0000${type}\u0000${id}`
+  const keyOf = ({ partition, type, id }: PartitionAggregate): string =>
+    `${partition}\u0000${type}\u0000${id}`
   return {
     catchUp: followTail<StreamRow>(database, {
       columns: 'partition, idx, aggregate_type, aggregate_id, sequence, command_id',
@@ -178,7 +179,7 @@ export function createTailAggregates(database: Database): TailAggregates {
       return stream.ids.slice(from, Math.max(from, Math.min(to, from + limit)))
     },
     indexOfCommand: (aggregate, commandId) => streams.get(keyOf(aggregate))?.commands.get(commandId),
-    hasMemory: (partition, digest) =>
+    hasRemovedCommand: (partition, digest) =>
       streams.get(keyOf({ partition, ...removed }))?.commands.has(digest) ?? false,
   }
 }

@@ -9,7 +9,7 @@ import type { Log } from '../../core/log.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import { nativeMicrotask } from '../../time/native-timers.ts'
 import { realTimers, withHardDeadline } from '../../time/waiting.ts'
-import type { FetchedBlock, LeavingBlock } from '../archivable.ts'
+import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
 import type { Removal, SentBlock, Snapshot, StoreBatch, StoreProblem } from '../store.ts'
 import { createSyncCounter, type SyncTimes } from '../sync-times.ts'
 import type { PackingOptions } from './packer.ts'
@@ -52,7 +52,7 @@ export interface WriterClient {
   removeEvents(partition: number, removals: readonly Removal[]): Promise<void>
   /** Offloads the `leaving` blocks and caches the `fetched` ones. */
   archived(blocks: {
-    readonly leaving?: readonly LeavingBlock[]
+    readonly leaving?: readonly OffloadableBlock[]
     readonly fetched?: readonly FetchedBlock[]
   }): Promise<void>
   /** Reports that an aggregate was read from many blocks. Its events are consolidated when the writer is idle. */
@@ -176,7 +176,7 @@ export async function startWriterClient(options: {
       case 'rebuilding':
         // While the store opens, a recount may take as long as a migration.
         begun.resolve('migrating')
-        problems.heard(message)
+        problems.record(message)
         break
       case 'open':
         begun.resolve('open')
@@ -209,7 +209,7 @@ export async function startWriterClient(options: {
         isThreadDone = true
         break
       default:
-        problems.heard(message)
+        problems.record(message)
     }
   })
   worker.on('error', cause => {

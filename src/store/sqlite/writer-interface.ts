@@ -1,7 +1,7 @@
 // The calls and options of the connection that writes. `sqlite-writer.ts` implements them, and `repairing-writer.ts` wraps that.
 import type { AggregateKey } from '../../core/command.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
-import type { FetchedBlock, LeavingBlock } from '../archivable.ts'
+import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
 import type { PartitionWrite, Removal, SentBlock, Snapshot } from '../store.ts'
 import type { DerivedTable } from './derived-tables.ts'
 import type { PackingFault, PackingOptions } from './packer.ts'
@@ -33,22 +33,22 @@ export interface SqliteWriter {
   /**
    * Call this while idle. It folds some rows if at least `rowsMin` are waiting, and returns false if it did nothing.
    */
-  foldOn(rowsMin: number): boolean
+  foldStep(rowsMin: number): boolean
   /**
    * Call this while idle. It packs old rows into blocks or rewrites a block without removed events, and returns false
    * if it did nothing.
    */
-  packOn(blocksMax?: number): boolean
+  packStep(blocksMax?: number): boolean
   /** Erases some removed events from rows. Returns false if there is nothing to do now. */
-  eraseOn(): boolean
+  eraseStep(): boolean
   /** Consolidates some events of an aggregate that was read from many blocks. Returns false if none are left. */
-  gatherOn(aggregate: AggregateKey): boolean
+  consolidateStep(aggregate: AggregateKey): boolean
   /** See `LocalStore.takeBlocks`. The writer stays usable after STORE_CORRUPT. */
   takeBlocks(partition: number, blocks: readonly SentBlock[]): CommittedEnd | null
   /** See `LocalStore.removeEvents`. */
   removeEvents(partition: number, removals: readonly Removal[]): void
   /** Offloads these blocks. Here and in `keepFetched`, the writer stays usable after a damaged page. */
-  leaveBlocks(blocks: readonly LeavingBlock[]): void
+  offloadBlocks(blocks: readonly OffloadableBlock[]): void
   /** Caches blocks fetched from the archive. */
   keepFetched(blocks: readonly FetchedBlock[]): void
   /**

@@ -1,7 +1,7 @@
 // The messages between the main thread and the writer thread.
 import type { AggregateKey } from '../../core/command.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
-import type { FetchedBlock, LeavingBlock } from '../archivable.ts'
+import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
 import type { Removal, SentBlock, Snapshot } from '../store.ts'
 import type { PackingOptions } from './packer.ts'
 import type { ErrorMessage } from './sqlite-errors.ts'
@@ -63,7 +63,7 @@ export interface ArchivedMessage {
   readonly type: 'archived'
   /** The request number, which the response repeats. */
   readonly number: number
-  readonly leaving: readonly LeavingBlock[]
+  readonly leaving: readonly OffloadableBlock[]
   readonly fetched: readonly FetchedBlock[]
 }
 

@@ -12,11 +12,11 @@ export interface SharedStoreClaim {
   /** The requirement as a sentence. */
   readonly name: string
   /** Throws an error that describes the operation and its result if the store violates the requirement. */
-  readonly check: (world: World) => Promise<void>
+  readonly check: (world: ClaimContext) => Promise<void>
 }
 
 /** Provides a claim with stores, all of which are closed afterwards. */
-export interface World {
+export interface ClaimContext {
   /** Returns an open store on the claim's data. Each call returns a new object, as each node would have. */
   open(): Promise<SharedStore>
   /** Like `open`, but returns the store unopened. */

@@ -1,5 +1,5 @@
 // The nodes of a simulated cluster, and who looks after them: a supervisor starts what has ended, and somebody removes what is lost.
-import { isOlderCopy } from '../../partition/older-copy.ts'
+import { isStaleDirectory } from '../../partition/older-copy.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { NemesisInit } from './nemesis.ts'
 import type { Dice } from './seeded-random.ts'
@@ -111,7 +111,7 @@ export function createFleet(init: {
       const { peerId, role } = node
       const others = present().filter(other => other !== node)
       const isKnown = others.every(({ peerId: witness, disk }) =>
-        isOlderCopy({ peerId, store: copy }, { peerId: witness, store: disk.durable }),
+        isStaleDirectory({ peerId, store: copy }, { peerId: witness, store: disk.durable }),
       )
       if (others.length < 2 || !isKnown) return false
       story.tell(`${peerId} comes back with an older copy of its disk`)

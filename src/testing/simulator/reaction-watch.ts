@@ -18,7 +18,7 @@ import {
   unlistedType,
   type Waiting,
 } from '../../reaction/process-aggregate.ts'
-import type { PutAside } from '../../reaction/process-waiting.ts'
+import type { ParkedInput } from '../../reaction/process-waiting.ts'
 import { type RefusedCommand, refusedType } from '../../reaction/refused-commands.ts'
 import { idempotencyKeyOf } from '../../reaction/restores.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
@@ -85,7 +85,7 @@ export class ReactionWatch {
   readonly #timers = new Map<string, OpenTimer>()
   readonly #handled = new Map<string, Handled>()
   /** By instance: the first event that it has put aside, or one that waits behind that. */
-  readonly #waiting = new Map<string, PutAside & { readonly event: Extract<Waiting, { type: 'event' }> }>()
+  readonly #waiting = new Map<string, ParkedInput & { readonly event: Extract<Waiting, { type: 'event' }> }>()
   /** Entries of lists that are events, and no commands. */
   readonly #asides = new Set<string>()
   /** For reports: so many commands of processes have an outcome, and timers have fired. */

@@ -26,7 +26,7 @@ export interface DiskHealth {
 
 /** A disk counts as slow after three seconds of the last ten, and as good after as many: nobody simulates minutes for that. */
 export const simulatedPace: PaceLimits = {
-  ...{ looksMax: 40, slowLooksMax: 12 },
+  ...{ samplesMax: 40, slowSamplesMax: 12 },
   ...{ goodMsMin: 10_000, goodMsMax: 20_000, forgivenMs: 60_000 },
 }
 
@@ -180,7 +180,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
     return {
       ...keys,
       join: known => synced(() => keys.join(known)),
-      markTold: ids => synced(() => keys.markTold(ids)),
+      markRecorded: ids => synced(() => keys.markRecorded(ids)),
     }
   }
 

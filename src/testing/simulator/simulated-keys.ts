@@ -2,7 +2,7 @@
 // cluster or after the nodes have destroyed the key.
 import { hash } from 'node:crypto'
 import type { StoredEvent } from '../../core/record.ts'
-import { openRow, openState, type StatePlace } from '../../store/event-cipher.ts'
+import { openRow, openState, type StateIdentity } from '../../store/event-cipher.ts'
 import { type KeyReader, type KeyStore, type KnownKeys, keyBuckets } from '../../store/key-store.ts'
 
 export const keyBytesOf = (id: string): Uint8Array => new Uint8Array(hash('sha256', id, 'buffer'))
@@ -16,7 +16,7 @@ const everyKey: KeyReader = {
 export const decryptRow = (row: StoredEvent): StoredEvent => openRow(everyKey, row)
 
 /** Returns the state in plain text, or undefined if it is damaged. */
-export const decryptSnapshot = (snapshot: StatePlace & { readonly state: string }): string | undefined =>
+export const decryptSnapshot = (snapshot: StateIdentity & { readonly state: string }): string | undefined =>
   openState(everyKey, snapshot.state, snapshot)?.state
 
 /** A copy of everything in a key store. */

@@ -19,7 +19,7 @@ const lengthBytes = 2
  * That creates an error with a stack trace for every socket read, measured at 1.5 % of a busy node's time. This patch
  * reports the maximum length instead, so the decoder waits for more data.
  */
-export function thriftyNoise(): CreateNoise {
+export function patchedNoise(): CreateNoise {
   const create = noise({ crypto: noiseCipher })
   return components => {
     const encrypter = create(components)

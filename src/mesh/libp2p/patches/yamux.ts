@@ -55,7 +55,7 @@ const quickMs = 20
  *   spare capacity.
  * - The patch closes connections on which nothing arrives (see {@link endWhenSilent}).
  */
-export function sturdyYamux(
+export function patchedYamux(
   init: Parameters<typeof yamux>[0],
   checkIntervalMs = defaultCheckIntervalMs,
 ): () => StreamMuxerFactory {

@@ -2,12 +2,12 @@
 //
 // The memory store underneath keeps every entry, so that the invariants can still read it. The node sees it through a view that refuses, with
 // HistoryElsewhere, the reads that the SQLite store refuses.
-import { type ElsewhereBlock, HistoryElsewhere } from '../../../core/history-elsewhere.ts'
+import { HistoryOffloaded, type OffloadedBlock } from '../../../core/history-elsewhere.ts'
 import type { StoredEvent } from '../../../core/record.ts'
 import { type Entry, genesisHash } from '../../../raft/entry.ts'
 import type { ArchivableBlocks, BlockEnd } from '../../../store/archivable.ts'
-import { staysHere } from '../../../store/block-rest.ts'
-import { memoryIn } from '../../../store/removed-entry.ts'
+import { staysLocal } from '../../../store/block-rest.ts'
+import { shortDigestIn } from '../../../store/removed-entry.ts'
 import { openSentBlock } from '../../../store/sent-blocks.ts'
 import type { LocalStore, SentBlock } from '../../../store/store.ts'
 
@@ -28,15 +28,15 @@ export interface OffloadingDiskInit {
   readonly durable: LocalStore
   readonly location: string
   readonly now: () => number
-  readonly onOffloaded: (block: ElsewhereBlock) => void
+  readonly onOffloaded: (block: OffloadedBlock) => void
   /** `fault` says why the block is not the one that was offloaded. */
-  readonly onFetched: (block: ElsewhereBlock, fault: string | null) => void
+  readonly onFetched: (block: OffloadedBlock, fault: string | null) => void
 }
 
 export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
   const { durable } = init
   /** By partition, in order. */
-  const offloaded = new Map<number, ElsewhereBlock[]>()
+  const offloaded = new Map<number, OffloadedBlock[]>()
   const fetchedAtMs = new Map<number, number>()
 
   const numberOf = (partition: number, { firstIndex }: SentBlock): number =>
@@ -48,19 +48,19 @@ export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
     blocksIn(partitionOf(number)).find(block => numberOf(partitionOf(number), block) === number)
 
   /** A replica that has moved away deletes its log, and with it the record of what it has offloaded. */
-  function offloadedIn(partition: number): readonly ElsewhereBlock[] {
+  function offloadedIn(partition: number): readonly OffloadedBlock[] {
     const blocks = offloaded.get(partition) ?? []
-    const isDeleted = ({ lastIndex }: ElsewhereBlock): boolean =>
+    const isDeleted = ({ lastIndex }: OffloadedBlock): boolean =>
       durable.log(partition).term(lastIndex) === undefined
     for (let last = blocks.at(-1); last !== undefined && isDeleted(last); last = blocks.at(-1)) blocks.pop()
     return blocks
   }
 
-  const findOffloaded = (number: number): ElsewhereBlock | undefined =>
+  const findOffloaded = (number: number): OffloadedBlock | undefined =>
     offloadedIn(partitionOf(number)).find(block => block.number === number)
 
   /** The blocks in this range of indexes that have to be fetched. */
-  const missingIn = (partition: number, from: number, to: number): readonly ElsewhereBlock[] =>
+  const missingIn = (partition: number, from: number, to: number): readonly OffloadedBlock[] =>
     offloadedIn(partition).filter(
       ({ number, firstIndex, lastIndex }) =>
         firstIndex <= to &&
@@ -69,14 +69,14 @@ export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
         init.now() - (fetchedAtMs.get(number) ?? -cachedMs) >= cachedMs,
     )
 
-  function refuse(blocks: readonly ElsewhereBlock[]): void {
-    if (blocks.length > 0) throw new HistoryElsewhere([...new Set(blocks)], init.location)
+  function refuse(blocks: readonly OffloadedBlock[]): void {
+    if (blocks.length > 0) throw new HistoryOffloaded([...new Set(blocks)], init.location)
   }
 
   function requireLocal(events: readonly StoredEvent[]): readonly StoredEvent[] {
     refuse(
       events.flatMap(({ partition, index, aggregateType }) =>
-        staysHere(aggregateType) ? [] : missingIn(partition, index, index),
+        staysLocal(aggregateType) ? [] : missingIn(partition, index, index),
       ),
     )
     return events
@@ -86,7 +86,7 @@ export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
     const page = durable.readPartition(partition, range)
     const { filter } = range
     const missing = missingIn(partition, range.afterIndex + 1, page.throughIndex)
-    if (missing.length === 0 || filter?.aggregateTypes?.every(staysHere) === true) return page
+    if (missing.length === 0 || filter?.aggregateTypes?.every(staysLocal) === true) return page
     if (filter === undefined) refuse(missing)
     else if (filter.aggregateId !== undefined) requireLocal(page.events)
     else {
@@ -142,7 +142,7 @@ export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
           const number = numberOf(partition, block)
           return { number, firstIndex, lastIndex, hash, isArchived: findOffloaded(number) !== undefined }
         }),
-    async leave(blocks) {
+    async offload(blocks) {
       for (const { number, hash, series, increment } of blocks) {
         const found = findBlock(number)
         if (
@@ -173,7 +173,7 @@ export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
     entriesLeft: entries => entries.map(entry => (entry.kind === 'command' && replacementOf(entry)) || entry),
     hadCommand(number, removed) {
       const [own] = durable.log(partitionOf(number)).entries(removed.index, removed.index, everything)
-      return own?.kind === 'removed' && memoryIn(own.payload) === memoryIn(removed.payload)
+      return own?.kind === 'removed' && shortDigestIn(own.payload) === shortDigestIn(removed.payload)
     },
     lastArchived: partition => offloadedIn(partition).at(-1),
   }
@@ -196,7 +196,7 @@ export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
           },
         },
         async fetch(blocks) {
-          if (fetchBlocks === undefined) throw new HistoryElsewhere(blocks, init.location)
+          if (fetchBlocks === undefined) throw new HistoryOffloaded(blocks, init.location)
           await fetchBlocks(blocks)
         },
       }
@@ -204,7 +204,7 @@ export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
   }
 }
 
-function faultOf({ partition, previousHash }: ElsewhereBlock, fetched: SentBlock): string | null {
+function faultOf({ partition, previousHash }: OffloadedBlock, fetched: SentBlock): string | null {
   try {
     openSentBlock(partition, fetched, previousHash)
     return null
