@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { GlynError } from '../core/errors.ts'
 import { type Entry, genesisHash } from '../raft/entry.ts'
 import { encodeRecord } from '../store/record-codec.ts'
+import { chainEntries } from './appended-entries.ts'
 import type { BackupSummary, Gap } from './backup-contents.ts'
-import { chainEntries } from './own-entries.ts'
 import type { LossPlan } from './plan-loss.ts'
 
 const entriesPerPage = 1000

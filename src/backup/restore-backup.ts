@@ -23,14 +23,14 @@ import { hashEntry } from '../store/hash-entry.ts'
 import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore, PartitionWrite } from '../store/store.ts'
 import { syncDirectory } from '../store/sync-directory.ts'
+import { chainEntries, restoredPayload, tombstonePayload } from './appended-entries.ts'
 import type { BackupHeader, BackupSummary } from './backup-contents.ts'
 import { checkUndeleted } from './check-undeleted.ts'
 import { createGapFiller } from './fill-gaps.ts'
 import type { KeyAudit } from './keys/key-audit.ts'
-import { chainEntries, restoredPayload, tombstonePayload } from './own-entries.ts'
 import type { AffectedAggregate, LossPlan } from './plan-loss.ts'
 import { readBackup } from './read-backup.ts'
-import { reapplyRemovals } from './removed-again.ts'
+import { reapplyRemovals } from './reapply-removals.ts'
 
 /** The number of bytes of entries per transaction. */
 const writeBytes = 4 * 1024 * 1024

@@ -13,7 +13,7 @@ import type { GivenAppend } from '../api/node-api.ts'
 import { invariant } from '../core/assert.ts'
 import { type ErrorBody, fromErrorBody, GlynError, toErrorBody } from '../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../core/record.ts'
-import type { AppendAnswer } from '../partition/given-appends.ts'
+import type { AppendAnswer } from '../partition/external-appends.ts'
 import { readProtobuf } from '../store/read-protobuf.ts'
 import { decodeRecord, encodeRecord } from '../store/record-codec.ts'
 

@@ -6,7 +6,7 @@ import { GlynError } from '../core/errors.ts'
 import { ownIdPrefix } from '../core/system-types.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { AggregateHost } from '../partition/aggregate-host.ts'
-import type { AppendAnswer } from '../partition/given-appends.ts'
+import type { AppendAnswer } from '../partition/external-appends.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Append } from '../store/shared-store.ts'
 import {

@@ -3,7 +3,7 @@
 
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey } from '../core/command.ts'
-import { HistoryOffloaded } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { isSystemType } from '../core/system-types.ts'
 import { describeMisfit, type Misfit, misfitOf } from '../core/upcast.ts'

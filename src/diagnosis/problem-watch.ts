@@ -2,11 +2,11 @@
 // call, so that a problem has a start time and can be reported once its grace period is over.
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
-import { throttledLog } from '../time/seldom.ts'
+import { throttledLog } from '../time/throttled-log.ts'
 import { repeat } from '../time/waiting.ts'
+import { type Problem, textOf } from './health-check.ts'
+import { healthCheckIntervalMs } from './health-checks.ts'
 import { problemsOf } from './problems.ts'
-import { type Problem, textOf } from './promise.ts'
-import { healthCheckIntervalMs } from './promises.ts'
 import type { StatusSources } from './status-sources.ts'
 
 export interface ProblemWatch {

@@ -1,7 +1,7 @@
 // Runs all health checks and returns their findings. The result is empty if the node sees no problem.
 
-import { type Problem, textOf } from './promise.ts'
-import { healthChecks } from './promises.ts'
+import { type Problem, textOf } from './health-check.ts'
+import { healthChecks } from './health-checks.ts'
 import type { StatusSources } from './status-sources.ts'
 
 /** If `only` is set, runs just the partition checks, for that partition. */

@@ -2,7 +2,7 @@
 import type { Cancel } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import { silentLog } from '../core/log.ts'
-import { throttledLog } from '../time/seldom.ts'
+import { throttledLog } from '../time/throttled-log.ts'
 import type { RequestOptions, Rpc, RpcHandler, RpcInit } from './rpc.ts'
 import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest, type RpcFrame } from './rpc-frame.ts'
 

@@ -2,7 +2,7 @@
 import type { Clock } from '../core/clock.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
-import type { StallDetector } from '../core/standstill.ts'
+import type { StallDetector } from '../core/stall-detector.ts'
 import type { Mesh } from './mesh.ts'
 
 export interface RequestOptions {

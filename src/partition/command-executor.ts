@@ -48,15 +48,15 @@ import {
   rejectedWith,
   retriesKey,
 } from './outcomes.ts'
+import type { OtherEvents } from './proposals.ts'
+import type { Refusals } from './refusals.ts'
 import {
   acceptLoss,
   type RemoveCommandData,
   recordForgotten,
   refuseEnded,
   removeEvents,
-} from './own-decisions.ts'
-import type { OtherEvents } from './proposals.ts'
-import type { Refusals } from './refusals.ts'
+} from './system-decisions.ts'
 
 type AcceptedDecision = Extract<DecidedOrFailed, { readonly type: 'accepted' }>
 

@@ -2,7 +2,7 @@
 // because blocking the thread for an election timeout would cost this node all its leaderships.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
-import { HistoryOffloaded } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { isSystemType, removedEventType } from '../core/system-types.ts'
 import type { LocalStore } from '../store/store.ts'

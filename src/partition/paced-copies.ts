@@ -3,7 +3,7 @@
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
-import { HistoryOffloaded } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { RaftGroup } from './raft-groups.ts'

@@ -2,7 +2,7 @@
 // inactive.
 import { invariant } from '../core/assert.ts'
 import type { Random } from '../core/clock.ts'
-import { HistoryOffloaded } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'

@@ -5,7 +5,7 @@ import type { Log } from '../core/log.ts'
 import { peerIdOf, type ReplicaId, replicaId, storageIdOf } from '../core/replica-id.ts'
 import type { Channel, Mesh } from '../mesh/mesh.ts'
 import type { RaftMessage } from '../raft/message.ts'
-import { throttledLog } from '../time/seldom.ts'
+import { throttledLog } from '../time/throttled-log.ts'
 import type { Greeting } from './node-heartbeats.ts'
 import { decodeRaftFrame, encodeRaftFrame, type PartitionMessage, type RaftFrame } from './raft-frame.ts'
 

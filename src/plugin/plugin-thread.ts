@@ -3,7 +3,7 @@
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { Log, LogFields } from '../core/log.ts'
-import { throttledLog } from '../time/seldom.ts'
+import { throttledLog } from '../time/throttled-log.ts'
 import { type Backoff, backoffMs, within } from '../time/waiting.ts'
 import { type ErrorMemory, type ErrorText, toErrorText } from './error-text.ts'
 import type { ThreadEvents, ThreadHandle } from './start-thread.ts'

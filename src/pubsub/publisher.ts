@@ -8,7 +8,7 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Entry } from '../raft/entry.ts'
-import { throttledLog } from '../time/seldom.ts'
+import { throttledLog } from '../time/throttled-log.ts'
 import { encodeTopicMessage, type PartitionEntries, type WireMessage } from './topic-message.ts'
 
 /** An idle node publishes almost immediately, and a busy one at most once per `flushGapMs`. */

@@ -27,7 +27,7 @@ import {
   createQueryLifecycle,
   type FailingPartition,
   type QueryLifecycle,
-} from './host/query-life.ts'
+} from './host/query-lifecycle.ts'
 import { openQueryNotes } from './host/query-notes.ts'
 import { type BatchTracing, createQuerySupervisor } from './host/query-supervisor.ts'
 import type { Disk } from './host/query-version.ts'

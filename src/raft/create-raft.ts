@@ -8,7 +8,6 @@ import { entryBytes } from './entry-bytes.ts'
 import { Membership } from './membership.ts'
 import type { RaftMessage } from './message.ts'
 import { Outbox } from './outbox.ts'
-import { leaderDisconnected, stalled, tick } from './passing-time.ts'
 import { reportUnreachable, wake } from './quiescence.ts'
 import type {
   ChangeResult,
@@ -40,6 +39,7 @@ import {
 } from './replication.ts'
 import { type RaftRules, raftRules } from './rules.ts'
 import { stepMessage } from './step-message.ts'
+import { leaderDisconnected, stalled, tick } from './ticks.ts'
 
 export { bootstrapEntry } from './bootstrap-entry.ts'
 

@@ -2,7 +2,7 @@
 
 import { invariant } from '../core/assert.ts'
 import { hasCode } from '../core/errors.ts'
-import { HistoryOffloaded } from '../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Entry } from './entry.ts'
 import { entryBytes } from './entry-bytes.ts'

@@ -3,7 +3,7 @@
 // stored outside the log, where each write replaces the last.
 import type { Cancel } from '../core/clock.ts'
 import { ownIdPrefix } from '../core/system-types.ts'
-import { throttledLog } from '../time/seldom.ts'
+import { throttledLog } from '../time/throttled-log.ts'
 import { pause } from '../time/waiting.ts'
 import {
   applyChange,

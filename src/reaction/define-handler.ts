@@ -19,7 +19,7 @@ import {
   checkStartFrom,
   type EventFilter,
   invalidField,
-} from './filter.ts'
+} from './check-options.ts'
 
 /** The context that a handler receives with each event. */
 export interface HandlerContext {

@@ -23,7 +23,7 @@ import {
   checkStartFrom,
   type EventFilter,
   invalidField,
-} from './filter.ts'
+} from './check-options.ts'
 
 /** A command of the process that its aggregate refused. */
 export interface ProcessRejection {

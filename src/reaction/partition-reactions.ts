@@ -3,7 +3,7 @@ import type { Clock } from '../core/clock.ts'
 import { cutsPartition } from '../core/event-order.ts'
 import { ownIdPrefix } from '../core/system-types.ts'
 import type { Truncation } from '../store/shared-log.ts'
-import { throttledLog } from '../time/seldom.ts'
+import { throttledLog } from '../time/throttled-log.ts'
 import { nextTurn, oncePerTurn, pause, within } from '../time/waiting.ts'
 import {
   type Checkpoint,

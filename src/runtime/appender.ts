@@ -10,7 +10,7 @@ import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
-import type { AppendAnswer } from '../partition/given-appends.ts'
+import type { AppendAnswer } from '../partition/external-appends.ts'
 import type { Router } from '../registry/router.ts'
 import type { Append } from '../store/shared-store.ts'
 

@@ -10,7 +10,7 @@ import {
   type SubscriptionFilter,
   toStoredFilter,
 } from '../core/event-filter.ts'
-import { isArchiveFailure } from '../core/history-elsewhere.ts'
+import { isArchiveFailure } from '../core/history-offloaded.ts'
 import { partitionOf } from '../core/partition-of.ts'
 import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -23,8 +23,8 @@ import { hasPassed } from '../store/ordered-reader.ts'
 import { describeTruncation, type Truncation } from '../store/shared-log.ts'
 import { createWaker } from '../time/waker.ts'
 import { createOrderedPages, type OrderedPages, type OrderSource, type ReadEvents } from './ordered-pages.ts'
-import type { RunningCopies, RunningCopy } from './removal/copies.ts'
-import type { ExportCheck } from './removal/overlap.ts'
+import type { ExportCheck } from './removal/deletion-overlap.ts'
+import type { RunningCopies, RunningCopy } from './removal/running-copies.ts'
 
 /** The page size per partition. Processing a page takes about half a millisecond. */
 const pageEvents = 50

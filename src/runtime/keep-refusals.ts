@@ -4,7 +4,7 @@ import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { AggregateHost } from '../partition/aggregate-host.ts'
 import type { LocalStore } from '../store/store.ts'
-import { throttledLog } from '../time/seldom.ts'
+import { throttledLog } from '../time/throttled-log.ts'
 import { repeat } from '../time/waiting.ts'
 
 const setting = 'refusals'

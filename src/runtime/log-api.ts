@@ -16,8 +16,8 @@ import type { OrderSource } from './ordered-pages.ts'
 import { decryptingFeed } from './parts/node-erasure.ts'
 import type { NodeParts } from './parts/node-parts.ts'
 import { upcastingFeed } from './parts/upcast-events.ts'
-import { backupFrom, type RunningCopies } from './removal/copies.ts'
-import { checkExport, refusingOverlap } from './removal/overlap.ts'
+import { checkExport, refusingOverlap } from './removal/deletion-overlap.ts'
+import { backupFrom, type RunningCopies } from './removal/running-copies.ts'
 import { subscribeToFeed } from './subscription.ts'
 
 export type LogApi = Pick<NodeApi, 'subscribe' | 'heads' | 'backup'>

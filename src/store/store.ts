@@ -2,7 +2,7 @@
 // memory/ and sqlite/.
 import type { AggregateKey } from '../core/command.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
-import type { OffloadedBlock } from '../core/history-elsewhere.ts'
+import type { OffloadedBlock } from '../core/history-offloaded.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { ConfigurationEntry } from '../raft/configuration.ts'
 import type { Entry } from '../raft/entry.ts'

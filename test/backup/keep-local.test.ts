@@ -8,7 +8,7 @@ import { createNode } from '../../src/runtime/create-node.ts'
 import type { NodeOptions } from '../../src/runtime/node-options.ts'
 import { openBlock } from '../../src/store/block.ts'
 import { createMemorySharedStore } from '../../src/store/memory/memory-shared-store.ts'
-import { readWithFetch } from '../../src/store/read-elsewhere.ts'
+import { readWithFetch } from '../../src/store/read-with-fetch.ts'
 import { archivedIn, fetchedOf, nodeWithArchive, until } from './node-with-archive.ts'
 import { clusterId, growingLog, startArchiver } from './some-archive.ts'
 

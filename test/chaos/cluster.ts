@@ -1,7 +1,7 @@
 // The nodes of a run: started, replaced, and waited for until all of them agree that all is well.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeStatus } from '../../src/api/node-api.ts'
-import { healthChecks } from '../../src/diagnosis/promises.ts'
+import { healthChecks } from '../../src/diagnosis/health-checks.ts'
 import { type ChaosNode, type ChaosNodeInit, createChaosNode, type UnexpectedEnd } from './chaos-node.ts'
 
 /** Generous: a busy machine is no finding. */

@@ -9,7 +9,7 @@ import { isSystemType, type Removed, removedEventType } from '../../src/core/sys
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { isKnownHash } from '../../src/raft/entry.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'
-import { readWithFetch } from '../../src/store/read-elsewhere.ts'
+import { readWithFetch } from '../../src/store/read-with-fetch.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { verifyLog } from '../../src/store/verify-log.ts'

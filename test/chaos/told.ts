@@ -1,6 +1,6 @@
 // Whether the others say that a node is lost to them, and after how long: each promise has its time.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { healthChecks } from '../../src/diagnosis/promises.ts'
+import { healthChecks } from '../../src/diagnosis/health-checks.ts'
 import type { ChaosNode } from './chaos-node.ts'
 
 /** A node that is gone, or cut off, is missed; one that is frozen does not answer. Without it there may be no majority. */

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Clock } from '../../src/core/clock.ts'
-import { startStallDetector } from '../../src/core/standstill.ts'
+import { startStallDetector } from '../../src/core/stall-detector.ts'
 
 /** A process that runs, or stands still: then time passes, and its timers are late. */
 function createProcess() {

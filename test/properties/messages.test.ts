@@ -15,7 +15,7 @@ import { createFrameParser } from '../../src/mesh/libp2p/frame-parser.ts'
 import { createFrameQueue } from '../../src/mesh/libp2p/frame-queue.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest } from '../../src/mesh/rpc-frame.ts'
-import type { AppendAnswer } from '../../src/partition/given-appends.ts'
+import type { AppendAnswer } from '../../src/partition/external-appends.ts'
 import { decodeRaftFrame, encodeRaftFrame, type RaftFrame } from '../../src/partition/raft-frame.ts'
 import {
   decodeEntries,

@@ -4,7 +4,7 @@ import type { AggregateKey, CommandEnvelope } from '../../src/core/command.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { defineAggregate } from '../../src/index.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
-import { createClaimReservations } from '../../src/runtime/parts/claim-rules.ts'
+import { createClaimReservations } from '../../src/runtime/parts/claim-reservations.ts'
 
 const reader = defineAggregate({
   type: 'reader',

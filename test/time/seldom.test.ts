@@ -1,7 +1,7 @@
 // A failure that goes on for a day leaves a page in the log, and a new one is told at once.
 import t from 'tap'
 import type { Log } from '../../src/core/log.ts'
-import { throttledLog } from '../../src/time/seldom.ts'
+import { throttledLog } from '../../src/time/throttled-log.ts'
 
 function createLog() {
   const lines: { readonly message: string; readonly repeated: unknown }[] = []

@@ -1,7 +1,7 @@
 // Copies the entries up to the next restore point into the archive, as one or more increments.
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { packageVersion } from '../../platform/version.ts'
-import { findDeletionAfter } from '../../runtime/removal/overlap.ts'
+import { findDeletionAfter } from '../../runtime/removal/deletion-overlap.ts'
 import type { Inventory } from './archive-inventory.ts'
 import { type ArchiveObject, objectName, seriesPrefix, sortObjects } from './archive-names.ts'
 import { isCompletePoint, lagOf, staleTail, type Tail } from './archive-tail.ts'

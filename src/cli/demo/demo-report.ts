@@ -4,7 +4,7 @@ import { asCalled } from '../as-called.ts'
 import { createPaint, type Io, type OutputStream, ownEscape, write, writeJson } from '../io.ts'
 import { formatCount } from '../queries-table.ts'
 import { formatTable } from '../table.ts'
-import type { Comparison, DemoUpdate, NodePicture, PhaseName, Picture } from './demo-news.ts'
+import type { Comparison, DemoUpdate, NodePicture, PhaseName, Picture } from './demo-update.ts'
 
 /** Wider lines are hard to read. */
 const widthMax = 100

@@ -4,7 +4,7 @@ import { copyTemplate, templateFiles } from '../config-template.ts'
 import { formatCount } from '../queries-table.ts'
 import type { DemoNode } from './demo-node.ts'
 import { accountsFor, type Deposits, startDeposits } from './deposits.ts'
-import { pollNodes, sumOfBalances } from './look.ts'
+import { pollNodes, sumOfBalances } from './poll-nodes.ts'
 import type { Stage } from './stage.ts'
 import { until } from './within.ts'
 

@@ -1,6 +1,7 @@
 // The context that the demo's phases share: the nodes, the clock and the reporter.
-import type { DemoUpdate, PhaseName } from './demo-news.ts'
+
 import type { DemoNode } from './demo-node.ts'
+import type { DemoUpdate, PhaseName } from './demo-update.ts'
 import { pause } from './within.ts'
 
 /** The earliest end of each phase, as a fraction of the demo's duration. */

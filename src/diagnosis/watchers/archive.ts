@@ -1,6 +1,6 @@
 // Checks the lag of the archive, and that every member could take over writing it.
 import { formatDuration } from '../../core/format.ts'
-import type { Finding } from '../promise.ts'
+import type { Finding } from '../health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** Members count the increments every ten minutes, so their counts differ by less than this. */

@@ -1,7 +1,7 @@
 // Checks the age of the newest backup that was reported to the cluster.
 import { members } from '../../cluster/cluster-state.ts'
 import { formatDuration } from '../../core/format.ts'
-import type { Finding } from '../promise.ts'
+import type { Finding } from '../health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 const dayMs = 24 * 60 * 60 * 1000

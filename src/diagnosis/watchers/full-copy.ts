@@ -4,7 +4,7 @@ import type { ClusterNode } from '../../cluster/cluster-state.ts'
 import { formatIds } from '../../core/format.ts'
 import { levelForFullCopies, levelOf } from '../../core/level.ts'
 import { peerIdOf, type ReplicaId } from '../../core/replica-id.ts'
-import type { Finding } from '../promise.ts'
+import type { Finding } from '../health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** What a member does with old events. Null for a member of an older release that has not described its archive recently. */

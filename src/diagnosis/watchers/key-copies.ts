@@ -1,7 +1,7 @@
 // Checks the copy of the encryption keys (`--keys-to`).
 import type { ArchiveState, KeyCopyState } from '../../api/archive-status.ts'
 import { formatDuration } from '../../core/format.ts'
-import type { Finding } from '../promise.ts'
+import type { Finding } from '../health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** The keys are copied every ten seconds. */

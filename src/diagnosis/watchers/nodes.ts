@@ -4,10 +4,10 @@
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import { majorityOf } from '../../raft/quorum.ts'
+import type { Finding } from '../health-check.ts'
 import { memberStatuses, partitionConditions } from '../node-status.ts'
-import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
-import { formatAbsence, formatPartitions } from './words.ts'
+import { formatAbsence, formatPartitions } from './format.ts'
 
 export function checkThisNode(sources: StatusSources): Finding[] {
   const { self, failure, refusal, noContact } = sources

@@ -1,6 +1,6 @@
 // Checks that the archive is undamaged, and that events which were offloaded to it can be read.
-import { archiveWaitAdvice, isArchiveWait } from '../../core/history-elsewhere.ts'
-import type { Finding } from '../promise.ts'
+import { archiveWaitAdvice, isArchiveWait } from '../../core/history-offloaded.ts'
+import type { Finding } from '../health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** Offloaded events must be intact in the archive, and reachable. */

@@ -6,10 +6,10 @@ import { formatDuration, formatIds } from '../../core/format.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { oddAtMost } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
+import type { Finding } from '../health-check.ts'
 import { movesOf, partitionConditions } from '../node-status.ts'
-import type { Finding } from '../promise.ts'
 import type { StatusSources } from '../status-sources.ts'
-import { formatAbsence, formatPartitions } from './words.ts'
+import { formatAbsence, formatPartitions } from './format.ts'
 
 /** A replica or query is reported if it lags by more entries than this. */
 export const entriesBehindMax = 10_000

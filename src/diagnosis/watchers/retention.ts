@@ -3,7 +3,7 @@ import type { AnyAggregate } from '../../core/aggregate.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import type { QueryReads } from '../../query/define-query.ts'
 import type { EventKind } from '../../store/store.ts'
-import type { Finding } from '../promise.ts'
+import type { Finding } from '../health-check.ts'
 import type { RetentionBlockingQuery, StatusSources } from '../status-sources.ts'
 
 export function findRetentionBlockingQueries(

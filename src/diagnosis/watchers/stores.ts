@@ -2,7 +2,7 @@
 import { formatIds } from '../../core/format.ts'
 import { describeTruncation } from '../../store/shared-log.ts'
 import { isFullSoon, isNearlyFull } from '../disk.ts'
-import type { Finding } from '../promise.ts'
+import type { Finding } from '../health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** Returns the problems that the local store reports. */

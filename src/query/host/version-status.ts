@@ -1,11 +1,11 @@
 // Derives the status of a query and the reason why it is stalled. Status, problems, `explain`, `forget` and the errors
 // of waiting requests all use this file. README.md lists the states.
-import { archiveWaitAdvice, isArchiveWait } from '../../core/history-elsewhere.ts'
+import { archiveWaitAdvice, isArchiveWait } from '../../core/history-offloaded.ts'
 import type { ErrorMemory, LastError } from '../../plugin/error-text.ts'
 import type { PluginThread } from '../../plugin/plugin-thread.ts'
 import type { QueryState, QueryStatus } from '../query.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
-import type { MessageQueue } from './message-line.ts'
+import type { MessageQueue } from './message-queue.ts'
 import type { QueryFailures } from './query-failures.ts'
 import type { QueryHolds } from './query-holds.ts'
 import type { QueryIdentity } from './query-identity.ts'

@@ -1,7 +1,7 @@
 // Reads batches for a runner: directly from the log file if possible, and otherwise through the host.
 
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../core/event-filter.ts'
-import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { createKeptPages } from '../../store/kept-pages.ts'

@@ -11,7 +11,7 @@ import {
   type Reach,
   type Stretch,
 } from '../../core/event-order.ts'
-import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
@@ -19,7 +19,7 @@ import type { AggregateHost } from '../../partition/aggregate-host.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { throttledLog } from '../../time/seldom.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
 import { backoffMs, nextTurn, within } from '../../time/waiting.ts'
 
 /** The interval between cuts while a reader waits for them. */

@@ -14,7 +14,7 @@ import type { AggregateBinding, AggregateHost } from '../../partition/aggregate-
 import type { LeaderWait } from '../../registry/leader-wait.ts'
 import type { Router } from '../../registry/router.ts'
 import { firstEvent } from '../../store/event-page.ts'
-import { readWithFetch } from '../../store/read-elsewhere.ts'
+import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { pause } from '../../time/waiting.ts'
 

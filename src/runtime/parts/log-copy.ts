@@ -3,7 +3,7 @@
 import type { Gap } from '../../backup/backup-contents.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
-import { HistoryOffloaded, isLostInArchive } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded, isLostInArchive } from '../../core/history-offloaded.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { Rpc } from '../../mesh/rpc.ts'

@@ -9,7 +9,7 @@ import type { Rpc } from '../../mesh/rpc.ts'
 import type { RaftEngine } from '../../partition/raft-engine.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import type { PositionStore } from '../../reaction/reaction.ts'
-import { readWithFetch } from '../../store/read-elsewhere.ts'
+import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 const keepMethod = 'reactions.keep'

@@ -26,8 +26,8 @@ import {
   type Purpose,
   type Reason,
 } from './blocker.ts'
-import type { RunningCopies, RunningCopy } from './copies.ts'
 import { createProcessBlockers } from './process-blockers.ts'
+import type { RunningCopies, RunningCopy } from './running-copies.ts'
 
 const method = 'removals.readers'
 export const askTimeoutMs = 5000

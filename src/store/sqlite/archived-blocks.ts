@@ -12,7 +12,7 @@ import type {
   OffloadableBlock,
 } from '../archivable.ts'
 import type { Block } from '../block.ts'
-import { localPartOf } from '../block-rest.ts'
+import { localPartOf } from '../block-local-part.ts'
 import { allEvents, commandBitsDefault, hashOfDigest } from './block-tables.ts'
 import { plainBytes } from './log-entries.ts'
 

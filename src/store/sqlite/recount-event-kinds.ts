@@ -1,6 +1,6 @@
 // Fills an empty `event_kinds` table from the history, after the old one was damaged.
 import type { Database } from 'better-sqlite3'
-import { HistoryOffloaded } from '../../core/history-elsewhere.ts'
+import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import { toStoredEvents } from '../../core/record.ts'
 import { decodeRecord } from '../record-codec.ts'
 import { createBlockReader } from './block-reader.ts'

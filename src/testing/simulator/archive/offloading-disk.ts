@@ -2,11 +2,11 @@
 //
 // The memory store underneath keeps every entry, so that the invariants can still read it. The node sees it through a view that refuses, with
 // HistoryElsewhere, the reads that the SQLite store refuses.
-import { HistoryOffloaded, type OffloadedBlock } from '../../../core/history-elsewhere.ts'
+import { HistoryOffloaded, type OffloadedBlock } from '../../../core/history-offloaded.ts'
 import type { StoredEvent } from '../../../core/record.ts'
 import { type Entry, genesisHash } from '../../../raft/entry.ts'
 import type { ArchivableBlocks, BlockEnd } from '../../../store/archivable.ts'
-import { staysLocal } from '../../../store/block-rest.ts'
+import { staysLocal } from '../../../store/block-local-part.ts'
 import { shortDigestIn } from '../../../store/removed-entry.ts'
 import { openSentBlock } from '../../../store/sent-blocks.ts'
 import type { LocalStore, SentBlock } from '../../../store/store.ts'

@@ -1,9 +1,7 @@
 // The table of all documented guarantees and their health checks. `status`, the dashboard, `explain`, metrics and
 // alerts read it, and the simulator and the chaos tests consult it after each fault. A new check needs only a function
 // that finds violations, and a test case that triggers it.
-import type { HealthCheck, TestedGuarantee } from './promise.ts'
-import { checkArchiveLag, checkArchiveLocations, checkArchiveRestorable } from './watchers/archive.ts'
-import { checkBackupAge } from './watchers/backups.ts'
+import type { HealthCheck, TestedGuarantee } from './health-check.ts'
 import {
   checkCausalOrder,
   checkConfigFiles,
@@ -17,7 +15,9 @@ import {
   checkRefusedCommands,
   checkSameDefinitions,
   checkStuckTimers,
-} from './watchers/code.ts'
+} from './watchers/application-code.ts'
+import { checkArchiveLag, checkArchiveLocations, checkArchiveRestorable } from './watchers/archive.ts'
+import { checkBackupAge } from './watchers/backups.ts'
 import { checkFullCopies } from './watchers/full-copy.ts'
 import { checkKeyCopyHealth, checkKeyLocations } from './watchers/key-copies.ts'
 import {

@@ -2,8 +2,8 @@
 
 import type { ControlClient } from '../../client/control-client.ts'
 import { isGlynError } from '../../core/errors.ts'
-import type { Picture } from './demo-news.ts'
 import type { DemoNode } from './demo-node.ts'
+import type { Picture } from './demo-update.ts'
 
 const answerMsMax = 1000
 
