@@ -1,9 +1,9 @@
 // The PostgreSQL store and the queue in front of it, in this process: appends of one deposit each, with the expected sequence and a
 // command id. What else a node adds is not in it; what Emmett does more for each command, reading the stream, is not in it either.
 
+import { bytesOf, createSharedAppends, type UnitAnswer } from '../src/aggregates/shared-appends.ts'
 import { createCommandId } from '../src/api/command-id.ts'
 import { partitionOf } from '../src/core/partition-of.ts'
-import { bytesOf, createSharedAppends, type UnitAnswer } from '../src/partition/shared-appends.ts'
 import { systemClock } from '../src/platform/system-clock.ts'
 import { postgresStore } from '../src/store/postgres/postgres-store.ts'
 import { type Measurement, measure } from './measure.ts'

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { NodeApi } from '../src/api/node-api.ts'
-import { readBackup } from '../src/backup/read-backup.ts'
+import { readBackup } from '../src/features/backup/read-backup.ts'
 import { accepted, ledAsWanted, openAccounts, settled, startChildNode, startLibraryNode } from './nodes.ts'
 import { accountId } from './settings.ts'
 

@@ -2,8 +2,8 @@
 // to the leaders, and passes commands on.
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
+import { sendCommand } from '../src/aggregates/remote-aggregates.ts'
 import { createCommandId } from '../src/api/command-id.ts'
-import { sendCommand } from '../src/client/remote-aggregates.ts'
 import { systemClock as clock } from '../src/platform/system-clock.ts'
 import { createLeaderTable } from '../src/registry/leader-table.ts'
 import { createRouter } from '../src/registry/router.ts'

@@ -3,14 +3,14 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createControlClient } from '../src/client/control-client.ts'
 import { partitionOf } from '../src/core/partition-of.ts'
+import { instanceType } from '../src/readers/process/process-aggregate.ts'
 import {
   type CheckpointChange,
   checkpointKey,
   type PendingTimer,
-} from '../src/reaction/checkpoint-aggregate.ts'
-import { findMissed } from '../src/reaction/missed.ts'
-import { processKeys } from '../src/reaction/names.ts'
-import { instanceType } from '../src/reaction/process-aggregate.ts'
+} from '../src/readers/reactions/checkpoint-aggregate.ts'
+import { findMissed } from '../src/readers/reactions/missed-events.ts'
+import { processKeys } from '../src/readers/reactions/names.ts'
 import { openSqliteStore } from '../src/store/sqlite/sqlite-store.ts'
 import { appendEvents, type FilledEvent } from './fill-store.ts'
 import { measure } from './measure.ts'

@@ -1,5 +1,7 @@
 // The public API of `glyn-node`. This is the only barrel file.
 
+export type { QuarantinedAggregate, QuarantineStatus } from './aggregates/quarantine.ts'
+export type { Refusal } from './aggregates/refusals.ts'
 export type { ClusterActivity, Flow, FlowBox, FlowLine, Speed, SpeedItem } from './api/activity.ts'
 export type { ArchiveApi, ArchiveRepair, ArchiveSync } from './api/archive-api.ts'
 export type {
@@ -156,40 +158,25 @@ export {
 } from './core/system-types.ts'
 export type { Timing } from './core/timings.ts'
 export { tokenOf } from './core/token.ts'
-export type { QuarantinedAggregate, QuarantineStatus } from './partition/quarantine.ts'
-export type { Refusal } from './partition/refusals.ts'
-export type { LastError } from './plugin/error-text.ts'
+export { type GlynConfig, type GlynStore, glynStore } from './features/glyn-store/glyn-store.ts'
 export {
-  type AnyQuery,
-  type AnyQueryFunction,
-  defineAnswer,
-  defineQuery,
-  type QueryQuestion,
-} from './query/define-query.ts'
-export type {
-  Answer,
-  AnswerWithSchema,
-  AnyAnswers,
-  BuildProgress,
-  MessageCounts,
-  QueryAnswers,
-  QueryBuild,
-  QueryDatabase,
-  QueryDefinition,
-  QueryFunction,
-  QueryParameters,
-  QueryState,
-  QueryStatus,
-} from './query/query.ts'
-export type { AnswerOf, JsonOf, ParametersOf, QuestionOf } from './query/query-types.ts'
-export type { SqlAnswer, SqlValue } from './query/sql/sql-limits.ts'
-export type { ParkedCounts } from './query/thread/parked-entries.ts'
-export type {
-  ParkedList,
-  ParkedOutcome,
-  ParkedSelection,
-  ParkedSummary,
-} from './query/thread/parked-operations.ts'
+  type InnerStore,
+  type LocalStoreChoice,
+  memoryStore,
+  sqliteStore,
+} from './features/glyn-store/inner-store.ts'
+export { createNode } from './node/create-node.ts'
+export type { HttpOptions, NodeOptions } from './node/node-options.ts'
+export type { LastError } from './plugin/error-text.ts'
+export type { RefusedCommand } from './readers/dead-letters/refused-commands.ts'
+export {
+  type AnyHandler,
+  type AnyHandlerFunction,
+  defineHandler,
+  type HandlerContext,
+  type HandlerDefinition,
+  type HandlerFunction,
+} from './readers/handler/define-handler.ts'
 export {
   type After,
   type Again,
@@ -206,29 +193,47 @@ export {
   type Send,
   send,
   type TimerOptions,
-} from './reaction/actions.ts'
-export {
-  type AnyHandler,
-  type AnyHandlerFunction,
-  defineHandler,
-  type HandlerContext,
-  type HandlerDefinition,
-  type HandlerFunction,
-} from './reaction/define-handler.ts'
+} from './readers/process/actions.ts'
 export {
   type AnyProcess,
   defineProcess,
   type ProcessDefinition,
   type ProcessReaction,
   type ProcessRejection,
-} from './reaction/define-process.ts'
-export type { ReactionStatus } from './reaction/reaction-status.ts'
-export type { RefusedCommand } from './reaction/refused-commands.ts'
-export type { Schedule, Weekday } from './reaction/schedule.ts'
-export { createNode } from './runtime/create-node.ts'
-export { type GlynConfig, type GlynStore, glynStore } from './runtime/glyn-store.ts'
-export { type InnerStore, type LocalStoreChoice, memoryStore, sqliteStore } from './runtime/inner-store.ts'
-export type { HttpOptions, NodeOptions } from './runtime/node-options.ts'
+} from './readers/process/define-process.ts'
+export type { Schedule, Weekday } from './readers/process/schedule.ts'
+export {
+  type AnyQuery,
+  type AnyQueryFunction,
+  defineAnswer,
+  defineQuery,
+  type QueryQuestion,
+} from './readers/query/define-query.ts'
+export type {
+  Answer,
+  AnswerWithSchema,
+  AnyAnswers,
+  BuildProgress,
+  MessageCounts,
+  QueryAnswers,
+  QueryBuild,
+  QueryDatabase,
+  QueryDefinition,
+  QueryFunction,
+  QueryParameters,
+  QueryState,
+  QueryStatus,
+} from './readers/query/query.ts'
+export type { AnswerOf, JsonOf, ParametersOf, QuestionOf } from './readers/query/query-types.ts'
+export type { SqlAnswer, SqlValue } from './readers/query/sql/sql-limits.ts'
+export type { ParkedCounts } from './readers/query/thread/parked-entries.ts'
+export type {
+  ParkedList,
+  ParkedOutcome,
+  ParkedSelection,
+  ParkedSummary,
+} from './readers/query/thread/parked-operations.ts'
+export type { ReactionStatus } from './readers/reactions/reaction-status.ts'
 export type { TlsFiles } from './server/tls-files.ts'
 export { checkAppends } from './store/check-append.ts'
 export type { PostgresOptions } from './store/postgres/postgres-options.ts'

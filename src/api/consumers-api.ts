@@ -3,13 +3,13 @@
 import type { EventEnvelope } from '../core/event.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import type { LastError } from '../plugin/error-text.ts'
-import type { ConsumerDefinition } from '../reaction/consumer.ts'
-import type { ParkedEvent } from '../reaction/parked-events.ts'
+import type { ConsumerDefinition } from '../readers/consumer/consumer.ts'
+import type { ParkedEvent } from '../readers/dead-letters/parked-events.ts'
 import type { ParkedSelection, ReadOptions } from './queries-api.ts'
 
-export type { ConsumerDefinition } from '../reaction/consumer.ts'
-export type { HandlerContext } from '../reaction/define-handler.ts'
-export type { ParkedEvent } from '../reaction/parked-events.ts'
+export type { ConsumerDefinition } from '../readers/consumer/consumer.ts'
+export type { ParkedEvent } from '../readers/dead-letters/parked-events.ts'
+export type { HandlerContext } from '../readers/handler/define-handler.ts'
 
 /** The settings of a consumer, fixed when it is created. */
 export interface NewConsumer {

@@ -1,7 +1,8 @@
 // The result of `explain`: an aggregate's placement, the reasons for it, recent changes and pending work.
+
+import type { QuarantinedAggregate } from '../aggregates/quarantine.ts'
+import type { Refusal } from '../aggregates/refusals.ts'
 import type { AggregateKey } from '../core/command.ts'
-import type { QuarantinedAggregate } from '../partition/quarantine.ts'
-import type { Refusal } from '../partition/refusals.ts'
 import type { Role } from '../raft/raft.ts'
 
 /** Where an aggregate lives and why there; what `explain` answers. */

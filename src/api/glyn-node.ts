@@ -13,8 +13,8 @@ import type {
   SubscriptionFilter,
 } from '../core/event-filter.ts'
 import type { Outcome } from '../core/outcome.ts'
-import type { AnyQuery } from '../query/define-query.ts'
-import type { AnswerOf, ParametersOf, QuestionOf } from '../query/query-types.ts'
+import type { AnyQuery } from '../readers/query/define-query.ts'
+import type { AnswerOf, ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
 import { checkOptionNames, type OptionNames } from './check-option-names.ts'
 import { executeOptions } from './execute-options.ts'
 import type { AggregateSnapshot, AggregateStats } from './inspection.ts'

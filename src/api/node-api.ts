@@ -10,11 +10,11 @@ import type { Position } from '../core/position.ts'
 import type { NewQueryMessage } from '../core/query-message.ts'
 import type { AccessToken } from '../core/rights.ts'
 import type { Timing } from '../core/timings.ts'
-import type { ForgetOptions, SubjectReport } from '../erasure/forgetting.ts'
-import type { LostKeys } from '../erasure/lost-keys.ts'
-import type { QueryQuestion } from '../query/define-query.ts'
-import type { QueryStatus } from '../query/query.ts'
-import type { HandlerFunction } from '../reaction/define-handler.ts'
+import type { ForgetOptions, SubjectReport } from '../features/erasure/forgetting.ts'
+import type { LostKeys } from '../features/erasure/lost-keys.ts'
+import type { HandlerFunction } from '../readers/handler/define-handler.ts'
+import type { QueryQuestion } from '../readers/query/define-query.ts'
+import type { QueryStatus } from '../readers/query/query.ts'
 import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { ClusterActivity, Flow, Speed, SpeedItem } from './activity.ts'
 import type { ArchiveApi } from './archive-api.ts'
@@ -37,8 +37,8 @@ export type {
   MemberMemory,
   NotReached,
   SubjectReport,
-} from '../erasure/forgetting.ts'
-export type { LostKeys } from '../erasure/lost-keys.ts'
+} from '../features/erasure/forgetting.ts'
+export type { LostKeys } from '../features/erasure/lost-keys.ts'
 export type {
   DiskStatus,
   MemberStatus,

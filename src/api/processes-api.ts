@@ -1,8 +1,8 @@
 // The API of process managers, shared by the library, HTTP and the CLI.
-import type { RefusedCommand } from '../reaction/refused-commands.ts'
+import type { RefusedCommand } from '../readers/dead-letters/refused-commands.ts'
 import type { ParkedOptions, ParkedSelection } from './queries-api.ts'
 
-export type { RefusedCommand } from '../reaction/refused-commands.ts'
+export type { RefusedCommand } from '../readers/dead-letters/refused-commands.ts'
 
 /** One command or those of an instance, by `entry` or `instance` of {@link RefusedCommand}; or all. */
 export type RefusedSelection = ParkedSelection

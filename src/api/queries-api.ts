@@ -1,17 +1,17 @@
 // The API for managing queries (projections), shared by the library, HTTP and the CLI.
 
-import type { QueryStatus } from '../query/query.ts'
-import type { SqlAnswer } from '../query/sql/sql-limits.ts'
-import type { ParkedList, ParkedOutcome, ParkedSelection } from '../query/thread/parked-operations.ts'
+import type { QueryStatus } from '../readers/query/query.ts'
+import type { SqlAnswer } from '../readers/query/sql/sql-limits.ts'
+import type { ParkedList, ParkedOutcome, ParkedSelection } from '../readers/query/thread/parked-operations.ts'
 
-export type { QueryStatus } from '../query/query.ts'
-export { type SqlAnswer, type SqlValue, sqlLimits } from '../query/sql/sql-limits.ts'
+export type { QueryStatus } from '../readers/query/query.ts'
+export { type SqlAnswer, type SqlValue, sqlLimits } from '../readers/query/sql/sql-limits.ts'
 export type {
   ParkedList,
   ParkedOutcome,
   ParkedSelection,
   ParkedSummary,
-} from '../query/thread/parked-operations.ts'
+} from '../readers/query/thread/parked-operations.ts'
 
 /** Lists, rebuilds, pauses and resumes queries. */
 export interface QueriesApi extends ParkedApi, SqlApi {

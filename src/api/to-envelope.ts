@@ -7,7 +7,7 @@ import {
   toJsonCommand,
 } from '../core/command.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
-import { withCause } from '../reaction/cause.ts'
+import { withCause } from '../readers/reactions/cause.ts'
 import { checkMetadata, checkRetry, refuseOwnNames } from './check-arguments.ts'
 import { createCommandId } from './command-id.ts'
 import { readForLeader } from './execute-options.ts'

@@ -1,11 +1,15 @@
 // Lets commands that read a backup read an archive instead.
 import { statSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
-import type { ObjectStore } from '../backup/archive/object-store.ts'
-import { openObjectStore } from '../backup/archive/open-object-store.ts'
-import { type ArchivedPoint, type ArchiveMoment, openArchivedPoint } from '../backup/archive/read-archive.ts'
-import { withRetries } from '../backup/archive/retrying-store.ts'
 import { GlynError } from '../core/errors.ts'
+import type { ObjectStore } from '../features/archive/locations/object-store.ts'
+import { openObjectStore } from '../features/archive/locations/open-object-store.ts'
+import { withRetries } from '../features/archive/locations/retrying-store.ts'
+import {
+  type ArchivedPoint,
+  type ArchiveMoment,
+  openArchivedPoint,
+} from '../features/archive/restore/read-archive.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { checkMoment } from '../time/moment.ts'
 import type { ReadProgress } from './read-progress.ts'

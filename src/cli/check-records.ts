@@ -1,10 +1,10 @@
 // Validates import records against the aggregate types and event schemas of the config directory.
 import { findNearest } from '../api/suggest.ts'
-import type { ImportCommand } from '../backup/import-batch.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import { eventIssues } from '../core/schema-issues.ts'
 import { describeMisfit, misfitOf } from '../core/upcast.ts'
+import type { ImportCommand } from '../features/export/import-batch.ts'
 
 /**
  * Throws INVALID_ARGUMENT for an invalid record. An undefined type passes unless it looks like a typo, because a

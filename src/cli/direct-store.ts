@@ -1,8 +1,8 @@
 // Implements `--store postgres://…`, which reads or writes a shared store directly, without a node.
 import type { Command } from 'commander'
-import type { BoundSharedStore } from '../backup/shared-store.ts'
 import { GlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
+import type { BoundSharedStore } from '../features/export/shared-store.ts'
 import { parseCount } from './parse-arguments.ts'
 import type { TargetFlags } from './target.ts'
 
@@ -29,7 +29,7 @@ export async function withDirectStore(
   }
   if (flags.dataDir !== undefined || flags.url !== undefined)
     throw new GlynError('INVALID_ARGUMENT', '--store stands alone: it goes with neither --data-dir nor --url')
-  const { openBoundSharedStore } = await import('../backup/shared-store.ts')
+  const { openBoundSharedStore } = await import('../features/export/shared-store.ts')
   const opened = await openBoundSharedStore(store, {
     ...(scope === undefined ? {} : { scope }),
     ...(partitions === undefined

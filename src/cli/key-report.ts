@@ -1,5 +1,5 @@
 // What `restore` and `backup verify` report about the keys of encrypted events.
-import type { KeyAuditReport } from '../backup/keys/key-audit.ts'
+import type { KeyAuditReport } from '../features/archive/keys/key-audit.ts'
 import { quoted } from './report-failure.ts'
 import { listAggregates } from './restore-report.ts'
 

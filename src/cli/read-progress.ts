@@ -1,5 +1,5 @@
 // Progress while a backup or an archive is read: a bar on a terminal, and a line every few seconds in logs and before the first entry.
-import type { BackupHeader } from '../backup/backup-contents.ts'
+import type { BackupHeader } from '../features/backup/backup-contents.ts'
 import { realTimers, repeat, type Timers } from '../time/waiting.ts'
 import { entriesIn } from './entries-in.ts'
 import { type Io, onTerminal } from './io.ts'

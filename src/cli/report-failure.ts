@@ -1,7 +1,7 @@
 // Reports a failed command: the error, the next step and the exit code.
 import { CommanderError } from 'commander'
-import { isPermanentFailure } from '../backup/archive/object-store.ts'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
+import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
 import { withSourcePositions } from './source-positions.ts'

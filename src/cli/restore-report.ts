@@ -1,15 +1,16 @@
 // Describes, for `restore` and `backup verify`, what a restore does not recover.
+
+import type { AggregateKey } from '../core/command.ts'
+import { formatDuration } from '../core/format.ts'
 import {
   type BackupHeader,
   type LostRange,
   nameOf,
   removalWarnings,
   restorePointWarnings,
-} from '../backup/backup-contents.ts'
-import { describeRange } from '../backup/lost-ranges.ts'
-import type { RestoreSummary } from '../backup/restore-backup.ts'
-import type { AggregateKey } from '../core/command.ts'
-import { formatDuration } from '../core/format.ts'
+} from '../features/backup/backup-contents.ts'
+import { describeRange } from '../features/backup/lost-ranges.ts'
+import type { RestoreSummary } from '../features/backup/restore-backup.ts'
 import { showText } from './show-value.ts'
 
 /** A busy cluster archives a restore point every ten seconds, so three missed ones are unusual. */

@@ -7,9 +7,9 @@ import { fullMessage, GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { restoreName } from '../core/system-types.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import type { HandlerFunction } from '../reaction/define-handler.ts'
-import { idempotencyKeyOf } from '../reaction/restores.ts'
-import { runHandler } from '../reaction/run-handler.ts'
+import type { HandlerFunction } from '../readers/handler/define-handler.ts'
+import { runHandler } from '../readers/handler/run-handler.ts'
+import { idempotencyKeyOf } from '../readers/reactions/restores.ts'
 import { backoffMs, pause, repeat } from '../time/waiting.ts'
 
 /** How often the lease is renewed and progress is checkpointed while the function runs. */

@@ -1,5 +1,6 @@
 // The mesh client. It dials one member, looks up partition leaders in the DHT, and calls them directly.
 
+import { collectPages, createRemoteAggregates, inPartition } from '../aggregates/remote-aggregates.ts'
 import { checkPositive } from '../api/check-arguments.ts'
 import { defaultEventsLimit } from '../api/glyn-node.ts'
 import { suggesting } from '../api/suggest.ts'
@@ -28,7 +29,6 @@ import { createClientCalls } from './client-calls.ts'
 import { createPeerCalls } from './peer-calls.ts'
 import type { PeerClient, PeerClientOptions } from './peer-client.ts'
 import { createReachMembers } from './reach-members.ts'
-import { collectPages, createRemoteAggregates, inPartition } from './remote-aggregates.ts'
 
 const connectTimeoutMs = 5000
 const lookupTimeoutMs = 2000

@@ -1,7 +1,12 @@
 // Implements `explain`, which asks every member for its view of a partition and merges the views. It needs neither a
 // leader nor a quorum, because it is most useful when those are missing.
+
+import type { PendingStatus } from '../aggregates/aggregate-host.ts'
+import type { QuarantinedAggregate } from '../aggregates/quarantine.ts'
+import type { Refusal } from '../aggregates/refusals.ts'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../api/explanation.ts'
 import { type ClusterState, checkMember, levelForReplacing, members } from '../cluster/cluster-state.ts'
+import type { Contacts } from '../cluster/contacts.ts'
 import { placesFullCopies } from '../cluster/full-copy.ts'
 import { rankPlaceable } from '../cluster/wanted-placement.ts'
 import type { Clock } from '../core/clock.ts'
@@ -11,13 +16,9 @@ import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import { answerOf, type Rpc } from '../mesh/rpc.ts'
-import type { PendingStatus } from '../partition/aggregate-host.ts'
-import type { QuarantinedAggregate } from '../partition/quarantine.ts'
-import type { Refusal } from '../partition/refusals.ts'
-import type { RoleRecord } from '../partition/role-history.ts'
-import type { QueryStatus } from '../query/query.ts'
 import type { RaftStatus } from '../raft/raft.ts'
-import type { Contacts } from '../runtime/parts/contacts.ts'
+import type { QueryStatus } from '../readers/query/query.ts'
+import type { RoleRecord } from '../replication/role-history.ts'
 
 const viewMethod = 'node.partition-view'
 const viewTimeoutMs = 1500

@@ -2,11 +2,11 @@
 
 import type { MemberStatus, NodeStatus, PartitionStatus, PlacementStatus } from '../api/node-api.ts'
 import { replaceAfterMsDefault } from '../cluster/cluster-state.ts'
+import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import { levelOf } from '../core/level.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import { majorityOf } from '../raft/quorum.ts'
-import type { MissingReplicas } from '../runtime/parts/missing-replicas.ts'
 import type { StatusSources } from './status-sources.ts'
 import { oldEventsOf } from './watchers/full-copy.ts'
 

@@ -1,7 +1,7 @@
 // Collects the inputs of the health checks from a node's components. A simulated node has the same components, and
 // therefore the same inputs.
 import type { Clock } from '../core/clock.ts'
-import type { NodeParts } from '../runtime/parts/node-parts.ts'
+import type { NodeParts } from '../node/node-parts.ts'
 import type { StatusSources } from './status-sources.ts'
 
 export type PartSources = Omit<

@@ -2,7 +2,7 @@
 import type { CommandCounts, SystemStats } from '../api/inspection.ts'
 import type { NodeStatus } from '../api/node-api.ts'
 import { isForReaders, removedEventType } from '../core/system-types.ts'
-import type { QueryStatus } from '../query/query.ts'
+import type { QueryStatus } from '../readers/query/query.ts'
 import type { EventKind, LocalStore } from '../store/store.ts'
 import type { CallCounts } from './call-counts.ts'
 

@@ -3,10 +3,10 @@
 import { defineAggregate, reject } from '../core/aggregate.ts'
 import type { Command } from '../core/command.ts'
 import type { DomainEvent } from '../core/event.ts'
-import { defineQuery } from '../query/define-query.ts'
-import { after, cancel, end, type ProcessAction, send } from '../reaction/actions.ts'
-import { defineHandler } from '../reaction/define-handler.ts'
-import { defineProcess } from '../reaction/define-process.ts'
+import { defineHandler } from '../readers/handler/define-handler.ts'
+import { after, cancel, end, type ProcessAction, send } from '../readers/process/actions.ts'
+import { defineProcess } from '../readers/process/define-process.ts'
+import { defineQuery } from '../readers/query/define-query.ts'
 import type { SimulatedClient } from './simulator/client.ts'
 
 interface CounterState {

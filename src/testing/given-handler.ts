@@ -2,8 +2,12 @@
 import type { EventEnvelope } from '../core/event.ts'
 import { passesFilter } from '../core/event-filter.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import { type AnyHandler, type AnyHandlerFunction, normalizeHandler } from '../reaction/define-handler.ts'
-import { runHandler } from '../reaction/run-handler.ts'
+import {
+  type AnyHandler,
+  type AnyHandlerFunction,
+  normalizeHandler,
+} from '../readers/handler/define-handler.ts'
+import { runHandler } from '../readers/handler/run-handler.ts'
 import { compare } from './compare.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
 

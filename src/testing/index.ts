@@ -2,9 +2,9 @@
 // suite for shared stores.
 export type { CopyLimits } from '../cluster/copying.ts'
 export type { AnyAggregate } from '../core/aggregate.ts'
-export type { AnyQuery } from '../query/define-query.ts'
-export type { AnyHandler } from '../reaction/define-handler.ts'
-export type { AnyProcess } from '../reaction/define-process.ts'
+export type { AnyHandler } from '../readers/handler/define-handler.ts'
+export type { AnyProcess } from '../readers/process/define-process.ts'
+export type { AnyQuery } from '../readers/query/define-query.ts'
 export { createTestCluster } from './cluster/create-test-cluster.ts'
 export type { TestCluster, TestClusterOptions, TestNodeName } from './cluster/test-cluster.ts'
 export {

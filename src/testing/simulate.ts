@@ -4,9 +4,9 @@ import { copyLimits } from '../cluster/copying.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import { assertNodeVersion } from '../platform/version.ts'
-import type { AnyQuery } from '../query/define-query.ts'
-import type { AnyHandler } from '../reaction/define-handler.ts'
-import type { AnyProcess } from '../reaction/define-process.ts'
+import type { AnyHandler } from '../readers/handler/define-handler.ts'
+import type { AnyProcess } from '../readers/process/define-process.ts'
+import type { AnyQuery } from '../readers/query/define-query.ts'
 import {
   addEverywhere,
   addLoadAndQuery,

@@ -3,17 +3,17 @@ import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync }
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
+import type { Random } from '../../src/core/clock.ts'
 import {
   type ArchiveReader,
   ignoreDamage,
   pathOf,
   readArchive,
   readIncrementsBackward,
-} from '../../src/backup/archive/archive-series.ts'
-import { openFolderStore } from '../../src/backup/archive/folder-store.ts'
-import type { Increment } from '../../src/backup/archive/increment.ts'
-import type { ObjectStore } from '../../src/backup/archive/object-store.ts'
-import type { Random } from '../../src/core/clock.ts'
+} from '../../src/features/archive/format/archive-series.ts'
+import type { Increment } from '../../src/features/archive/format/increment.ts'
+import { openFolderStore } from '../../src/features/archive/locations/folder-store.ts'
+import type { ObjectStore } from '../../src/features/archive/locations/object-store.ts'
 import { gather } from '../support/gather.ts'
 import { fill } from './chaos-node.ts'
 import { shell } from './shell.ts'

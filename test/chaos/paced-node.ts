@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { createStartCommand } from '../../src/cli/commands/start.ts'
 import { processIo } from '../../src/cli/io.ts'
 import { reportFailure } from '../../src/cli/report-failure.ts'
-import type { NodeTuning } from '../../src/runtime/node-tuning.ts'
-import { startNode } from '../../src/runtime/start-node.ts'
+import type { NodeTuning } from '../../src/node/node-tuning.ts'
+import { startNode } from '../../src/node/start-node.ts'
 
 const pace: NodeTuning = {
   // What was fetched is displaced, and fetched again.

@@ -3,8 +3,8 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
-import { customer, note } from '../backup/customers.ts'
-import { serveNode } from '../backup/served-node.ts'
+import { customer, note } from '../features/archive/customers.ts'
+import { serveNode } from '../features/backup/served-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
 

@@ -2,9 +2,9 @@
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import { createStartCommand } from '../../src/cli/commands/start.ts'
-import { defineQuery } from '../../src/query/define-query.ts'
-import type { NodeOptions } from '../../src/runtime/node-options.ts'
-import { customer, note } from '../backup/customers.ts'
+import type { NodeOptions } from '../../src/node/node-options.ts'
+import { defineQuery } from '../../src/readers/query/define-query.ts'
+import { customer, note } from '../features/archive/customers.ts'
 import { createFolder, createMemoryIo } from '../support/memory-io.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 

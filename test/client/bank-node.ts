@@ -1,8 +1,8 @@
 import type { Test } from 'tap'
 import { type Client, type ConnectOptions, connect } from '../../src/client/connect.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
-import { defineQuery } from '../../src/query/define-query.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
+import { createNode } from '../../src/node/create-node.ts'
+import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { balance, bankAccount } from '../support/bank.ts'
 
 /** Remembers the rates that somebody published. */

@@ -3,7 +3,7 @@ import { type AddressInfo, connect as connectSocket, createServer, type Socket }
 import t, { type Test } from 'tap'
 import { connect } from '../../src/client/connect.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { createNode } from '../../src/runtime/create-node.ts'
+import { createNode } from '../../src/node/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { balance, bankAccount } from '../support/bank.ts'
 import { gather } from '../support/gather.ts'

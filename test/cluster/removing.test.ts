@@ -3,7 +3,7 @@ import t from 'tap'
 import { controllerPartition } from '../../src/core/partition-of.ts'
 import { peerIdOf } from '../../src/core/replica-id.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
-import { encodeRaftFrame } from '../../src/partition/raft-frame.ts'
+import { encodeRaftFrame } from '../../src/replication/raft-frame.ts'
 import { counter } from '../support/counter.ts'
 import {
   add,

@@ -5,9 +5,9 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { parse } from 'yaml'
 import { loadAggregates } from '../../src/plugin/load-aggregates.ts'
-import { loadQueries } from '../../src/query/load-queries.ts'
-import { createMemorySource } from '../query/memory-source.ts'
-import { until, withHost } from '../query/with-host.ts'
+import { loadQueries } from '../../src/readers/query/load-queries.ts'
+import { createMemorySource } from '../readers/query/memory-source.ts'
+import { until, withHost } from '../readers/query/with-host.ts'
 
 const config = fileURLToPath(new URL('../../config/', import.meta.url))
 

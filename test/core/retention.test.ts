@@ -3,8 +3,8 @@ import t from 'tap'
 import { type AnyAggregate, checkAggregate } from '../../src/core/aggregate.ts'
 import { decide } from '../../src/core/decide.ts'
 import { differenceOf } from '../../src/core/retention.ts'
-import { checkQuery } from '../../src/query/define-query.ts'
-import { checkProcess } from '../../src/reaction/define-process.ts'
+import { checkProcess } from '../../src/readers/process/define-process.ts'
+import { checkQuery } from '../../src/readers/query/define-query.ts'
 
 const account: AnyAggregate = {
   type: 'account',

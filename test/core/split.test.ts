@@ -8,7 +8,7 @@ import { eventIdOf, parseEventId, type StoredEvent } from '../../src/core/record
 import { subjectsOf } from '../../src/core/subjects-of.ts'
 import { forgottenEventType, removedEventType } from '../../src/core/system-types.ts'
 import { currentTypes, misfitOf, renamedTypes, upcastEvent, upcastRow } from '../../src/core/upcast.ts'
-import { upcastPage } from '../../src/runtime/parts/upcast-events.ts'
+import { upcastPage } from '../../src/readers/upcast-events.ts'
 
 interface Old {
   readonly amount: number

@@ -1,8 +1,8 @@
 // A process that has no file any more, or another name: its timers cannot fire, and that is told.
 import t from 'tap'
-import { after, send } from '../../src/reaction/actions.ts'
-import { defineProcess } from '../../src/reaction/define-process.ts'
-import { deploy } from '../reaction/counter-node.ts'
+import { after, send } from '../../src/readers/process/actions.ts'
+import { defineProcess } from '../../src/readers/process/define-process.ts'
+import { deploy } from '../readers/reactions/counter-node.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const reminders = (name: string) =>

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { defineAggregate } from '../../src/core/aggregate.ts'
-import { startNode } from '../../src/runtime/start-node.ts'
+import { startNode } from '../../src/node/start-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'

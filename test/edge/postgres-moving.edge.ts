@@ -1,7 +1,7 @@
 // From nodes into PostgreSQL and back, on a real server: the same history by hash.
 import { join } from 'node:path'
 import t from 'tap'
-import { serveNode } from '../backup/served-node.ts'
+import { serveNode } from '../features/backup/served-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
 import { startPostgres } from '../support/postgres-server.ts'

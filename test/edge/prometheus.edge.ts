@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { createPlace } from '../reaction/on-a-node.ts'
+import { createPlace } from '../readers/reactions/on-a-node.ts'
 
 const deploy = join(import.meta.dirname, '../../deploy')
 

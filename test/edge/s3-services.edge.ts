@@ -7,9 +7,9 @@ import {
   isColdObject,
   isDeletionForbidden,
   isPermanentFailure,
-} from '../../src/backup/archive/object-store.ts'
-import { openObjectStore } from '../../src/backup/archive/open-object-store.ts'
-import { growingLog, startArchiver } from '../backup/some-archive.ts'
+} from '../../src/features/archive/locations/object-store.ts'
+import { openObjectStore } from '../../src/features/archive/locations/open-object-store.ts'
+import { growingLog, startArchiver } from '../features/archive/some-archive.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 import { type BucketRequest, startFaultyBucket } from './faulty-bucket.ts'
 import { installS3Client } from './install-s3-client.ts'

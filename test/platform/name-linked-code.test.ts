@@ -1,7 +1,7 @@
 // Snapshots of aggregates whose rules lie partly elsewhere in the project: made by other rules they are not used, and those of earlier releases stay good.
 import t from 'tap'
-import type { AggregateBinding } from '../../src/partition/aggregate-host.ts'
-import { nameLinkedCode } from '../../src/platform/name-linked-code.ts'
+import type { AggregateBinding } from '../../src/aggregates/aggregate-host.ts'
+import { nameLinkedCode } from '../../src/aggregates/name-linked-code.ts'
 import type { StoreBatch } from '../../src/store/store.ts'
 
 const createStore = () => {

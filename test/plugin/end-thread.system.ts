@@ -10,8 +10,8 @@ const sqlite = createRequire(import.meta.url).resolve('better-sqlite3')
 const addon = createRequire(sqlite)('./binding.js').getPrebuildPath()
 
 const kinds = {
-  query: { name: 'glyn-query', entry: 'query/thread/query-worker', data: { kept: null } },
-  handler: { name: 'glyn-handler', entry: 'reaction/handler-worker', data: {} },
+  query: { name: 'glyn-query', entry: 'readers/query/thread/query-worker', data: { kept: null } },
+  handler: { name: 'glyn-handler', entry: 'readers/handler/handler-worker', data: {} },
 }
 
 /**
@@ -84,7 +84,7 @@ for (const read of ['get()', 'all()', 'iterate().next()']) {
   t.test(`an expanded row is made to its end: ${read}`, async t => {
     const plugin = `
       const { default: Sqlite } = await import(${JSON.stringify(sqlite)})
-      const { cachePrepare } = await import(${urlOf('query/thread/cached-prepare.ts')})
+      const { cachePrepare } = await import(${urlOf('readers/query/thread/cached-prepare.ts')})
       const db = new Sqlite(':memory:')
       cachePrepare(db)
       db.function('halt', () => { halt(); reach(1) })

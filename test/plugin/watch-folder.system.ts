@@ -4,7 +4,7 @@ import { basename, join } from 'node:path'
 import t, { type Test } from 'tap'
 import { systemClock } from '../../src/platform/system-clock.ts'
 import { type FolderView, watchPluginFolder } from '../../src/plugin/watch-folder.ts'
-import { until } from '../query/with-host.ts'
+import { until } from '../readers/query/with-host.ts'
 
 async function watching(
   t: Test,

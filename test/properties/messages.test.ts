@@ -8,15 +8,14 @@ import {
   encodeAppend,
   encodeAppendAnswers,
   encodeAppendRequest,
-} from '../../src/client/append-frame.ts'
+} from '../../src/aggregates/append-frame.ts'
+import type { AppendAnswer } from '../../src/aggregates/external-appends.ts'
 import { GlynError, toErrorBody } from '../../src/core/errors.ts'
 import { toStoredEvents } from '../../src/core/record.ts'
 import { createFrameParser } from '../../src/mesh/libp2p/frame-parser.ts'
 import { createFrameQueue } from '../../src/mesh/libp2p/frame-queue.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest } from '../../src/mesh/rpc-frame.ts'
-import type { AppendAnswer } from '../../src/partition/external-appends.ts'
-import { decodeRaftFrame, encodeRaftFrame, type RaftFrame } from '../../src/partition/raft-frame.ts'
 import {
   decodeEntries,
   decodeTopicMessage,
@@ -29,6 +28,7 @@ import {
   placementKey,
   sealPlacementRecord,
 } from '../../src/registry/placement-record.ts'
+import { decodeRaftFrame, encodeRaftFrame, type RaftFrame } from '../../src/replication/raft-frame.ts'
 import { decodeRecord, encodeRecord, isEncodingOf, isWithNext } from '../../src/store/record-codec.ts'
 import { decodeBlocks, encodeBlocks } from '../../src/store/sent-blocks.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import t from 'tap'
+import type { ClusterSettings } from '../../src/cluster/cluster-state.ts'
+import { toStoredEvents } from '../../src/core/record.ts'
 import {
   decodeObject,
   type Ends,
@@ -10,16 +12,14 @@ import {
   type Increment,
   pack,
   unpack,
-} from '../../src/backup/archive/increment.ts'
-import { backupMagic, encodeFrame, readFrames } from '../../src/backup/backup-frames.ts'
-import { decodeKeyObject, encodeKeyObject } from '../../src/backup/keys/key-objects.ts'
-import { readBackup } from '../../src/backup/read-backup.ts'
-import { writeBackup } from '../../src/backup/write-backup.ts'
-import type { ClusterSettings } from '../../src/cluster/cluster-state.ts'
-import { toStoredEvents } from '../../src/core/record.ts'
-import { formatKnownKeys } from '../../src/erasure/known-keys-codec.ts'
+} from '../../src/features/archive/format/increment.ts'
+import { decodeKeyObject, encodeKeyObject } from '../../src/features/archive/keys/key-objects.ts'
+import { backupMagic, encodeFrame, readFrames } from '../../src/features/backup/backup-frames.ts'
+import { readBackup } from '../../src/features/backup/read-backup.ts'
+import type { RestorePoints } from '../../src/features/backup/restore-points.ts'
+import { writeBackup } from '../../src/features/backup/write-backup.ts'
+import { formatKnownKeys } from '../../src/features/erasure/known-keys-codec.ts'
 import { type Entry, genesisHash } from '../../src/raft/entry.ts'
-import type { RestorePoints } from '../../src/runtime/parts/restore-points.ts'
 import { encodeBlock, openBlock } from '../../src/store/block.ts'
 import type { KnownKeys } from '../../src/store/key-store.ts'
 import { decodeRecord } from '../../src/store/record-codec.ts'

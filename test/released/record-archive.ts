@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import Database from 'better-sqlite3'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
-import type { NodeOptions } from '../../src/runtime/node-options.ts'
+import type { NodeOptions } from '../../src/node/node-options.ts'
 import { createWorkplace, eventually, repository } from '../e2e/real-node.ts'
 import { checkOut, lastRelease } from './check-out.ts'
 import { observeHistory } from './observe-history.ts'
@@ -17,8 +17,8 @@ const workplace = createWorkplace()
 const checkout = checkOut(release)
 const pathOf = (name: string): string => join(workplace.folder, name)
 const { startNode } = (await import(
-  join(checkout.folder, 'src/runtime/start-node.ts')
-)) as typeof import('../../src/runtime/start-node.ts')
+  join(checkout.folder, 'src/node/start-node.ts')
+)) as typeof import('../../src/node/start-node.ts')
 
 /** Small blocks and short intervals keep the recording small. They do not change any format. */
 const start = (options: Partial<NodeOptions>): Promise<GlynNode> =>

@@ -2,8 +2,8 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { type ServedNode, serveNode } from '../backup/served-node.ts'
 import { eventually, repository } from '../e2e/real-node.ts'
+import { type ServedNode, serveNode } from '../features/backup/served-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
 

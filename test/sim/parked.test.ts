@@ -1,7 +1,7 @@
 // Dead letters in the simulated cluster: queries that fail at some events, now and then or always, park them; whatever crashes,
 // each event is handled once or parked, and when what is parked is handled again, once is what remains.
 import t from 'tap'
-import { defineQuery } from '../../src/query/define-query.ts'
+import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
 import { simulate } from '../../src/testing/simulate.ts'
 import type { SimulatedClient } from '../../src/testing/simulator/client.ts'

@@ -28,7 +28,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
     world: calmWorld(),
     changes: [
       {
-        file: 'src/backup/keys/key-copier.ts',
+        file: 'src/features/archive/keys/key-copier.ts',
         find: '    last = { completeUntil, atMs: clock.now() }\n',
         replace: `    const { token } = init.archive()
     const isIdle = token === last.token
@@ -36,7 +36,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
     if (!isIdle) return\n`,
       },
       {
-        file: 'src/runtime/archive/node-key-copy.ts',
+        file: 'src/features/archive/keys/node-key-copy.ts',
         find: 'completeUntil: copier.completeUntil(),',
         replace: '',
       },
@@ -49,7 +49,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
     world: calmWorld(),
     changes: [
       {
-        file: 'src/runtime/archive/forget-in-copy.ts',
+        file: 'src/features/archive/keys/forget-in-copy.ts',
         find: 'const keyCopy = await ask(report, options)',
         replace: 'const keyCopy = null',
       },
@@ -62,7 +62,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
     world: calmWorld({ keyHang: 'short' }),
     changes: [
       {
-        file: 'src/runtime/archive/start-backups.ts',
+        file: 'src/features/archive/start-archive.ts',
         find: '  const running = startRunningArchive(init)\n',
         replace: `  let last = Promise.resolve()
   const inTurn = call => (...args) => {
@@ -83,7 +83,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
     world: { ...calmWorld({ keyHang: 'past-deadline' }), clients: 1, partitions: 1 },
     changes: [
       {
-        file: 'src/backup/keys/key-copier.ts',
+        file: 'src/features/archive/keys/key-copier.ts',
         find: 'oneCallAtATime(init.store, { clock, msMax: callMsMax })',
         replace: '{ ...init.store, waitsFor: () => null }',
       },
@@ -96,7 +96,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
     world: { ...calmWorld(), faults: ['restart'] },
     changes: [
       {
-        file: 'src/runtime/archive/start-backups.ts',
+        file: 'src/features/archive/start-archive.ts',
         find: 'finalCopy: running?.finalCopy,',
         replace: 'finalCopy: undefined,',
       },

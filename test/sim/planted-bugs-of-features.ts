@@ -26,7 +26,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: erasureWorld,
     changes: [
       {
-        file: 'src/erasure/subject-keys.ts',
+        file: 'src/features/erasure/subject-keys.ts',
         find: 'record: sealRecord(record, keys),',
         replace: 'record,',
       },
@@ -39,7 +39,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: erasureWorld,
     changes: [
       {
-        file: 'src/erasure/subject-keys.ts',
+        file: 'src/features/erasure/subject-keys.ts',
         find: '(state, place) => sealState(store, state, place)',
         replace: 'state => state',
       },
@@ -52,7 +52,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: erasureWorld,
     changes: [
       {
-        file: 'src/erasure/key-exchange.ts',
+        file: 'src/features/erasure/key-exchange.ts',
         find: 'return 2 * have.length > voters.length',
         replace: 'return have.length > 0',
       },
@@ -65,7 +65,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: erasureWorld,
     changes: [
       {
-        file: 'src/erasure/forgetting.ts',
+        file: 'src/features/erasure/forgetting.ts',
         find: 'await exchange.join({ keys: [], forgotten: [reference] })\n    return here(reference)',
         replace:
           "exchange.join({ keys: [], forgotten: [reference] }).catch(() => {})\n    return { ...here(reference), state: 'forgotten' }",
@@ -79,7 +79,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: erasureWorld,
     changes: [
       {
-        file: 'src/runtime/parts/node-erasure.ts',
+        file: 'src/features/erasure/assemble-erasure.ts',
         find: 'aggregates => init.host().forgetKeysOf(aggregates)',
         replace: '() => {}',
       },
@@ -105,7 +105,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: consumerWorld,
     changes: [
       {
-        file: 'src/reaction/consumer-partition.ts',
+        file: 'src/readers/consumer/consumer-partition.ts',
         find: 'if (!(await reader.keep(performed))) throw leadershipLost(partition)',
         replace: 'void performed',
       },
@@ -118,7 +118,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: consumerWorld,
     changes: [
       {
-        file: 'src/reaction/consumer-partition.ts',
+        file: 'src/readers/consumer/consumer-partition.ts',
         find: "if (blame(ended.rows.length).next === 'singly') reader.suspect(ended)",
         replace: 'if (ended.released === undefined) await finish(ended.rows, ended.next)',
       },
@@ -131,7 +131,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: consumerWorld,
     changes: [
       {
-        file: 'src/reaction/consumer-reader.ts',
+        file: 'src/readers/consumer/consumer-reader.ts',
         find: ' &&\n    !parked.holds(row)',
         replace: '',
       },
@@ -144,7 +144,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: { ...consumerWorld, ends: true, seconds: 8, faults: [] },
     changes: [
       {
-        file: 'src/reaction/not-through.ts',
+        file: 'src/readers/reactions/pending-readers.ts',
         find: 'if (!mayRead(consumer.filter, last)) continue',
         replace: "if (consumer.name !== '') continue",
       },
@@ -157,7 +157,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: consumerWorld,
     changes: [
       {
-        file: 'src/reaction/consumer-partition.ts',
+        file: 'src/readers/consumer/consumer-partition.ts',
         find: 'await parked.park(row, { message, attempts })\n      log.error',
         replace: 'log.error',
       },
@@ -170,7 +170,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: failingWorld,
     changes: [
       {
-        file: 'src/runtime/parked-events.ts',
+        file: 'src/features/dead-letters/parked-events-api.ts',
         find: '(a.time < b.time ? -1 : 1))',
         replace: '(a.time < b.time ? -1 : 1)).slice(1)',
       },

@@ -112,7 +112,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: orderedWorld,
     changes: [
       {
-        file: 'src/runtime/parts/cut-writer.ts',
+        file: 'src/features/ordering/cut-writer.ts',
         find: 'newReaches(feed.heads(), reached) : await',
         replace:
           'newReaches(new Map([...feed.heads()].map(([id, head]) => [id, engine.status(id)?.lastIndex ?? head])), reached) : await',
@@ -126,7 +126,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: orderedWorld,
     changes: [
       {
-        file: 'src/runtime/parts/cut-writer.ts',
+        file: 'src/features/ordering/cut-writer.ts',
         find: '?? 0) > lastIndex ||',
         replace: '?? 0) >= lastIndex ||',
       },
@@ -139,7 +139,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: orderedWorld,
     changes: [
       {
-        file: 'src/runtime/parts/cut-writer.ts',
+        file: 'src/features/ordering/cut-writer.ts',
         find: 'const awaitedPaceMs = 50',
         replace: 'const awaitedPaceMs = 1',
       },
@@ -152,7 +152,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: { ...orderedWorld, ordered: false },
     changes: [
       {
-        file: 'src/runtime/parts/event-order.ts',
+        file: 'src/features/ordering/event-order.ts',
         find: 'controller.state().settings?.cuts\n',
         replace: "controller.state().settings?.cuts ?? 'always'\n",
       },
@@ -172,7 +172,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: { ...orderedWorld, clockJumps: true },
     changes: [
       {
-        file: 'src/runtime/parts/event-order.ts',
+        file: 'src/features/ordering/event-order.ts',
         find: 'createCutWriter({ ...init,',
         replace: 'createCutWriter({ ...init, clock: { ...clock, now: clock.wallTime },',
       },
@@ -185,7 +185,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: stillWorld,
     changes: [
       {
-        file: 'src/runtime/parts/cut-writer.ts',
+        file: 'src/features/ordering/cut-writer.ts',
         find: 'if (by === undefined || !isAnythingNew(feed.heads())) return',
         replace:
           'if (by === undefined || !isAnythingNew(feed.heads()) || [...feed.heads().keys()].some(id => engine.status(id)?.leader === null)) return',
@@ -199,7 +199,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: stillWorld,
     changes: [
       {
-        file: 'src/runtime/parts/event-order.ts',
+        file: 'src/features/ordering/event-order.ts',
         find: '    tellWriter()\n',
         replace:
           '    tellWriter()\n    if ([...feed.heads().keys()].some(id => init.engine.status(id)?.leader === null)) return { events: [], throughIndex: afterIndex }\n',
@@ -213,7 +213,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: stillWorld,
     changes: [
       {
-        file: 'src/runtime/parts/cut-waits.ts',
+        file: 'src/features/ordering/cut-waits.ts',
         find: 'const patienceMs = 2000',
         replace: 'const patienceMs = 200_000',
       },
@@ -226,7 +226,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: upgradedWorld,
     changes: [
       {
-        file: 'src/runtime/parts/event-order.ts',
+        file: 'src/features/ordering/event-order.ts',
         find: 'controller.requireLevel(levelForCuts,',
         replace: 'controller.requireLevel(1,',
       },
@@ -265,7 +265,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: restoredOrderWorld,
     changes: [
       {
-        file: 'src/backup/restore-backup.ts',
+        file: 'src/features/backup/restore-backup.ts',
         find: 'cuts !== undefined && restorePoint?.isMade === true',
         replace: 'cuts !== undefined',
       },
@@ -278,7 +278,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: restoredOrderWorld,
     changes: [
       {
-        file: 'src/runtime/parts/event-order.ts',
+        file: 'src/features/ordering/event-order.ts',
         find: 'settings?.clusterId} ',
         replace: 'level} ',
       },
@@ -291,7 +291,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: orderedWorld,
     changes: [
       {
-        file: 'src/query/thread/query-runner.ts',
+        file: 'src/readers/query/thread/query-runner.ts',
         find: 'const batches = await order.gather(first)',
         replace:
           'const batches = (await order.gather(first)).map(batch => ({ ...batch, events: batch.events.map(event => ({ ...event, time: new Date(this.#init.wallTime()).toISOString() })) }))',
@@ -305,7 +305,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: causingWorld,
     changes: [
       {
-        file: 'src/reaction/cursor.ts',
+        file: 'src/readers/reactions/cursor.ts',
         find: 'environment.whenReached?.(row, signal) : undefined',
         replace: 'undefined : undefined',
       },
@@ -318,7 +318,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: causingWorld,
     changes: [
       {
-        file: 'src/reaction/process-sends.ts',
+        file: 'src/readers/process/process-sends.ts',
         find: 'if (position !== undefined) await environment.whenReached?.(position, signal)',
         replace: 'if (position === undefined) signal.throwIfAborted()',
       },
@@ -331,12 +331,12 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: causingWorld,
     changes: [
       {
-        file: 'src/runtime/parts/cut-writer.ts',
+        file: 'src/features/ordering/cut-writer.ts',
         find: 'const awaitedPaceMs = 50',
         replace: 'const awaitedPaceMs = 4000',
       },
       {
-        file: 'src/runtime/parts/cut-waits.ts',
+        file: 'src/features/ordering/cut-waits.ts',
         find: 'if (first === undefined) return null',
         replace: 'if (first === undefined || first > 0) return null',
       },
@@ -349,7 +349,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: causingWorld,
     changes: [
       {
-        file: 'src/partition/command-executor.ts',
+        file: 'src/aggregates/command-executor.ts',
         find: 'if (after === undefined) return undefined',
         replace: 'if (after === undefined || after !== undefined) return undefined',
       },
@@ -362,7 +362,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: causingWorld,
     changes: [
       {
-        file: 'src/runtime/parts/cut-writer.ts',
+        file: 'src/features/ordering/cut-writer.ts',
         find: 'partition === cutsPartition ? lastIndex : (reached.get(partition) ?? 0),',
         replace: 'feed.heads().get(partition) ?? 0,',
       },
@@ -375,7 +375,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: orderedWorld,
     changes: [
       {
-        file: 'src/query/thread/query-runner.ts',
+        file: 'src/readers/query/thread/query-runner.ts',
         find: 'this.#order && { throughIndex,',
         replace: 'this.#order && { throughIndex: throughIndex + 3,',
       },
@@ -410,7 +410,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: orderedWorld,
     changes: [
       {
-        file: 'src/query/thread/cluster-order.ts',
+        file: 'src/readers/query/thread/cluster-order.ts',
         find: 'return reach !== undefined && partitions().isDue(reach[0]) ? reach : undefined',
         replace:
           'const first = partitions().next()\n      return reach === undefined || first === undefined ? undefined : partitions().isDue(reach[0]) ? reach : [first, reach[1]]',
@@ -493,7 +493,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: restoringWorld,
     changes: [
       {
-        file: 'src/backup/write-backup.ts',
+        file: 'src/features/backup/write-backup.ts',
         find: 'const point = await restorePoints.make(partitions, signal)',
         replace:
           "const point = { type: 'made', closedMs: 0, positions: await readHeads(copy, partitions, signal) }",
@@ -548,7 +548,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     what: 'a replica takes entries of the leader while it takes blocks',
     changes: [
       {
-        file: 'src/partition/block-transfer.ts',
+        file: 'src/replication/block-transfer.ts',
         find: "if (state !== undefined) return state === 'taking'",
         replace: 'if (state !== undefined) return false',
       },
@@ -573,7 +573,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 100,
     changes: [
       {
-        file: 'src/partition/raft-writes.ts',
+        file: 'src/replication/raft-writes.ts',
         find: 'retryWhenOverloaded({ store, clock }, batch).then(',
         replace:
           'retryWhenOverloaded({ store, clock }, batch).catch(() => {})\n      Promise.resolve().then(',
@@ -586,7 +586,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 1000,
     changes: [
       {
-        file: 'src/partition/raft-groups.ts',
+        file: 'src/replication/raft-groups.ts',
         find: 'hardState: recovered.hardState,',
         replace: 'hardState: { ...recovered.hardState, vote: null },',
       },
@@ -598,7 +598,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 1000,
     changes: [
       {
-        file: 'src/partition/older-copy.ts',
+        file: 'src/replication/stale-directory.ts',
         find: 'if (number < heard) {',
         replace: 'if (Number.isNaN(number)) {',
       },
@@ -635,7 +635,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 20,
     changes: [
       {
-        file: 'src/partition/command-executor.ts',
+        file: 'src/aggregates/command-executor.ts',
         find: 'if (first.length > 0) return replayed(leadership, first, envelope)',
         replace: 'void first',
       },
@@ -647,7 +647,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 200,
     changes: [
       {
-        file: 'src/partition/command-answers.ts',
+        file: 'src/aggregates/command-answers.ts',
         find: '(retry !== true || ',
         replace: '(retry !== null || ',
       },
@@ -659,7 +659,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 200,
     changes: [
       {
-        file: 'src/partition/raft-journal.ts',
+        file: 'src/aggregates/raft-journal.ts',
         find: 'return keptRetries?.ids.mayHold(commandId) === true',
         replace: 'return keptRetries?.ids.mayHold(commandId) === null',
       },
@@ -700,7 +700,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 300,
     changes: [
       {
-        file: 'src/partition/raft-journal.ts',
+        file: 'src/aggregates/raft-journal.ts',
         find: 'await barrier.pass()\n      if (actor.isStale)',
         replace: 'if (actor.isStale)',
       },
@@ -741,12 +741,12 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 200,
     changes: [
       {
-        file: 'src/query/thread/apply-batch.ts',
+        file: 'src/readers/query/thread/apply-batch.ts',
         find: 'model.writeCheckpoint(partition, met.index, entryOf(batch, met.index))',
         replace: '',
       },
       {
-        file: 'src/query/thread/apply-batch.ts',
+        file: 'src/readers/query/thread/apply-batch.ts',
         find: 'of reached) model.positions.set(partition, index)',
         replace:
           'of reached) {\n    model.writeCheckpoint(partition, index)\n    model.positions.set(partition, index)\n  }',
@@ -759,7 +759,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 50,
     changes: [
       {
-        file: 'src/partition/raft-journal.ts',
+        file: 'src/aggregates/raft-journal.ts',
         find: 'canServe: () => isServing',
         replace: 'canServe: () => true',
       },
@@ -771,7 +771,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 300,
     changes: [
       {
-        file: 'src/partition/raft-journal.ts',
+        file: 'src/aggregates/raft-journal.ts',
         find: 'await barrier.pass(underWay(actor))\n      return { index: commitIndex',
         replace: 'return { index: commitIndex',
       },
@@ -807,7 +807,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 600,
     changes: [
       {
-        file: 'src/partition/node-heartbeats.ts',
+        file: 'src/replication/node-heartbeats.ts',
         find: 'group.raft.reportUnreachable(id, silentTicks)',
         replace: '',
       },
@@ -844,7 +844,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     inGroups: true,
     changes: [
       {
-        file: 'src/partition/raft-engine.ts',
+        file: 'src/replication/raft-engine.ts',
         find: 'appendBytesMax: 128 * 1024',
         replace: 'appendBytesMax: 300',
       },
@@ -862,7 +862,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     inGroups: true,
     changes: [
       {
-        file: 'src/partition/command-executor.ts',
+        file: 'src/aggregates/command-executor.ts',
         find: 'return memberOf(actor)',
         replace: 'return { ...memberOf(actor), state: actor.committedState }',
       },
@@ -875,7 +875,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     inGroups: true,
     changes: [
       {
-        file: 'src/partition/group-condition.ts',
+        file: 'src/aggregates/group-condition.ts',
         find: "if (kind !== 'events' || index <= afterIndex) continue",
         replace: 'if (index > 0) continue',
       },
@@ -888,7 +888,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     inGroups: true,
     changes: [
       {
-        file: 'src/partition/group-condition.ts',
+        file: 'src/aggregates/group-condition.ts',
         find: 'const found = events.find(counts)',
         replace: 'const found = events.slice(events.length).find(counts)',
       },
@@ -900,7 +900,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 1000,
     changes: [
       {
-        file: 'src/partition/aggregate-snapshot.ts',
+        file: 'src/aggregates/aggregate-snapshot.ts',
         find: 'function textOf({ key, committedState }: Snapped',
         replace: 'function textOf({ key, proposedState: committedState }: Snapped',
       },
@@ -912,7 +912,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 50,
     changes: [
       {
-        file: 'src/reaction/process-reactions.ts',
+        file: 'src/readers/process/process-reactions.ts',
         find: 'commandId: inputId(process.name, event.id, restore),',
         replace: 'commandId: inputId(process.name, event.id + Math.random()),',
       },
@@ -924,7 +924,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 200,
     changes: [
       {
-        file: 'src/partition/raft-journal.ts',
+        file: 'src/aggregates/raft-journal.ts',
         find: 'if (keepsOutcome === true) return history.readCommand(keptOutcomeKey(commandId), command)',
         replace: 'if (keepsOutcome === true) return []',
       },
@@ -936,7 +936,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 200,
     changes: [
       {
-        file: 'src/reaction/cursor.ts',
+        file: 'src/readers/reactions/cursor.ts',
         find: 'isPaused = !(await perform(lane, row))',
         replace: 'close(row)\n      settle()\n      isPaused = !(await perform(lane, row))',
       },
@@ -948,7 +948,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 100,
     changes: [
       {
-        file: 'src/reaction/process-reactions.ts',
+        file: 'src/readers/process/process-reactions.ts',
         find: 'checkpointer.set(pending)',
         replace: '',
       },
@@ -960,7 +960,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 200,
     changes: [
       {
-        file: 'src/reaction/process-reactions.ts',
+        file: 'src/readers/process/process-reactions.ts',
         find: 'for (const [ordinal, one] of sends.entries()) {\n          await sendOne(processContext, { row, ordinal, one }, context)\n        }',
         replace:
           'for (const [ordinal, one] of sends.entries()) {\n          sendOne(processContext, { row, ordinal, one }, context).catch(() => {})\n        }',
@@ -973,7 +973,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 300,
     changes: [
       {
-        file: 'src/reaction/checkpointer.ts',
+        file: 'src/readers/reactions/checkpointer.ts',
         find: 'if (counts.performed !== undefined) handled[reaction] = position',
         replace: 'if (counts.performed !== undefined) handled[reaction] = position + 1',
       },
@@ -985,7 +985,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 100,
     changes: [
       {
-        file: 'src/reaction/parked-events.ts',
+        file: 'src/readers/dead-letters/parked-events.ts',
         find: '!isBefore(row, nextOf(one))',
         replace: 'row.sequence === one.sequence',
       },
@@ -997,7 +997,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 300,
     changes: [
       {
-        file: 'src/reaction/process-aggregate.ts',
+        file: 'src/readers/process/process-aggregate.ts',
         find: 'return { type: reactedType, data: { input: inputOf(event), ended: true } }',
         replace: 'return []',
       },
@@ -1010,7 +1010,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: formingWorld,
     changes: [
       {
-        file: 'src/runtime/enter-cluster.ts',
+        file: 'src/cluster/enter-cluster.ts',
         find: 'record: readPromise(store),',
         replace: 'record: { ...readPromise(store), promise: null },',
       },
@@ -1048,7 +1048,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: claimingWorld,
     changes: [
       {
-        file: 'src/partition/claims.ts',
+        file: 'src/aggregates/claims.ts',
         find: 'if (busy === undefined) return false',
         replace: 'if (busy !== null) return false',
       },
@@ -1061,7 +1061,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: claimingWorld,
     changes: [
       {
-        file: 'src/partition/claims.ts',
+        file: 'src/aggregates/claims.ts',
         find: 'context?.sequence === after',
         replace: 'after >= 0',
       },
@@ -1074,7 +1074,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: claimingWorld,
     changes: [
       {
-        file: 'src/partition/command-executor.ts',
+        file: 'src/aggregates/command-executor.ts',
         find: 'const { index } = await leadership.journal.confirm(actor, commandId)',
         replace: 'const index = 0',
       },
@@ -1087,7 +1087,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: claimingWorld,
     changes: [
       {
-        file: 'src/partition/claims.ts',
+        file: 'src/aggregates/claims.ts',
         find: 'reserved?.leadership === leadership && ',
         replace: 'reserved !== undefined && ',
       },
@@ -1100,7 +1100,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: claimingWorld,
     changes: [
       {
-        file: 'src/partition/claims.ts',
+        file: 'src/aggregates/claims.ts',
         find: 'claims.every(claim => reserved.claims.includes(claim))',
         replace: 'claims.length > 0',
       },
@@ -1113,12 +1113,12 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: endingWorld,
     changes: [
       {
-        file: 'src/runtime/removal/sweeper.ts',
+        file: 'src/features/retention/sweeper.ts',
         find: 'atMs: runningTime(clock) }',
         replace: 'atMs: clock.wallTime() }',
       },
       {
-        file: 'src/runtime/removal/sweeper.ts',
+        file: 'src/features/retention/sweeper.ts',
         find: 'began.ageMs + runningTime(clock)',
         replace: 'began.ageMs + clock.wallTime()',
       },
@@ -1131,7 +1131,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: endingWorld,
     changes: [
       {
-        file: 'src/runtime/removal/holders.ts',
+        file: 'src/features/retention/find-blockers.ts',
         find: 'const lines = answers.flatMap(',
         replace: "const lines = answers.filter(one => typeof one.answer !== 'string').flatMap(",
       },
@@ -1144,7 +1144,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: endingWorld,
     changes: [
       {
-        file: 'src/partition/local-history.ts',
+        file: 'src/aggregates/local-history.ts',
         find: ' && actor.removedSequence === 0) return none',
         replace: ') return none',
       },
@@ -1157,7 +1157,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: endingWorld,
     changes: [
       {
-        file: 'src/runtime/removal/sweeper.ts',
+        file: 'src/features/retention/sweeper.ts',
         find: '(scan.blocked[0]?.event.index ?? scan.scanned + 1) - 1',
         replace: 'scan.scanned',
       },

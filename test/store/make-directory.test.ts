@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { createNode } from '../../src/runtime/create-node.ts'
+import { createNode } from '../../src/node/create-node.ts'
 import { makeDirectory } from '../../src/store/make-directory.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 

@@ -5,7 +5,7 @@ import t from 'tap'
 import { z } from 'zod'
 import { type Command, type CommandContext, defineAggregate, reject } from '../../src/index.ts'
 import { given } from '../../src/testing/given.ts'
-import { accountKeptFor } from '../runtime/shop.ts'
+import { accountKeptFor } from '../node/shop.ts'
 import { bankAccount } from '../support/bank.ts'
 
 const opened = { type: 'AccountOpened', data: {} } as const

@@ -1,9 +1,13 @@
 // `archive delete-keys`: deletes the key copy of a retired cluster. Nothing else does, because the other cluster may be production.
 import { Command } from 'commander'
-import { openObjectStore } from '../../backup/archive/open-object-store.ts'
-import { withRetries } from '../../backup/archive/retrying-store.ts'
-import { deleteKeyCopy, type KeyCopyListing, listKeyCopies } from '../../backup/keys/read-key-copy.ts'
 import { GlynError } from '../../core/errors.ts'
+import {
+  deleteKeyCopy,
+  type KeyCopyListing,
+  listKeyCopies,
+} from '../../features/archive/keys/read-key-copy.ts'
+import { openObjectStore } from '../../features/archive/locations/open-object-store.ts'
+import { withRetries } from '../../features/archive/locations/retrying-store.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'

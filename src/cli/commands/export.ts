@@ -4,13 +4,13 @@ import { dirname, join, resolve } from 'node:path'
 import { Command, Option } from 'commander'
 import { controlSocketName } from '../../api/control-socket.ts'
 import { subscribeOptions } from '../../api/subscribe-options.ts'
-import { type EventSource, runningSource } from '../../backup/event-source.ts'
-import { type ExportFormatName, exportFormats } from '../../backup/export-format.ts'
-import { type ExportSummary, exportToFile, exportToStream } from '../../backup/run-export.ts'
-import { openStoppedSource } from '../../backup/stopped-source.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { noOrder } from '../../core/event-order.ts'
 import { parseToken } from '../../core/token.ts'
+import { type EventSource, runningSource } from '../../features/export/event-source.ts'
+import { type ExportFormatName, exportFormats } from '../../features/export/export-format.ts'
+import { type ExportSummary, exportToFile, exportToStream } from '../../features/export/run-export.ts'
+import { openStoppedSource } from '../../features/export/stopped-source.ts'
 import { addStoreOptions, type StoreFlags, withDirectStore } from '../direct-store.ts'
 import { type CommandContext, createPaint, type Io, writeData, writeJson, writeLine } from '../io.ts'
 import { addFlags, readFlags } from '../option-flags.ts'
@@ -115,7 +115,7 @@ async function withEventSource(
   const isShared = await withDirectStore(flags, async opened => {
     if (upcast) throw needsNode('a store by itself')
     if (order !== undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
-    const { sharedSource } = await import('../../backup/shared-store.ts')
+    const { sharedSource } = await import('../../features/export/shared-store.ts')
     await call(await sharedSource(opened))
   })
   if (isShared) return

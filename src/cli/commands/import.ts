@@ -3,8 +3,12 @@ import { createReadStream, existsSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
-import type { ImportCommand } from '../../backup/import-batch.ts'
-import { toFileError } from '../../backup/run-export.ts'
+import { gatherAggregates } from '../../aggregates/loaded-aggregates.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { GlynError } from '../../core/errors.ts'
+import { levelOf } from '../../core/level.ts'
+import type { ImportCommand } from '../../features/export/import-batch.ts'
+import { toFileError } from '../../features/export/run-export.ts'
 import {
   checkExport,
   type ExportContents,
@@ -13,11 +17,7 @@ import {
   type ImportTarget,
   importCommands,
   runImport,
-} from '../../backup/run-import.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
-import { GlynError } from '../../core/errors.ts'
-import { levelOf } from '../../core/level.ts'
-import { gatherAggregates } from '../../platform/loaded-aggregates.ts'
+} from '../../features/export/run-import.ts'
 import { checkRecord } from '../check-records.ts'
 import { addStoreOptions, type StoreFlags, withDirectStore } from '../direct-store.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
@@ -107,7 +107,7 @@ async function withImportTarget(
   fill: (target: ImportTarget) => Promise<void>,
 ): Promise<void> {
   const isShared = await withDirectStore(flags, async opened => {
-    const { sharedTarget } = await import('../../backup/shared-store.ts')
+    const { sharedTarget } = await import('../../features/export/shared-store.ts')
     await fill(sharedTarget(opened))
   })
   if (!isShared) await withControlClient(io, flags, fill)

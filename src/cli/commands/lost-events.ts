@@ -1,12 +1,12 @@
 // `lost-events`: lists the aggregates that a restore from a damaged archive has quarantined, and releases them.
 import { Command } from 'commander'
-import { nameOf } from '../../backup/backup-contents.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { executeRetrying } from '../../client/retrying.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { acceptLossCommand, type Lost } from '../../core/lost-events.ts'
 import { lossAcceptedEventType, lostEventType, removedEventType } from '../../core/system-types.ts'
+import { nameOf } from '../../features/backup/backup-contents.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
 import { createProgressBar } from '../progress-bar.ts'
 import { showText } from '../show-value.ts'

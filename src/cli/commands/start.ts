@@ -7,8 +7,8 @@ import { controlSocketName } from '../../api/control-socket.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import type { NodeOptions } from '../../node/node-options.ts'
 import { installResolveHook } from '../../plugin/resolve-hook.ts'
-import type { NodeOptions } from '../../runtime/node-options.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
 import type { TlsFiles } from '../../server/tls-files.ts'
 import { exitProcess } from '../exit-process.ts'
@@ -52,7 +52,7 @@ export type CreateNode = (options: NodeOptions) => Promise<NodeApi>
 
 const createRealNode: CreateNode = async options => {
   installResolveHook()
-  return (await import('../../runtime/create-node.ts')).createNode(options)
+  return (await import('../../node/create-node.ts')).createNode(options)
 }
 
 /** Creates `start` or `dev`. With `dev`, the node reloads changed files. */

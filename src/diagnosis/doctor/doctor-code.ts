@@ -1,11 +1,12 @@
 // Detects bugs in aggregate code that do not make a replay fail: an `apply` that returns nothing or mutates its input
 // state.
+
+import { applyStored } from '../../aggregates/aggregate-code.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { applyEvent } from '../../core/decide.ts'
 import { deepFreeze } from '../../core/deep-freeze.ts'
 import { copyState } from '../../core/own-state.ts'
 import type { StoredEvent } from '../../core/record.ts'
-import { applyStored } from '../../partition/aggregate-code.ts'
 import { type DoctorCheck, notOk, ok } from './doctor-check.ts'
 
 /** The number of events per type that are also applied to a frozen copy of the state. */

@@ -2,13 +2,13 @@
 // of the config directory, and disk space.
 import { type Stats, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import type { LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
 import { diskOf } from '../../platform/disk-space.ts'
-import type { LoadedAggregates } from '../../platform/loaded-aggregates.ts'
 import { isNodeNewEnough, nodeVersionMin } from '../../platform/version.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
-import { normalizeQuery } from '../../query/define-query.ts'
-import { loadReactions } from '../../reaction/load-reactions.ts'
+import { normalizeQuery } from '../../readers/query/define-query.ts'
+import { loadReactions } from '../../readers/reactions/load-reactions.ts'
 import { isNearlyFull } from '../disk.ts'
 import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
 

@@ -1,11 +1,11 @@
 // Reads the snapshot and the history statistics of an aggregate on its leader.
 
+import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { Quarantine } from '../../aggregates/quarantine.ts'
 import type { AggregateSnapshot, AggregateStats } from '../../api/inspection.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import type { AggregateBinding, AggregateHost } from '../../partition/aggregate-host.ts'
-import type { Quarantine } from '../../partition/quarantine.ts'
-import type { RaftEngine } from '../../partition/raft-engine.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore, Snapshot } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'

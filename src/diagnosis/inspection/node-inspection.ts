@@ -1,11 +1,12 @@
 // Wires up aggregate inspection: the parts that run on the leader, and the API that calls them.
+
+import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { InspectionApi } from '../../api/inspection.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
-import type { AggregateBinding } from '../../partition/aggregate-host.ts'
-import type { NodeParts } from '../../runtime/parts/node-parts.ts'
+import type { NodeParts } from '../../node/node-parts.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { createAggregateInspector } from './aggregate-inspector.ts'
 import { createInspectionApi } from './inspection-api.ts'

@@ -1,11 +1,12 @@
 // Reads snapshots and aggregate statistics from a shared store. Any node can serve these requests.
+
+import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { AggregateSnapshot, InspectionApi } from '../../api/inspection.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkAggregateKey } from '../../core/names.ts'
 import type { StoredEvent } from '../../core/record.ts'
-import type { AggregateBinding } from '../../partition/aggregate-host.ts'
-import type { NodeParts } from '../../runtime/parts/node-parts.ts'
+import type { NodeParts } from '../../node/node-parts.ts'
 import type { SharedSnapshot, SharedStore } from '../../store/shared-store.ts'
 
 /** Bytes are not counted for longer histories, because reading them could take minutes. */

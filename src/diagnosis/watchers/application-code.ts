@@ -1,10 +1,11 @@
 // Health checks for application code: every event reaches its readers, and every stored aggregate type has a
 // definition.
+
+import { remedyOf } from '../../aggregates/quarantine.ts'
 import { cutsPartition } from '../../core/event-order.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
-import { remedyOf } from '../../partition/quarantine.ts'
-import { describeQueryStall } from '../../query/host/version-status.ts'
+import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { Finding } from '../health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { archiveWaitOf } from './old-events.ts'

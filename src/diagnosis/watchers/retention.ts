@@ -1,7 +1,7 @@
 // Health checks for retention: expired events are removed, and no query loses events that it needs.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { removedEventType } from '../../core/system-types.ts'
-import type { QueryReads } from '../../query/define-query.ts'
+import type { QueryReads } from '../../readers/query/define-query.ts'
 import type { EventKind } from '../../store/store.ts'
 import type { Finding } from '../health-check.ts'
 import type { RetentionBlockingQuery, StatusSources } from '../status-sources.ts'

@@ -1,6 +1,6 @@
 // Tells the cluster when a loop of `node.consume` has work. A consumer is a client, so the node itself does not know.
 import type { Clock, Sleeper } from '../../core/clock.ts'
-import { retryDelayMs } from '../../reaction/reaction.ts'
+import { retryDelayMs } from '../../readers/reactions/reaction.ts'
 
 /** A waiting consumer receives a new event within this time. */
 const deliveryMsMax = 250

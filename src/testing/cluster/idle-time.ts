@@ -1,6 +1,6 @@
 // Finds out when a cluster has nothing to do, and skips the time until it has.
 import type { Sleeper } from '../../core/clock.ts'
-import type { NodeInternals } from '../../runtime/node-ports.ts'
+import type { NodeInternals } from '../../node/node-ports.ts'
 import { pause } from '../../time/waiting.ts'
 import type { VirtualWorld } from './virtual-world.ts'
 

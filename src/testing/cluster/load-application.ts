@@ -7,14 +7,14 @@ import { type AnyAggregate, checkAggregate } from '../../core/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
+import { type AnyHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
+import { type AnyProcess, checkProcess } from '../../readers/process/define-process.ts'
 import {
   type AnyQuery,
   type AnyQueryFunction,
   type NormalQuery,
   normalizeQuery,
-} from '../../query/define-query.ts'
-import { type AnyHandler, normalizeHandler } from '../../reaction/define-handler.ts'
-import { type AnyProcess, checkProcess } from '../../reaction/define-process.ts'
+} from '../../readers/query/define-query.ts'
 import type { TestClusterOptions } from './test-cluster.ts'
 
 export interface Application {

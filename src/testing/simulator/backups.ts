@@ -1,12 +1,12 @@
 // Backups that are made while things break, and the cluster that begins with one of them: everything that held before has to hold on.
 
-import { fillStore } from '../../backup/restore-backup.ts'
-import { readToEnd } from '../../backup/save-backup.ts'
-import { writeBackup } from '../../backup/write-backup.ts'
 import { invariant } from '../../core/assert.ts'
 import { isGlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/token.ts'
-import type { LogCopy } from '../../runtime/parts/log-copy.ts'
+import { fillStore } from '../../features/backup/restore-backup.ts'
+import { readToEnd } from '../../features/backup/save-backup.ts'
+import { writeBackup } from '../../features/backup/write-backup.ts'
+import type { LogCopy } from '../../readers/log-copy.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
 import { pause } from '../../time/waiting.ts'
 import type { Canon } from './canon.ts'

@@ -1,5 +1,7 @@
 // Those who use the cluster: they ask any node, lose patience, ask again with the same command id through another one, and
 // remember what they were told.
+
+import { orConflict } from '../../aggregates/outcomes.ts'
 import { readForLeader } from '../../api/execute-options.ts'
 import { nameOfQuery, typeOf } from '../../api/glyn-node.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
@@ -15,8 +17,7 @@ import { GlynError, hasCode, isGlynError, mayHaveArrived } from '../../core/erro
 import type { Outcome } from '../../core/outcome.ts'
 import type { Position } from '../../core/position.ts'
 import { formatToken } from '../../core/token.ts'
-import { orConflict } from '../../partition/outcomes.ts'
-import type { AnyQuery } from '../../query/define-query.ts'
+import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { nameOf } from './canon.ts'
 import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'

@@ -2,9 +2,9 @@
 // handled nor listed keeps the cluster from converging.
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { isGlynError } from '../../core/errors.ts'
-import type { AnyHandler } from '../../reaction/define-handler.ts'
-import type { AnyProcess } from '../../reaction/define-process.ts'
-import { type RefusedCommands, refusedType } from '../../reaction/refused-commands.ts'
+import { type RefusedCommands, refusedType } from '../../readers/dead-letters/refused-commands.ts'
+import type { AnyHandler } from '../../readers/handler/define-handler.ts'
+import type { AnyProcess } from '../../readers/process/define-process.ts'
 import type { Canon } from './canon.ts'
 import type { Fleet } from './fleet.ts'
 import type { Dice } from './seeded-random.ts'

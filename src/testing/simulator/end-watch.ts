@@ -4,15 +4,15 @@ import { durationMs } from '../../core/delay.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { forgottenEventType, type Removed, removedEventType } from '../../core/system-types.ts'
 import { currentTypes } from '../../core/upcast.ts'
-import type { AnyQuery } from '../../query/define-query.ts'
-import type { AnyProcess } from '../../reaction/define-process.ts'
-import { readsType } from '../../reaction/not-through.ts'
+import type { AnyProcess } from '../../readers/process/define-process.ts'
 import {
   type InstanceState,
   instanceType,
   processOf,
   type Reacted,
-} from '../../reaction/process-aggregate.ts'
+} from '../../readers/process/process-aggregate.ts'
+import type { AnyQuery } from '../../readers/query/define-query.ts'
+import { readsType } from '../../readers/reactions/pending-readers.ts'
 import { type AggregateHistory, type Canon, nameOf, type Release } from './canon.ts'
 import { dueTo } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'

@@ -1,5 +1,5 @@
 // The nodes of a simulated cluster, and who looks after them: a supervisor starts what has ended, and somebody removes what is lost.
-import { isStaleDirectory } from '../../partition/older-copy.ts'
+import { isStaleDirectory } from '../../replication/stale-directory.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { NemesisInit } from './nemesis.ts'
 import type { Dice } from './seeded-random.ts'

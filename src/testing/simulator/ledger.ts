@@ -2,6 +2,8 @@
 // per command id, and every answer fits the order in which people could see things happen (linearizability).
 
 import { isDeepStrictEqual } from 'node:util'
+import type { LoadedState } from '../../aggregates/aggregate-host.ts'
+import { refuseOtherSequence, retriesKey } from '../../aggregates/outcomes.ts'
 import type { AnyAggregate, Rejection } from '../../core/aggregate.ts'
 import { claimed, claimedTwice, newClaims } from '../../core/claims.ts'
 import type { AggregateKey, CommandContext, CommandEnvelope } from '../../core/command.ts'
@@ -12,8 +14,6 @@ import { groupOf } from '../../core/partition-of.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { peerIdOf, storageIdOf } from '../../core/replica-id.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
-import type { LoadedState } from '../../partition/aggregate-host.ts'
-import { refuseOtherSequence, retriesKey } from '../../partition/outcomes.ts'
 import type { Configuration } from '../../raft/configuration.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import type { LocalStore } from '../../store/store.ts'

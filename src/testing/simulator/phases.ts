@@ -1,8 +1,9 @@
 // What a cluster goes through before things break, and when they are healed. Each phase comes to its end within a stated time, or that is a
 // violation.
-import type { AnyQuery } from '../../query/define-query.ts'
-import type { AnyHandler } from '../../reaction/define-handler.ts'
-import type { AnyProcess } from '../../reaction/define-process.ts'
+
+import type { AnyHandler } from '../../readers/handler/define-handler.ts'
+import type { AnyProcess } from '../../readers/process/define-process.ts'
+import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { type ConvergenceInit, whatDiffers, whatIsMissing, whatIsOutOfPlace } from './convergence.ts'
 import { createDeadLetterRetries } from './dead-letters.ts'
 import type { Fleet } from './fleet.ts'

@@ -1,15 +1,17 @@
 // What handlers and processes did, measured against what is committed: a handler missed no event and took them in order;
 // a process was told of each of its events once, and every command that it decided took effect once, or was refused once.
+
+import { keptOutcomeType } from '../../aggregates/outcomes.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
 import { groupOf } from '../../core/partition-of.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { isSystemType, removedEventType } from '../../core/system-types.ts'
-import { keptOutcomeType } from '../../partition/outcomes.ts'
-import { type AnyHandler, normalizeHandler } from '../../reaction/define-handler.ts'
-import type { AnyProcess } from '../../reaction/define-process.ts'
-import { outputAgainId, outputEntry, outputId } from '../../reaction/derived-id.ts'
+import { type RefusedCommand, refusedType } from '../../readers/dead-letters/refused-commands.ts'
+import { type AnyHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
+import type { AnyProcess } from '../../readers/process/define-process.ts'
+import { outputAgainId, outputEntry, outputId } from '../../readers/process/derived-id.ts'
 import {
   type InstanceState,
   instanceType,
@@ -17,10 +19,9 @@ import {
   type Reacted,
   unlistedType,
   type Waiting,
-} from '../../reaction/process-aggregate.ts'
-import type { ParkedInput } from '../../reaction/process-waiting.ts'
-import { type RefusedCommand, refusedType } from '../../reaction/refused-commands.ts'
-import { idempotencyKeyOf } from '../../reaction/restores.ts'
+} from '../../readers/process/process-aggregate.ts'
+import type { ParkedInput } from '../../readers/process/process-waiting.ts'
+import { idempotencyKeyOf } from '../../readers/reactions/restores.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { type Canon, hasEnded, nameOf } from './canon.ts'
 import type { About } from './story.ts'

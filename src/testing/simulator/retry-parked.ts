@@ -1,5 +1,5 @@
 // When all is healed, people have what is parked handled again, on every node: nothing may be left then.
-import type { AnyQuery } from '../../query/define-query.ts'
+import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { parkedBy } from './event-watch.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 

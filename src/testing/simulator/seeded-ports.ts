@@ -2,7 +2,7 @@
 import { v7 as uuidv7 } from 'uuid'
 import type { Clock, Random } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { NodePorts } from '../../runtime/node-ports.ts'
+import type { NodePorts } from '../../node/node-ports.ts'
 
 export type SeededPorts = Pick<
   NodePorts,

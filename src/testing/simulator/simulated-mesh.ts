@@ -1,7 +1,7 @@
 // A mesh as one process sees it: what arrives waits while the process is paused, and nothing arrives when it is dead.
 // Gossip comes late, twice and out of order, as the seed wants it.
 import type { Mesh } from '../../mesh/mesh.ts'
-import { decodeRaftFrame, encodeRaftFrame } from '../../partition/raft-frame.ts'
+import { decodeRaftFrame, encodeRaftFrame } from '../../replication/raft-frame.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 
 export interface SimulatedMeshInit {

@@ -1,7 +1,7 @@
 // The databases of queries on one simulated disk: real SQLite, in memory. A crash leaves them as some commit left them: not
 // always the last one, because the newest transactions of a read model are not fsynced.
 import Sqlite, { type Database } from 'better-sqlite3'
-import type { ConnectReadModel } from '../../query/thread/read-model.ts'
+import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
 import type { Dice } from './seeded-random.ts'
 
 export interface SimulatedReadModels {

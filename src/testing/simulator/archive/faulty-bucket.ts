@@ -1,7 +1,8 @@
 // An object store as a network service that fails. A request takes effect even if its sender has died, and a response can get lost.
-import type { ObjectStore } from '../../../backup/archive/object-store.ts'
+
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
+import type { ObjectStore } from '../../../features/archive/locations/object-store.ts'
 import { pause } from '../../../time/waiting.ts'
 import type { Dice } from '../seeded-random.ts'
 import { createMemoryBucket } from './memory-bucket.ts'

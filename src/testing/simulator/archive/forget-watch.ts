@@ -1,7 +1,8 @@
 // An operator forgets customers. Once `forget` has reported that it is complete, the key copy must not hold a key of that subject.
-import { decodeKeyObject } from '../../../backup/keys/key-objects.ts'
+
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
+import { decodeKeyObject } from '../../../features/archive/keys/key-objects.ts'
 import { referenceOf } from '../../../store/event-cipher.ts'
 import { pause } from '../../../time/waiting.ts'
 import type { Canon } from '../canon.ts'

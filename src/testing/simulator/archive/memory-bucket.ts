@@ -1,7 +1,8 @@
 // An object store in memory, on the clock of its caller, with the faults of real services.
-import { deletionForbidden, type ObjectStore } from '../../../backup/archive/object-store.ts'
+
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
+import { deletionForbidden, type ObjectStore } from '../../../features/archive/locations/object-store.ts'
 import { pause } from '../../../time/waiting.ts'
 
 export interface BucketCall {

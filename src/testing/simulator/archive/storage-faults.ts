@@ -1,5 +1,5 @@
 // Breaks the archive and the key location, as the seed decides, and heals them.
-import { sortObjects } from '../../../backup/archive/archive-names.ts'
+import { sortObjects } from '../../../features/archive/format/archive-names.ts'
 import type { Dice } from '../seeded-random.ts'
 import type { Story } from '../story.ts'
 import type { VirtualTime } from '../virtual-time.ts'

@@ -1,11 +1,12 @@
 // Restores the archive and the key copy as they are at one moment, as after the loss of all nodes, and compares the result with what was promised.
-import { archiveAsBackup } from '../../../backup/archive/read-archive.ts'
-import { loadKeyCopy } from '../../../backup/keys/read-key-copy.ts'
-import { fillStore } from '../../../backup/restore-backup.ts'
+
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
 import type { Positions } from '../../../core/position.ts'
 import { parseToken } from '../../../core/token.ts'
+import { loadKeyCopy } from '../../../features/archive/keys/read-key-copy.ts'
+import { archiveAsBackup } from '../../../features/archive/restore/read-archive.ts'
+import { fillStore } from '../../../features/backup/restore-backup.ts'
 import { openRow } from '../../../store/event-cipher.ts'
 import type { KeyStore } from '../../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../../store/memory/memory-key-store.ts'

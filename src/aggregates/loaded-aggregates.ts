@@ -1,0 +1,75 @@
+// Collects a node's aggregates from the config directory and from code, each with an id that identifies its code.
+import { createHash } from 'node:crypto'
+import { join } from 'node:path'
+import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
+import { GlynError } from '../core/errors.ts'
+import { loadAggregates } from '../plugin/load-aggregates.ts'
+import type { CodePart } from '../plugin/plugin-parts.ts'
+import type { AggregateBinding } from './aggregate-host.ts'
+
+export interface LoadedAggregates {
+  readonly bindings: Map<string, AggregateBinding>
+  /** The hashes, by type, of aggregates that import linked code from elsewhere in the project. See `LoadedPlugin`. */
+  readonly linked: ReadonlyMap<string, { readonly contentHash: string; readonly linkedHash: string }>
+  /** One line with the path and the cause for each file that was not loaded. */
+  readonly problems: readonly string[]
+  /** All files that were read, including their relative imports. */
+  readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
+}
+
+/** Throws INVALID_ARGUMENT if an aggregate passed in code is malformed, or if two have the same type. */
+export async function gatherAggregates(init: {
+  readonly configDirectory: string | null
+  readonly aggregates: readonly AnyAggregate[]
+  /** Reloads the files instead of using the modules that this process loaded first. See `PluginFile`. */
+  readonly generation?: string
+}): Promise<LoadedAggregates> {
+  const bindings = new Map<string, AggregateBinding>()
+  const linked = new Map<string, { readonly contentHash: string; readonly linkedHash: string }>()
+  const problems: string[] = []
+  for (const definition of init.aggregates) {
+    checkAggregate(definition)
+    if (bindings.has(definition.type)) {
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `aggregates: two have the type ${definition.type}; allowed: one`,
+      )
+    }
+    bindings.set(definition.type, { definition, definitionId: `code:${sourceHash(definition)}` })
+  }
+  if (init.configDirectory === null) return { bindings, linked, problems, parts: [] }
+  const folder = await loadAggregates(join(init.configDirectory, 'aggregates'), {
+    generation: init.generation,
+  })
+  for (const { file, message } of folder.failed)
+    problems.push(message.includes(file) ? message : `${file}: ${message}`)
+  for (const { file, definition, contentHash, linkedHash } of folder.loaded) {
+    if (bindings.has(definition.type)) {
+      problems.push(`${file}: aggregate type ${definition.type} is given in code too; the file is not used`)
+      continue
+    }
+    bindings.set(definition.type, { definition, definitionId: `file:${contentHash}` })
+    if (linkedHash !== '') linked.set(definition.type, { contentHash, linkedHash })
+  }
+  return { bindings, linked, problems, parts: folder.parts }
+}
+
+/** The `steps` of a renamed type are nested one level deeper. */
+const functionsIn = (value: unknown): unknown =>
+  typeof value === 'object' && value !== null ? Object.values(value) : value
+
+/** Hashes the code of an aggregate, so that a snapshot made by other code is not used. */
+function sourceHash(definition: AnyAggregate): string {
+  const chains = Object.entries((definition.upcast ?? {}) as Readonly<Record<string, object>>)
+  const text = [
+    definition.handle,
+    definition.apply,
+    JSON.stringify(definition.emptyState),
+    // This field was added in a later release. An aggregate without it must keep its hash.
+    ...(definition.forgotten === undefined ? [] : [definition.forgotten]),
+    ...chains.flatMap(([type, chain]) => [type, ...Object.values(chain ?? {}).flatMap(functionsIn)]),
+  ]
+    .map(String)
+    .join('\n')
+  return createHash('sha256').update(text).digest('hex').slice(0, 32)
+}

@@ -1,0 +1,304 @@
+// The journal on this node's Raft logs. Raft orders all proposals, so there are no conflicts with other writers. A
+// deposed leader loses all pending proposals at once, and their outcome is unknown.
+
+import { invariant } from '../core/assert.ts'
+import type { Clock } from '../core/clock.ts'
+import { GlynError } from '../core/errors.ts'
+import { subjectsOf } from '../core/subjects-of.ts'
+import type { ConfirmedRead, ProposeResult } from '../raft/raft.ts'
+import type { RaftEngine } from '../replication/raft-engine.ts'
+import { requireProgress } from '../store/event-page.ts'
+import { encodeRecord } from '../store/record-codec.ts'
+import type { LocalStore } from '../store/store.ts'
+import { noCipher, type SealedRecord, type SubjectCipher } from '../store/subject-cipher.ts'
+import { type AggregateActor, keepRetry, type Proposal } from './aggregate-actor.ts'
+import { Conflict, checkEntrySize, type Journal, type PartitionJournal, TryAgain } from './journal.ts'
+import { unknownOutcome } from './leaderships.ts'
+import { createLocalHistory, type LocalHistory } from './local-history.ts'
+import { keptOutcomeKey, retriesKey } from './outcomes.ts'
+import { createReadBarrier } from './read-barrier.ts'
+import { createRecentEntries, type RecentEntries } from './recent-entries.ts'
+
+interface Pending {
+  readonly proposal: Proposal
+  /** The ids of the events' encryption keys. It is empty if the aggregate has no subject. */
+  readonly keys: readonly (string | undefined)[]
+  /** The size of the entry. */
+  readonly bytes: number
+}
+
+/** The state that all partitions share. */
+interface Shared {
+  readonly engine: RaftEngine
+  readonly clock: Clock
+  readonly cipher: SubjectCipher
+  readonly history: LocalHistory
+  /** The pending proposals of all partitions. */
+  readonly waiting: { count: number; bytes: number }
+  readonly led: Map<number, RaftPartitionJournal>
+  /** Returns the id of the next heartbeat round. */
+  readonly nextRound: () => number
+}
+
+export function createRaftJournal(init: {
+  readonly engine: RaftEngine
+  readonly store: LocalStore
+  readonly clock: Clock
+  /** Encrypts the events of aggregates with a `subject`. */
+  readonly cipher?: SubjectCipher
+}): Journal {
+  const { engine, store, clock, cipher = noCipher } = init
+  const history = createLocalHistory({ store, clock, cipher })
+  const waiting = { count: 0, bytes: 0 }
+  const led = new Map<number, RaftPartitionJournal>()
+  let rounds = 0
+  /** The locally durable commit index of each partition that this node holds. */
+  const commitIndexes = new Map<number, number>()
+  const nextRound = (): number => {
+    rounds += 1
+    return rounds
+  }
+  const shared = { engine, clock, cipher, history, waiting, led, nextRound }
+
+  return {
+    cipher,
+    keepsRetries: true,
+    lead(partition, term) {
+      const journal = leadPartition(shared, {
+        partition,
+        term,
+        commitIndex: commitIndexes.get(partition) ?? 0,
+      })
+      led.set(partition, journal)
+      return journal
+    },
+    bytes: () => waiting.bytes,
+    writeSnapshot: engine.writeSnapshot,
+    committed(partition, range) {
+      commitIndexes.set(partition, range.to)
+      led.get(partition)?.committed(range)
+    },
+    read: (partition, read) => led.get(partition)?.confirmed(read),
+    recent: (partition, range) => led.get(partition)?.recent(range),
+    stop() {},
+  }
+}
+
+interface RaftPartitionJournal extends PartitionJournal {
+  committed(range: { readonly from: number; readonly to: number }): void
+  confirmed(read: ConfirmedRead): void
+  readonly recent: RecentEntries['between']
+}
+
+function leadPartition(
+  { engine, clock, cipher, history, waiting, led, nextRound }: Shared,
+  init: { readonly partition: number; readonly term: number; readonly commitIndex: number },
+): RaftPartitionJournal {
+  const { partition, term } = init
+  let isLeading = true
+  /** Entries up to this index are committed and durable on this node. */
+  let { commitIndex } = init
+  /**
+   * The leader serves once this index is committed and locally durable, because its state is then complete. It is
+   * undefined until known.
+   */
+  let serveFrom: number | undefined
+  let isServing = false
+  /** Keyed by log index. */
+  const pending = new Map<number, Pending>()
+  const recent = createRecentEntries(partition)
+  const barrier = createReadBarrier({ engine, clock, partition, commitIndex, nextRound })
+
+  function serveWhenComplete(): void {
+    if (isServing || serveFrom === undefined || serveFrom > commitIndex) return
+    isServing = true
+    history.startedServing()
+  }
+
+  /** Encrypts the record. Aggregates without a `subject` skip this work. */
+  function seal({ actor, record, kind }: Proposal): SealedRecord {
+    const { definition, key } = actor
+    if (definition.subject === undefined || kind !== 'events') return { record, keys: [] }
+    const subjects = subjectsOf(definition, key.id, record.events)
+    const sealed = cipher.seal(partition, record, subjects)
+    if (sealed !== undefined) return sealed
+    const wanted = [...new Set(subjects)].filter(subject => subject !== undefined)
+    throw new TryAgain(`${key.type} ${key.id}: its keys are not durable yet`, () =>
+      cipher.prepare(partition, key, wanted),
+    )
+  }
+
+  /** Returns the index of the last entry. */
+  function propose(payload: Uint8Array, before?: readonly Uint8Array[]): number {
+    const raft = engine.group(partition)
+    const result = raft?.propose(payload, before) ?? { type: 'refused', reason: 'not-leader' as const }
+    if (result.type === 'refused') throw refusal(partition, result.reason)
+    invariant(
+      result.term === term,
+      'a proposal was appended in another term than the leadership it came from',
+    )
+    return result.index
+  }
+
+  function proposed(index: number, entry: Pending): void {
+    const { actor, record, kind } = entry.proposal
+    pending.set(index, entry)
+    waiting.count += 1
+    waiting.bytes += entry.bytes
+    if (kind !== 'kept retry') return
+    keepRetry(actor, record.commandId)
+    history.retried(actor.key)
+  }
+
+  const underWay = ({ lastProposal }: AggregateActor): number => lastProposal?.index ?? 0
+
+  return {
+    serve() {
+      serveFrom ??= engine.status(partition)?.commitIndex
+      serveWhenComplete()
+    },
+    canServe: () => isServing,
+    load: actor => history.load(actor, { throughIndex: commitIndex, isWanted: () => isLeading }),
+    append(proposal) {
+      const { record, keys } = seal(proposal)
+      const payload = encodeRecord(record)
+      const bytes = payload.length
+      checkEntrySize(proposal, bytes)
+      const index = propose(payload)
+      proposed(index, { proposal, keys, bytes })
+      engine.touch(partition, { inFlight: waiting.count })
+      return index
+    },
+    appendTogether(others, last) {
+      let total = 0
+      // All entries are encoded first, because nothing may fail after they are proposed.
+      const entries = [...others, last].map(proposal => {
+        const { record, keys } = seal(proposal)
+        const payload = encodeRecord(record, { isWithNext: proposal !== last })
+        total += payload.length
+        checkEntrySize(last, total)
+        return { proposal, keys, payload }
+      })
+      const payloads = entries.map(({ payload }) => payload)
+      const index = propose(payloads[others.length] ?? noBytes, payloads.slice(0, others.length))
+      const first = index - others.length
+      for (const [offset, { proposal, keys, payload }] of entries.entries())
+        proposed(first + offset, { proposal, keys, bytes: payload.length })
+      engine.touch(partition, { inFlight: waiting.count })
+      return first
+    },
+    async resolveMismatch(actor) {
+      // A conflict also depends on a state, which must be committed and confirmed as the leader's.
+      const sequence = actor.proposedSequence
+      await barrier.pass(underWay(actor))
+      return { type: 'conflict', sequence }
+    },
+    scan(afterIndex, aggregateTypes) {
+      const through = Math.max(afterIndex, Math.min(commitIndex, afterIndex + entriesPerScan))
+      const range = { throughIndex: through, limit: Number.MAX_SAFE_INTEGER, filter: { aggregateTypes } }
+      const { events, throughIndex } =
+        through > afterIndex
+          ? requireProgress(history.readPartition(partition, { ...range, afterIndex }), {
+              partition,
+              afterIndex,
+            })
+          : { events: [], throughIndex: through }
+      return {
+        events,
+        throughIndex,
+        isAll: throughIndex >= commitIndex,
+        lastIndex: engine.status(partition)?.lastIndex ?? commitIndex,
+      }
+    },
+    eventsOf: (actor, commandId) =>
+      history.eventsOf(actor, { partition, commandId, throughIndex: commitIndex }),
+    keptOutcomeOf({ key, keptRetries }, { commandId, keepsOutcome }) {
+      const command = { partition, commandId, throughIndex: commitIndex }
+      if (keepsOutcome === true) return history.readCommand(keptOutcomeKey(commandId), command)
+      // Most aggregates have no stored retries.
+      return keptRetries?.ids.mayHold(commandId) === true ? history.readCommand(retriesKey(key), command) : []
+    },
+    async confirm(actor) {
+      await barrier.pass(underWay(actor))
+      return { index: commitIndex, events: [] }
+    },
+    async read(actor) {
+      await barrier.pass()
+      if (actor.isStale) throw new Conflict(actor)
+      const { committedState: state, committedSequence: sequence, removedSequence } = actor
+      const loaded = { state, sequence, index: commitIndex }
+      return sequence > 0 && sequence === removedSequence ? { ...loaded, hasEnded: true } : loaded
+    },
+    recent: recent.between,
+    async readStream(aggregate, range) {
+      await barrier.pass()
+      return history.readStream(aggregate, { partition, ...range, throughIndex: commitIndex })
+    },
+    async readCommand(aggregate, commandId) {
+      await barrier.pass()
+      return history.readCommand(aggregate, { partition, commandId, throughIndex: commitIndex })
+    },
+    async head() {
+      await barrier.pass()
+      return commitIndex
+    },
+    commits: {
+      index: () => commitIndex,
+      settled: async () => await barrier.reached(engine.status(partition)?.lastIndex ?? commitIndex),
+    },
+    replicasAt: index => engine.group(partition)?.replicasAt(index) ?? 1,
+    end() {
+      isLeading = false
+      led.delete(partition)
+      for (const { bytes } of pending.values()) waiting.bytes -= bytes
+      waiting.count -= pending.size
+      pending.clear()
+      recent.forget()
+      barrier.end(unknownOutcome(partition))
+    },
+    committed(range) {
+      commitIndex = range.to
+      serveWhenComplete()
+      if (pending.size === 0) recent.forget()
+      else {
+        const raft = engine.group(partition)
+        for (let index = range.from; index <= range.to; index += 1) {
+          const found = pending.get(index)
+          if (found === undefined) {
+            recent.forget()
+            continue
+          }
+          pending.delete(index)
+          // Encrypted events are not cached, because they may be erased at any time.
+          if (found.keys.length > 0) recent.forget()
+          else recent.committed({ index, record: found.proposal.record, bytes: found.bytes })
+          waiting.count -= 1
+          waiting.bytes -= found.bytes
+          const replicas = raft?.replicasAt(index) ?? 1
+          found.proposal.settle({ type: 'committed', index, replicas, keys: found.keys })
+        }
+      }
+      barrier.committed(commitIndex)
+    },
+    confirmed: barrier.confirmed,
+  }
+}
+
+const noBytes = new Uint8Array(0)
+/** A scan is synchronous, so it must be short. */
+const entriesPerScan = 500
+
+function refusal(
+  partition: number,
+  reason: Extract<ProposeResult, { type: 'refused' }>['reason'],
+): GlynError {
+  switch (reason) {
+    case 'not-leader':
+    case 'transferring':
+      return new GlynError('NOT_LEADER', `partition ${partition}: leadership is changing hands`, {
+        details: { partition, leader: null, term: 0 },
+      })
+    case 'overloaded':
+      return new GlynError('OVERLOADED', `partition ${partition}: too many bytes wait for their commit`)
+  }
+}

@@ -1,0 +1,304 @@
+// Assembles the cluster components of a node: the controller log, membership, replica placement and leadership.
+
+import type { Clock } from '../core/clock.ts'
+import { type GlynError, hasCode } from '../core/errors.ts'
+import { firstLevel, type ReleaseLevels, releaseTooOld, thisRelease } from '../core/level.ts'
+import type { Log } from '../core/log.ts'
+import { controllerPartition } from '../core/partition-of.ts'
+import { peerIdOf } from '../core/replica-id.ts'
+import type { Erasure } from '../features/erasure/erasure.ts'
+import type { Mesh } from '../mesh/mesh.ts'
+import type { Rpc } from '../mesh/rpc.ts'
+import type { RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
+import { levelSetting } from '../store/check-write.ts'
+import type { LocalStore } from '../store/store.ts'
+import { type CatchUp, createCatchUp } from './catch-up.ts'
+import type { ClusterLookup } from './cluster-lookup.ts'
+import { type ClusterNode, type ClusterSettings, type ClusterState, members } from './cluster-state.ts'
+import { type ControllerLog, createControllerLog } from './controller-log.ts'
+import type { CopyLimits } from './copying.ts'
+import { createDepartures, type Departures } from './decommission/departures.ts'
+import { createLeaving, type Leaving } from './decommission/leaving.ts'
+import { createLeftReplicas, type LeftReplicas } from './decommission/left-replicas.ts'
+import { lastNodeObstacle, removalObstacle } from './decommission/removal-obstacle.ts'
+import type { PaceLimits } from './disk-pace.ts'
+import type { MemberContacts } from './member-contacts.ts'
+import { createMembership, type Membership } from './membership.ts'
+import {
+  hasFormedAlone,
+  keepSecondCluster,
+  readSecondCluster,
+  rememberSecondCluster,
+} from './node-settings.ts'
+import { createLevelRaiser, type LevelRaiser } from './raise-level.ts'
+import { createReconciler, type Reconciler } from './reconciler.ts'
+import { createMemberReplacing, type MemberReplacing, type ReplacingTimes } from './replace-members.ts'
+import { createReplicaSurvey } from './replica-survey.ts'
+import { createSlowDisks, type SlowDisks } from './slow-disks.ts'
+
+/** A node whose store has failed gets this long to hand over its leaderships before it stops. */
+const handOverMsMax = 1500
+/**
+ * The number of election timeouts from the first contact with a node until it receives leaderships: 3.2 s with the
+ * default timing. When four nodes share two cores, a process is busy for two seconds after its first connection.
+ */
+const settlingTimeouts = 4
+/** The number of election timeouts from a replica's move until its log is deleted: 16 s with the default timing. */
+const retiredLogTimeouts = 20
+/** A member that does not report its feature level within this time is asked again later. */
+const askLevelMsMax = 1000
+
+export interface ClusterParts {
+  readonly controller: ControllerLog
+  readonly membership: Membership
+  readonly reconciler: Reconciler
+  readonly leaving: Leaving
+  readonly catchUp: CatchUp
+  readonly departures: Departures
+  readonly leftReplicas: LeftReplicas
+  readonly levelRaiser: LevelRaiser
+  readonly memberReplacing: MemberReplacing
+  readonly slowDisks: SlowDisks
+  /**
+   * Hands over all leaderships and then stops the node, so that a full or broken disk does not take its partitions
+   * down.
+   */
+  storeFailed(error: Error): Promise<void>
+  /** Why this node is about to stop. */
+  failure(): Error | undefined
+}
+
+export function assembleCluster(init: {
+  readonly mesh: Mesh
+  readonly rpc: Rpc
+  readonly store: LocalStore
+  readonly clock: Clock
+  readonly log: Log
+  readonly timing: RaftTiming
+  readonly name: string
+  readonly role: 'full' | 'query'
+  readonly zone?: string | undefined
+  readonly oldEvents?: ClusterNode['oldEvents']
+  readonly release?: ReleaseLevels | undefined
+  readonly replacing?: ReplacingTimes | undefined
+  readonly copyLimits?: CopyLimits | undefined
+  readonly paceLimits?: PaceLimits | undefined
+  readonly settings: () => ClusterSettings | undefined
+  readonly onFatal: (error: Error) => void
+  readonly onStoreFailed?: (error: Error) => void
+  readonly onRemoved?: (error: GlynError, options: { readonly hasLeft: boolean }) => void
+  readonly engine: RaftEngine
+  readonly lookup: ClusterLookup
+  readonly memberContacts: Pick<MemberContacts, 'isThere' | 'lastingLossesOf'>
+  readonly erasure: Pick<Erasure, 'gate'>
+  /** Called when the replica of a partition has moved off this node. */
+  readonly onReplicaRetired: (partition: number) => void
+  /** Called when the local log of a partition is dropped and can no longer be read. */
+  readonly onLogDropped: (partition: number) => void
+}): ClusterParts {
+  const { mesh, rpc, store, clock, log, engine, lookup, erasure } = init
+  /** A member that this node cannot reach may still be running and voting. */
+  const { isThere } = init.memberContacts
+  const { isMember, isReachable } = lookup
+  const release = init.release ?? thisRelease
+  const { understood } = release
+  const electionMs = init.timing.electionTicks * init.timing.tickMs
+  const state = (): ClusterState => controller.state()
+  let failure: Error | undefined
+  let hasLeft = false
+  let isRemoved = false
+
+  const survey = createReplicaSurvey({
+    rpc,
+    log,
+    statuses: () =>
+      engine.partitions().flatMap(partition => {
+        const status = engine.status(partition)
+        return status === undefined ? [] : [[partition, status] as const]
+      }),
+    peers: () =>
+      members(state()).flatMap(({ peerId }) => (peerId !== mesh.peerId && isThere(peerId) ? [peerId] : [])),
+    checkMember: lookup.checkMember,
+  })
+  const shutdownReason = (): string | undefined =>
+    hasCode(failure, 'STORE_OUTDATED')
+      ? 'its data directory is an older copy of what it was; its log says what to do'
+      : failure?.message
+  const controllerVoters = (): readonly string[] =>
+    engine.status(controllerPartition)?.configuration.voters.map(peerIdOf) ?? []
+  const nameOf = (peerId: string): string => `${state().nodes.get(peerId)?.name ?? 'node'} (${peerId})`
+  const controller = createControllerLog({
+    rpc,
+    clock,
+    log,
+    group: () => engine.group(controllerPartition),
+    touch: () => engine.touch(controllerPartition),
+    obstacleTo: async command =>
+      command.type === 'drain-node'
+        ? lastNodeObstacle(state(), command.peerId)
+        : removalObstacle({
+            configurations: await survey.gather(),
+            state: state(),
+            peerId: command.peerId,
+            isReachable: isThere,
+          }),
+    levelLeftMs: () => levelRaiser.leftMs(),
+    missingVoters() {
+      const voters = controllerVoters()
+      const missing = voters.filter(peerId => !isThere(peerId))
+      return { voters: voters.length, missing: missing.map(nameOf) }
+    },
+  })
+  const slowDisks = createSlowDisks({
+    self: mesh.peerId,
+    rpc,
+    clock,
+    log,
+    store,
+    peers: () => mesh.connectedPeers().filter(isMember),
+    isMember,
+    limits: init.paceLimits,
+  })
+  const reconciler = createReconciler({
+    clock,
+    log,
+    controller,
+    partitions: () => engine.partitions(),
+    group: partition => engine.group(partition),
+    revision: () => engine.revision() + slowDisks.revision(),
+    leaderOf: partition => engine.leaderOf(partition),
+    touch: partition => engine.touch(partition),
+    isConnected: peerId => mesh.isConnected(peerId),
+    isDialable: peerId => mesh.isDialable(peerId),
+    hasGoodDisk: slowDisks.mayLead,
+    lossesOf: peerId => init.memberContacts.lastingLossesOf(peerId),
+    settlingMs: settlingTimeouts * electionMs,
+    isStopping: peerId => membership.isStopping(peerId),
+    sayGoodbye: () => membership.sayGoodbye(shutdownReason()),
+    mayChange: (partition, voters) =>
+      partition === controllerPartition || erasure.gate.mayChange(partition, voters),
+    self: engine.id,
+    copyLimits: init.copyLimits,
+  })
+  const membership = createMembership({
+    mesh,
+    rpc,
+    clock,
+    log,
+    controller,
+    self: () => ({
+      peerId: mesh.peerId,
+      storageId: store.storageId,
+      name: init.name,
+      role: init.role,
+      state: 'active',
+      addresses: mesh.addresses(),
+      ...(init.zone === undefined ? {} : { zone: init.zone }),
+      ...(init.oldEvents === undefined ? {} : { oldEvents: init.oldEvents }),
+      ...(understood === firstLevel ? {} : { level: understood }),
+    }),
+    settings: init.settings,
+    hasFormedAlone: () => hasFormedAlone(store),
+    secondCluster: {
+      reason: () => readSecondCluster(store),
+      remember: reason => rememberSecondCluster(store, reason),
+      keep: () => keepSecondCluster(store),
+    },
+    onOutdated: init.onFatal,
+    onRemoved(error) {
+      isRemoved = true
+      init.onRemoved?.(error, { hasLeft: hasLeft || leaving.isUnderWay() })
+    },
+  })
+  controller.onChange(() => {
+    const known = state().nodes.get(mesh.peerId)?.state
+    if (known === 'draining') hasLeft = true
+    else if (known === 'active') hasLeft = false
+  })
+  controller.onChange(() => void persistLevel(state().level))
+  const levelRaiser = createLevelRaiser({
+    self: mesh.peerId,
+    release,
+    clock,
+    log,
+    controller,
+    reportedLevel: peerId => membership.reportedLevel(peerId),
+    ask: peerId => membership.askLevel(peerId, { timeoutMs: askLevelMsMax }),
+  })
+  const leaving = createLeaving({
+    self: mesh.peerId,
+    clock,
+    controller,
+    survey,
+    isReachable: isThere,
+    isRemoved: () => isRemoved,
+  })
+
+  /**
+   * Persists the feature level. Later starts and offline tools use it to decide what may be written and which releases
+   * may read.
+   */
+  async function persistLevel(level: number): Promise<void> {
+    if (level <= Number(store.settings().get(levelSetting) ?? firstLevel)) return
+    if (level > understood) {
+      init.onFatal(releaseTooOld(`this node (${mesh.peerId})`, { level, understood }))
+      return
+    }
+    try {
+      await store.write({ partitions: [], snapshots: [], settings: { [levelSetting]: String(level) } })
+    } catch (error) {
+      log.warn({ level, error: String(error) }, 'node: the level of the cluster could not be written down')
+    }
+  }
+
+  return {
+    controller,
+    membership,
+    reconciler,
+    levelRaiser,
+    memberReplacing: createMemberReplacing({
+      self: mesh.peerId,
+      clock,
+      log,
+      rpc,
+      controller,
+      voters: controllerVoters,
+      isReachable,
+      isMember,
+      times: init.replacing,
+    }),
+    slowDisks,
+    leaving,
+    catchUp: createCatchUp({ rpc, clock, controller }),
+    departures: createDepartures({ clock, log, controller, survey, isReachable: isThere }),
+    leftReplicas: createLeftReplicas({
+      clock,
+      log,
+      self: engine.id,
+      state,
+      survey,
+      partitions: () => engine.partitions(),
+      statusOf: partition => engine.status(partition),
+      rest(partition) {
+        engine.deactivate(partition)
+        init.onReplicaRetired(partition)
+      },
+      giveUp(partition) {
+        if (engine.dropLog(partition)) init.onLogDropped(partition)
+      },
+      restMsMin: retiredLogTimeouts * electionMs,
+    }),
+    async storeFailed(error) {
+      failure = error
+      init.onStoreFailed?.(error)
+      log.error(
+        { error: error.message },
+        'node: its store cannot be used any more, so this node hands over what it leads, and stops',
+      )
+      const { left } = await reconciler.handOver({ timeoutMs: handOverMsMax })
+      if (left > 0) log.warn({ left }, 'node: some leaderships could not be handed over in time')
+      init.onFatal(error)
+    },
+    failure: () => failure,
+  }
+}

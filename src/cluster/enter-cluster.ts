@@ -1,0 +1,174 @@
+// Brings a starting node into its cluster: the node forms or joins one, and waits for its copy of the cluster state.
+
+import type { Clock } from '../core/clock.ts'
+import { GlynError } from '../core/errors.ts'
+import { type ReleaseLevels, thisRelease } from '../core/level.ts'
+import type { CompleteNodeOptions } from '../node/node-options.ts'
+import type { NodeParts } from '../node/node-parts.ts'
+import type { LocalStore } from '../store/store.ts'
+import { pause } from '../time/waiting.ts'
+import type { ClusterSettings } from './cluster-state.ts'
+import type { PromiseRecord } from './forming.ts'
+import {
+  clusterSettingsRow,
+  formedAloneRow,
+  readPromise,
+  rememberPromise,
+  writeClusterSettings,
+} from './node-settings.ts'
+import { removedError } from './removed-peers.ts'
+
+/** How long startup waits for every partition to have a leader. After that, each command does its own waiting. */
+const settleTimeoutMs = 10_000
+
+/** The node options that affect forming and joining. */
+export type EntryOptions = Pick<
+  CompleteNodeOptions,
+  | 'topic'
+  | 'scope'
+  | 'partitions'
+  | 'replicas'
+  | 'replaceAfterMs'
+  | 'role'
+  | 'bootstrap'
+  | 'log'
+  | 'onProgress'
+  | 'signal'
+> & {
+  /** Omitted if the nodes store the events. */
+  readonly storeMode?: 'shared' | undefined
+  readonly expect?: number | undefined
+}
+
+export async function formCluster(
+  parts: NodeParts,
+  chooseId: () => Promise<string>,
+  options: EntryOptions,
+): Promise<ClusterSettings> {
+  const { topic, scope, partitions, replicas } = options
+  if (options.role === 'query') {
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      'role is query and there is no bootstrap address: a query node joins a cluster, it forms none',
+    )
+  }
+  const { storeMode } = options
+  const clusterId = await chooseId()
+  const settings: ClusterSettings = {
+    ...{ clusterId, topic, scope, partitions, replicas },
+    ...(options.replaceAfterMs === undefined ? {} : { replaceAfterMs: options.replaceAfterMs }),
+    ...(storeMode === undefined ? {} : { store: storeMode }),
+  }
+  options.onProgress?.(`forming cluster ${settings.clusterId} with ${partitions} partitions`)
+  const configuration = { voters: [parts.engine.id], learners: [] }
+  const groups = Array.from({ length: partitions + 1 }, (_, partition) => ({ partition, configuration }))
+  const isAlone = options.expect === undefined
+  await parts.engine.bootstrap(groups, {
+    ...clusterSettingsRow(settings),
+    ...(isAlone ? formedAloneRow : {}),
+  })
+  return settings
+}
+
+/** Whether a node without a cluster waits for other nodes instead of forming one immediately. */
+export const waitsForOthers = ({ bootstrap, expect, role }: EntryOptions): boolean =>
+  bootstrap.length > 0 || (expect !== undefined && role === 'full')
+
+/** Returns undefined if no cluster exists and this node must form it for all waiting nodes. */
+export async function joinCluster(
+  parts: NodeParts,
+  options: EntryOptions,
+  store: LocalStore,
+): Promise<ClusterSettings | undefined> {
+  const { topic, scope, storeMode, bootstrap, expect, role } = options
+  if (bootstrap.length > 0) options.onProgress?.(`joining through ${bootstrap.join(', ')}`)
+  const forming =
+    expect === undefined || role === 'query'
+      ? undefined
+      : {
+          expect,
+          record: readPromise(store),
+          write: (record: PromiseRecord) => rememberPromise(store, record),
+        }
+  const found = await parts.membership.join(
+    bootstrap,
+    { topic, scope, store: storeMode },
+    {
+      signal: options.signal ?? new AbortController().signal,
+      onProgress: text => options.onProgress?.(text),
+      forming,
+    },
+  )
+  if (found === undefined) return undefined
+  await writeClusterSettings(store, found.settings, found.nodes)
+  parts.membership.learn(found.nodes)
+  return found.settings
+}
+
+/**
+ * Waits until this node has its own copy of the cluster state. Completes cluster formation if a crash interrupted it.
+ */
+export async function awaitClusterState(
+  parts: NodeParts,
+  settings: ClusterSettings,
+  options: EntryOptions & { readonly clock: Clock; readonly release?: ReleaseLevels },
+): Promise<void> {
+  const self = parts.engine.id.slice(0, parts.engine.id.indexOf('/'))
+  const isListed = (): boolean =>
+    parts.state().nodes.has(self) && parts.state().wanted.size === settings.partitions
+  const signal = options.signal
+  let isForming = false
+  while (!isListed()) {
+    await waitUntil(
+      () => isListed() || (!isForming && parts.controller.isLeader() && !parts.state().nodes.has(self)),
+      {
+        clock: options.clock,
+        timeoutMs: Number.POSITIVE_INFINITY,
+        ...(signal === undefined ? {} : { signal }),
+      },
+    )
+    if (isListed()) break
+    isForming = true
+    await parts.controller.submit({ type: 'form', settings }, { timeoutMs: settleTimeoutMs })
+    // No other member exists that would have to support this level. The node is registered last, because formation is
+    // not resumed once the node is listed.
+    const level = (options.release ?? thisRelease).needed
+    if (level > parts.state().level)
+      await parts.controller.submit({ type: 'raise-level', level }, { timeoutMs: settleTimeoutMs })
+    await parts.membership.putSelf()
+  }
+  if (parts.state().nodes.get(self)?.state === 'removed') {
+    throw removedError(self, settings.clusterId)
+  }
+  const isLed = (): boolean =>
+    parts
+      .dataPartitions()
+      .every(partition => parts.table.leaderOf(partition).leader !== null || !parts.isLocal(partition))
+  if (!isLed())
+    options.onProgress?.('waiting for a leader of every partition: a majority of its replicas must be up')
+  const isServing = await waitUntil(isLed, {
+    clock: options.clock,
+    timeoutMs: settleTimeoutMs,
+    ...(signal === undefined ? {} : { signal }),
+  })
+  if (!isServing)
+    options.log.warn(
+      {},
+      'node: some partitions have no leader yet; their commands wait until a majority of their replicas is up',
+    )
+}
+
+/** Returns true if the condition became true in time. Throws the signal's reason. */
+export async function waitUntil(
+  condition: () => boolean,
+  options: { readonly clock: Clock; readonly timeoutMs: number; readonly signal?: AbortSignal },
+): Promise<boolean> {
+  const { clock } = options
+  const deadline = clock.now() + options.timeoutMs
+  while (!condition()) {
+    options.signal?.throwIfAborted()
+    if (clock.now() >= deadline) return false
+    await pause(clock, 10, options.signal)
+  }
+  return true
+}

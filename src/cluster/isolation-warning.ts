@@ -1,0 +1,72 @@
+// Warns when a node cannot reach any member. Usually the members or the network are down. But if all known members were
+// replaced while this node was down, it stays isolated until it is given a member's address, because it ignores unknown
+// peers.
+import type { Cancel, Clock } from '../core/clock.ts'
+import { formatDuration } from '../core/format.ts'
+import { repeat } from '../time/waiting.ts'
+
+const pollIntervalMs = 1000
+/** The delay before the first warning. The interval then doubles, up to one hour. */
+const firstWarningMs = 30_000
+const warningIntervalMsMax = 3_600_000
+
+export interface IsolationWarning {
+  /** Describes the problem and the fix. Returns null if a member is connected or was recently. */
+  text(): string | null
+  start(): void
+  stop(): void
+}
+
+export function createIsolationWarning(init: {
+  readonly clock: Clock
+  /** Peer ids of the other members, as far as they are known. */
+  readonly others: () => readonly string[]
+  readonly isConnected: (peerId: string) => boolean
+  readonly warn: (text: string) => void
+  readonly warnAfterMs?: number
+}): IsolationWarning {
+  const { clock, others, isConnected } = init
+  const firstMs = init.warnAfterMs ?? firstWarningMs
+  /** The last time at which a member was connected, or at which there were no other members. */
+  let lastAt = clock.now()
+  let nextWarningMs = firstMs
+  let hadContact = false
+  let stop: Cancel = () => {}
+
+  function text(): string | null {
+    const known = others()
+    if (known.length === 0 || known.some(isConnected)) return null
+    const forMs = clock.now() - lastAt
+    if (forMs < firstMs) return null
+    const since = hadContact ? '' : ', since it was started'
+    const whom = known.length === 1 ? 'the one member' : `any of the ${known.length} members`
+    return (
+      `this node has no contact with ${whom} that it knows, for ${formatDuration(forMs)}${since}. ` +
+      'Start them, or look at the network; if they were replaced while this node was away, start it again with ' +
+      '--bootstrap <address of a member>'
+    )
+  }
+
+  function poll(): void {
+    const known = others()
+    if (known.length === 0 || known.some(isConnected)) {
+      hadContact ||= known.length > 0
+      lastAt = clock.now()
+      nextWarningMs = firstMs
+      return
+    }
+    const warning = clock.now() - lastAt >= nextWarningMs ? text() : null
+    if (warning === null) return
+    nextWarningMs = clock.now() - lastAt + Math.min(nextWarningMs, warningIntervalMsMax)
+    init.warn(warning)
+  }
+
+  return {
+    text,
+    start() {
+      lastAt = clock.now()
+      stop = repeat(clock, pollIntervalMs, poll)
+    },
+    stop: () => stop(),
+  }
+}

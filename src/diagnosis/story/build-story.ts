@@ -1,0 +1,417 @@
+// Builds the story of a business case: the causes and the effects of the requested aggregate, event or command. A
+// process's command ids derive from their cause, and its steps are stored in its instance, so each step links to the
+// next by id. Only the effects of handlers and other clients need a search.
+
+import type { Refusal } from '../../aggregates/refusals.ts'
+import type { Story, StoryBox, StoryCommand, StoryLane, StoryTimer } from '../../api/story-api.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { parseEventId } from '../../core/record.ts'
+import { causationName, ownIdPrefix } from '../../core/system-types.ts'
+import { outputId } from '../../readers/process/derived-id.ts'
+import {
+  instanceType,
+  processOf,
+  type Reacted,
+  reactedType,
+} from '../../readers/process/process-aggregate.ts'
+import type { EventFinder } from './find-events.ts'
+
+/** A larger story would be unreadable. */
+const boxesMax = 300
+/** The number of newest events that are loaded for the requested aggregate and for each instance. */
+const eventsMax = 100
+
+export interface Instance {
+  /** The current name of the process. `stored` is the name in stored data. */
+  readonly name: string
+  readonly stored: string
+  readonly id: string
+}
+
+/** The outcome of a process's command. */
+export type CommandResult =
+  | { readonly type: 'accepted'; readonly events: readonly EventEnvelope[] }
+  | { readonly type: 'refused'; readonly reason: string }
+  | { readonly type: 'unknown' }
+
+export interface StorySources {
+  /** Returns upcast events by sequence. An aggregate without events returns none, even if its type is unknown. */
+  events(
+    aggregate: AggregateKey,
+    range: { readonly from: number; readonly limit: number },
+  ): Promise<readonly EventEnvelope[]>
+  /** Returns 0 for an aggregate without events. */
+  sequenceOf(aggregate: AggregateKey): Promise<number>
+  resultOf(aggregate: AggregateKey, commandId: string): Promise<CommandResult>
+  /** Returns the process instances that this event correlates to. */
+  instancesOf(event: EventEnvelope): readonly Instance[]
+  /** Maps the stored name of a process to its current name. */
+  nameOf(process: string): string
+  /** Returns the client commands that the aggregate refused. */
+  refusalsOf(aggregate: AggregateKey): Promise<readonly Refusal[]>
+  readonly finder: EventFinder
+  /** The aggregates whose partition has no reachable leader, by display name. */
+  readonly unreachable: Map<string, AggregateKey>
+}
+
+const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
+
+/**
+ * Finds the step that sent a process's command. Returns null for other commands, and if the id holds only a hash of its
+ * cause.
+ */
+export function stepOfCommand(
+  commandId: string,
+): { readonly process: string; readonly instance: string; readonly sequence: number } | null {
+  const match = /^glyn:(?:out\/([^/]+)|again\/([^/]+)\/\d+)\/(\d+)\.\d+\/(.+)$/s.exec(commandId)
+  if (match === null) return null
+  const [, sent, again, sequence = '', instance = ''] = match
+  return { process: sent ?? again ?? '', instance, sequence: Number(sequence) }
+}
+
+/** The subject of the story and its initial events. */
+interface StoryStart {
+  readonly about: Story['about']
+  readonly events: readonly EventEnvelope[]
+  readonly notes: readonly string[]
+  /** The aggregate whose refusals belong in the story. */
+  readonly aggregate?: AggregateKey
+}
+
+/** Returns null if nothing has this name. Throws TIMEOUT while the search is incomplete. */
+async function findStart(sources: StorySources, of: string): Promise<StoryStart | null> {
+  const slash = of.indexOf('/')
+  if (slash > 0 && !of.startsWith(ownIdPrefix)) {
+    const aggregate = { type: of.slice(0, slash), id: of.slice(slash + 1) }
+    const sequence = await sources.sequenceOf(aggregate)
+    if (sequence > 0) {
+      const from = Math.max(1, sequence - eventsMax + 1)
+      const events = await sources.events(aggregate, { from, limit: eventsMax })
+      const notes = from === 1 ? [] : [`The first ${from - 1} events of ${of} are left out.`]
+      return { about: { kind: 'aggregate', id: of }, events, notes, aggregate }
+    }
+    const events = await loadEvent(sources, of)
+    // The name is an event id, so the failed lookup of an aggregate with that name does not matter.
+    if (events.length > 0) sources.unreachable.clear()
+    if (events.length > 0) return { about: { kind: 'event', id: of }, events, notes: [] }
+    checkAllReachable(sources)
+  }
+  const { ids, lookedBackTo } = await sources.finder.byId(of)
+  const events = (await Promise.all(ids.slice(0, eventsMax).map(id => loadEvent(sources, id)))).flat()
+  if (events.length === 0) checkAllReachable(sources)
+  if (events.length === 0 && lookedBackTo !== null)
+    throw new GlynError(
+      'TIMEOUT',
+      `${of} is not found since ${lookedBackTo}, and nobody has looked for it before that yet; ask again to go on`,
+    )
+  if (events.length === 0) return null
+  const notes = [
+    ...(lookedBackTo === null ? [] : [`Nobody has looked for ${of} before ${lookedBackTo}.`]),
+    ...(ids.length > eventsMax ? [`Of ${of}, the first ${eventsMax} events are told.`] : []),
+  ]
+  const kind = events.some(({ commandId }) => commandId === of) ? 'command' : 'correlation'
+  return { about: { kind, id: of }, events, notes }
+}
+
+async function loadEvent(sources: StorySources, id: string): Promise<readonly EventEnvelope[]> {
+  const parsed = parseEventId(id)
+  if (parsed === null) return []
+  const found = await sources.events(parsed.aggregate, { from: parsed.sequence, limit: 1 })
+  // For a removed event, the first remaining one is returned instead.
+  const events = found.filter(({ sequence }) => sequence === parsed.sequence)
+  return parsed.part === undefined ? events : events.filter(event => event.id === id)
+}
+
+/** Throws if an aggregate was unreachable, because it may hold the missing events. */
+function checkAllReachable({ unreachable }: StorySources): void {
+  if (unreachable.size > 0) throw new GlynError('UNAVAILABLE', describeUnreachable(unreachable))
+}
+
+const namedMax = 5
+
+function describeUnreachable(unreachable: ReadonlyMap<string, AggregateKey>): string {
+  const named = [...unreachable.keys()].slice(0, namedMax).join(', ')
+  const more = unreachable.size > namedMax ? ` and ${unreachable.size - namedMax} more` : ''
+  return `${named}${more} could not be asked, because no leader can be reached`
+}
+
+/**
+ * Wraps the sources so that unreachable aggregates are recorded, and each leaderless partition delays the story only
+ * once.
+ */
+export function skippingLeaderless(
+  sources: Omit<StorySources, 'unreachable'>,
+  partitionOf: (aggregate: AggregateKey) => number,
+): StorySources {
+  const unreachable = new Map<string, AggregateKey>()
+  const leaderless = new Set<number>()
+  async function ask<Answer>(
+    aggregate: AggregateKey,
+    nothing: Answer,
+    asking: () => Promise<Answer>,
+  ): Promise<Answer> {
+    const partition = partitionOf(aggregate)
+    try {
+      if (!leaderless.has(partition)) return await asking()
+    } catch (error) {
+      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error
+      leaderless.add(partition)
+    }
+    const process = processOf(aggregate.type)
+    unreachable.set(
+      process === undefined ? nameOf(aggregate) : `${sources.nameOf(process)} for ${aggregate.id}`,
+      aggregate,
+    )
+    return nothing
+  }
+  return {
+    ...sources,
+    unreachable,
+    events: (aggregate, range) => ask(aggregate, [], () => sources.events(aggregate, range)),
+    sequenceOf: aggregate => ask(aggregate, 0, () => sources.sequenceOf(aggregate)),
+    resultOf: (aggregate, commandId) =>
+      ask(aggregate, { type: 'unknown' }, () => sources.resultOf(aggregate, commandId)),
+    refusalsOf: aggregate => ask(aggregate, [], () => sources.refusalsOf(aggregate)),
+  }
+}
+
+/** Returns null if nothing has this name. `nowMs` is the wall time. */
+export async function buildStory(
+  sources: StorySources,
+  of: string,
+  { nowMs }: { readonly nowMs: number },
+): Promise<Story | null> {
+  const beginning = await findStart(sources, of)
+  if (beginning === null) return null
+  const boxes = new Map<string, Omit<StoryBox, 'lane'> & { readonly of: StoryLane }>()
+  const notes = new Set(beginning.notes)
+  const instances = new Map<string, Promise<readonly EventEnvelope[]>>()
+  const firstMs = Math.min(...beginning.events.map(({ time }) => Date.parse(time)))
+  const effects = await sources.finder.effects(firstMs)
+  if (effects.lookedBackTo !== null)
+    notes.add(`What handlers have sent before ${effects.lookedBackTo} is not told yet; ask again.`)
+
+  const isFull = (more = 1): boolean => {
+    if (boxes.size + more <= boxesMax) return false
+    notes.add(`It has more than ${boxesMax} steps, and the others are left out.`)
+    return true
+  }
+
+  function stepsOf({ stored, id }: Pick<Instance, 'stored' | 'id'>): Promise<readonly EventEnvelope[]> {
+    const aggregate = { type: instanceType(stored), id }
+    const known = instances.get(nameOf(aggregate))
+    if (known !== undefined) return known
+    const loading = (async () => {
+      const from = Math.max(1, (await sources.sequenceOf(aggregate)) - eventsMax + 1)
+      return (await sources.events(aggregate, { from, limit: eventsMax })).filter(
+        ({ type }) => type === reactedType,
+      )
+    })()
+    instances.set(nameOf(aggregate), loading)
+    return loading
+  }
+
+  async function visitEvent(event: EventEnvelope): Promise<void> {
+    const { id, aggregate, commandId, metadata } = event
+    if (boxes.has(id) || processOf(aggregate.type) !== undefined || isFull()) return
+    const step = stepOfCommand(commandId)
+    const cause = metadata[causationName]
+    const because =
+      step === null ? (cause ?? null) : `${instanceType(step.process)}/${step.instance}/${step.sequence}`
+    boxes.set(id, {
+      ...{ id, kind: 'event', title: event.type, time: event.time, data: event.data, because, told: null },
+      ...{ reason: null, commands: [], timers: [], isEnd: false, isTimer: false },
+      of: { kind: 'aggregate', name: nameOf(aggregate), aggregate },
+    })
+    const caused = effects.of(id).filter(effect => !boxes.has(effect))
+    // An event may have many effects, such as one per customer.
+    const loaded = isFull(caused.length) ? caused.slice(0, boxesMax - boxes.size) : caused
+    const led = loaded.map(async effect => visitAll(await loadEvent(sources, effect)))
+    const reactions = sources.instancesOf(event).map(async instance => {
+      const steps = await stepsOf(instance)
+      const found = steps.find(({ data }) => {
+        const { input } = data as Reacted
+        return input.type === 'event' && input.id === id
+      })
+      if (found !== undefined) await visitStep(instance, found)
+    })
+    const before = step === null ? causeOf(cause) : visitStepAt(step)
+    await Promise.all([...led, ...reactions, before])
+  }
+
+  const visitAll = async (events: readonly EventEnvelope[]): Promise<void> =>
+    void (await Promise.all(events.map(visitEvent)))
+
+  const causeOf = async (id: string | undefined): Promise<void> =>
+    id === undefined ? undefined : await visitAll(await loadEvent(sources, id))
+
+  async function visitStepAt({
+    process,
+    instance: id,
+    sequence,
+  }: NonNullable<ReturnType<typeof stepOfCommand>>): Promise<void> {
+    const instance = { stored: process, name: sources.nameOf(process), id }
+    const found = (await stepsOf(instance)).find(step => step.sequence === sequence)
+    if (found !== undefined) await visitStep(instance, found)
+  }
+
+  async function visitDecider(commandId: string): Promise<void> {
+    const step = stepOfCommand(commandId)
+    if (step !== null) await visitStepAt(step)
+  }
+
+  async function visitStep(instance: Instance, step: EventEnvelope): Promise<void> {
+    if (boxes.has(step.id) || isFull()) return
+    const { sequence, time } = step
+    const data = step.data as Reacted
+    const { input, sends = [] } = data
+    const later = (await stepsOf(instance)).filter(one => one.sequence > sequence)
+    const reacted = later.map(one => ({ step: one, data: one.data as Reacted }))
+    const ids = sends.map((_, ordinal) => outputId(instance.stored, instance.id, { sequence, ordinal }))
+    if (boxes.has(step.id)) return
+    const box = {
+      ...{ id: step.id, kind: 'step' as const, time, data: null, because: null },
+      ...{ title: titleOf(data), told: input.type === 'event' ? input.id : null },
+      ...{ reason: data.why?.message ?? null, isEnd: data.ended === true, isTimer: input.type === 'timer' },
+      timers: timersOf(step, reacted),
+      of: {
+        kind: 'process' as const,
+        name: instance.name,
+        aggregate: { type: instance.name, id: instance.id },
+      },
+    }
+    const waiting = sends.map(
+      ({ aggregate, command }): StoryCommand => ({
+        ...{ aggregate, command: command.type, data: command.data, state: 'waits', reason: null },
+      }),
+    )
+    boxes.set(step.id, { ...box, commands: waiting })
+    const results = await Promise.all(
+      sends.map(({ aggregate }, ordinal) => sources.resultOf(aggregate, ids[ordinal] ?? '')),
+    )
+    const commands = waiting.map((command, ordinal) => withResult(command, results[ordinal]))
+    boxes.set(step.id, { ...box, commands })
+    // Fired timers and rejections are consequences of this step.
+    const next = reacted.filter(
+      ({ data: { input: trigger } }) =>
+        (trigger.type === 'timer' && trigger.setBy === sequence) ||
+        (trigger.type === 'rejection' && ids.includes(trigger.commandId)),
+    )
+    await Promise.all([
+      ...results.map(async result => result.type === 'accepted' && visitAll(result.events)),
+      ...next.map(one => visitStep(instance, one.step)),
+      input.type === 'event' ? causeOf(input.id) : undefined,
+      input.type === 'timer'
+        ? visitStepAt({ process: instance.stored, instance: instance.id, sequence: input.setBy })
+        : undefined,
+      input.type === 'rejection' ? visitDecider(input.commandId) : undefined,
+    ])
+  }
+
+  function timersOf(
+    { sequence, time, data }: EventEnvelope,
+    later: readonly { readonly data: Reacted }[],
+  ): readonly StoryTimer[] {
+    return ((data as Reacted).timers ?? []).map(({ name, delayMs, sends }) => {
+      const end = later.find(
+        ({ data: { input, cancelled, timers, ended } }) =>
+          (input.type === 'timer' && input.name === name && input.setBy === sequence) ||
+          cancelled?.includes(name) === true ||
+          timers?.some(timer => timer.name === name) === true ||
+          ended === true,
+      )
+      const hasFired = end?.data.input.type === 'timer' && end.data.input.name === name
+      const due = new Date(Date.parse(time) + delayMs).toISOString()
+      const commands = sends.map(({ aggregate, command }) => ({ aggregate, command: command.type }))
+      return { name, due, state: end === undefined ? 'waits' : hasFired ? 'fired' : 'cancelled', commands }
+    })
+  }
+
+  await visitAll(beginning.events)
+  const { aggregate } = beginning
+  if (aggregate !== undefined)
+    for (const refusal of await sources.refusalsOf(aggregate)) {
+      // The refusals of process commands are shown at the step that sent them.
+      if (refusal.commandId.startsWith(ownIdPrefix) || Date.parse(refusal.time) > nowMs) continue
+      const id = `${nameOf(aggregate)} refused ${refusal.commandId}`
+      boxes.set(id, {
+        ...{ id, kind: 'refusal', title: refusal.command, time: refusal.time, reason: refusal.message },
+        ...{ data: null, told: null, because: null, commands: [], timers: [], isEnd: false, isTimer: false },
+        of: { kind: 'aggregate', name: nameOf(aggregate), aggregate },
+      })
+    }
+  if (sources.unreachable.size > 0)
+    notes.add(`Without what others know: ${describeUnreachable(sources.unreachable)}.`)
+  return { about: beginning.about, ...arrange([...boxes.values()], aggregate), notes: [...notes] }
+}
+
+const titleOf = ({ input }: Reacted): string => {
+  switch (input.type) {
+    case 'event':
+      return input.event
+    case 'timer':
+      return input.name.startsWith('#') ? 'timer' : `timer ${input.name}`
+    case 'rejection':
+      return `refused: ${input.code}`
+    case 'none':
+      return 'what had waited'
+  }
+}
+
+function withResult(command: StoryCommand, result: CommandResult = { type: 'unknown' }): StoryCommand {
+  if (result.type === 'unknown') return command
+  if (result.type === 'accepted') return { ...command, state: 'done' }
+  return { ...command, state: 'refused', reason: result.reason }
+}
+
+/**
+ * Orders boxes by time, but never before their cause, because the leaders' clocks differ. Process lanes come first,
+ * then the requested aggregate.
+ */
+export function arrange(
+  found: readonly (Omit<StoryBox, 'lane'> & { readonly of: StoryLane })[],
+  aggregate: AggregateKey | undefined,
+): Pick<Story, 'lanes' | 'boxes'> {
+  const known = new Map(found.map(box => [box.id, box]))
+  const ordered = new Set<(typeof found)[number]>()
+  const open = new Set<string>()
+  const addAfterCauses = (box: (typeof found)[number]): void => {
+    // Guard against cycles, which only a broken history can contain.
+    if (ordered.has(box) || open.has(box.id)) return
+    open.add(box.id)
+    for (const id of [box.because, box.told]) {
+      const cause = id === null ? undefined : known.get(id)
+      if (cause !== undefined) addAfterCauses(cause)
+    }
+    ordered.add(box)
+  }
+  for (const box of found.toSorted((a, b) => a.time.localeCompare(b.time))) addAfterCauses(box)
+  const lanes = new Map<string, StoryLane>()
+  for (const { of } of ordered) lanes.set(`${of.kind} ${nameOf(of.aggregate)}`, of)
+  const rankOf = ({ kind, aggregate: own }: StoryLane): number =>
+    kind === 'process' ? 0 : aggregate !== undefined && nameOf(own) === nameOf(aggregate) ? 1 : 2
+  const columns = [...lanes.values()].toSorted((a, b) => rankOf(a) - rankOf(b))
+  const boxes = [...ordered].map(
+    ({ of, ...box }): StoryBox => ({
+      ...box,
+      // The cause may be missing from the story. `told` stays, because it determines who may read the step.
+      because: box.because !== null && known.has(box.because) ? box.because : null,
+      lane: columns.findIndex(
+        lane => lane.kind === of.kind && nameOf(lane.aggregate) === nameOf(of.aggregate),
+      ),
+    }),
+  )
+  return { lanes: columns, boxes }
+}
+
+/** Returns `nothing` for an unknown aggregate, which has no events. */
+export const orNothing = async <Result>(reading: Promise<Result>, nothing: Result): Promise<Result> => {
+  try {
+    return await reading
+  } catch (error) {
+    if (hasCode(error, 'UNKNOWN_AGGREGATE_TYPE', 'ENTITY_NOT_FOUND', 'INVALID_ARGUMENT')) return nothing
+    throw error
+  }
+}

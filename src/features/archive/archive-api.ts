@@ -1,0 +1,103 @@
+// Implements `node.archive`. Every member serves it, also one that runs without `--archive`.
+import {
+  type ArchiveApi,
+  type ArchiveRepair,
+  type ArchiveSync,
+  archiveRepairMsDefault,
+  archiveSyncMsDefault,
+} from '../../api/archive-api.ts'
+import type {
+  ArchiveRepairOptions,
+  ArchiveRepairProgress,
+  ArchiveRepairReport,
+} from '../../api/archive-repair.ts'
+import type { ArchiveState } from '../../api/archive-status.ts'
+import { checkPositive } from '../../api/check-arguments.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import { within } from '../../time/waiting.ts'
+import type { KeyCopier } from './keys/key-copier.ts'
+import { defineWriterCall, type WriterCallsInit, withinCall } from './writer/writer-calls.ts'
+
+/** A repair that ends between two calls keeps its result this long for the next call. */
+const resultKeptMs = 10_000
+
+/** The archive of a node that runs with `--archive`. */
+export interface RunningArchive {
+  state(): ArchiveState
+  sync(signal: AbortSignal): Promise<void>
+  repair(options: ArchiveRepairOptions): Promise<ArchiveRepairReport>
+  /** Undefined without `--keys-to`. */
+  readonly keyCopier: KeyCopier | undefined
+}
+
+export function createArchiveApi(init: WriterCallsInit, running: RunningArchive | undefined): ArchiveApi {
+  const { clock } = init
+
+  function own(): RunningArchive {
+    if (running !== undefined) return running
+    const name = init.parts.state().nodes.get(init.self)?.name ?? init.self
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `node ${name} leads the controller and runs without an archive. Start all members with the same --archive`,
+    )
+  }
+
+  const sync = defineWriterCall(init, 'archive.sync', async (_: null, options): Promise<ArchiveSync> => {
+    const archive = own()
+    const work = async (signal: AbortSignal): Promise<void> => {
+      await archive.sync(signal)
+      await archive.keyCopier?.sync()
+    }
+    await withinCall(clock, options, work, () => describeWait(archive.state()))
+    const { location, restorePoint, keys } = archive.state()
+    return { location, restorePoint, keyLocation: keys?.location ?? null }
+  })
+
+  const awaitRepair = shareRepair(clock, onProgress => own().repair({ signal: init.closed, onProgress }))
+  const repair = defineWriterCall(init, 'archive.repair', (_: null, { timeoutMs }) => awaitRepair(timeoutMs))
+
+  return {
+    sync: async ({ timeoutMs = archiveSyncMsDefault, signal } = {}) =>
+      await sync(null, { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal }),
+    repair: async ({ timeoutMs = archiveRepairMsDefault, signal } = {}) =>
+      await repair(null, { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal }),
+  }
+}
+
+function describeWait({ location, problem, copying, keys }: ArchiveState): string {
+  if (problem !== null) return `the archive ${location} is not up to date: ${problem}`
+  if (keys?.problem != null) return `the key copy ${keys.location} is not up to date: ${keys.problem}`
+  const progress = copying === null ? '' : ` (${copying.done} of ${copying.total} entries)`
+  return `copying to the archive ${location} is still in progress${progress}. Try again with a longer timeout`
+}
+
+/** Lets successive calls wait for one repair, which can take longer than any request. */
+function shareRepair(
+  clock: Clock,
+  start: (onProgress: (progress: ArchiveRepairProgress) => void) => Promise<ArchiveRepairReport>,
+): (timeoutMs: number) => Promise<ArchiveRepair> {
+  let current: { readonly report: Promise<ArchiveRepairReport>; endedAtMs: number } | undefined
+  let progress: ArchiveRepairProgress = { done: 0, total: 0 }
+  return async timeoutMs => {
+    if (current === undefined || clock.now() - current.endedAtMs > resultKeptMs) {
+      progress = { done: 0, total: 0 }
+      const report = start(latest => {
+        progress = latest
+      })
+      const started = { report, endedAtMs: Number.POSITIVE_INFINITY }
+      const end = (): void => {
+        started.endedAtMs = clock.now()
+      }
+      report.then(end, end)
+      current = started
+    }
+    const run = current
+    try {
+      const report = await within(clock, timeoutMs, run.report)
+      return report === undefined ? { isDone: false, ...progress } : { isDone: true, ...report }
+    } finally {
+      if (current === run && Number.isFinite(run.endedAtMs)) current = undefined
+    }
+  }
+}

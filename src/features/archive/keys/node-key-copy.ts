@@ -1,0 +1,39 @@
+// Connects the key copy (`--keys-to`) to a running node.
+import type { ArchiveState } from '../../../api/archive-status.ts'
+import { GlynError } from '../../../core/errors.ts'
+import type { NodePorts } from '../../../node/node-ports.ts'
+import type { ObjectStore } from '../locations/object-store.ts'
+import { overlaps } from '../locations/open-object-store.ts'
+import type { KeyCopier } from './key-copier.ts'
+
+/** Throws INVALID_ARGUMENT if read access to the archive would also expose the keys. */
+export async function openKeyLocation(
+  location: string | undefined,
+  archive: ObjectStore | undefined,
+  { openObjectStore }: Pick<NodePorts, 'openObjectStore'>,
+): Promise<ObjectStore | undefined> {
+  if (location === undefined) return undefined
+  const store = await openObjectStore(location)
+  if (archive === undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `keysTo is ${location}, and there is no archive. Add --archive, or leave --keys-to out`,
+    )
+  if (await overlaps(store.location, archive.location))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `keysTo is ${location}, which overlaps the archive ${archive.location}. Choose a separate location, because the keys decrypt the archive`,
+    )
+  return store
+}
+
+/** Adds the key copy to the state of the archive. Events count as complete only when their keys are copied. */
+export function withKeyCopy(state: ArchiveState, copier: KeyCopier | undefined): ArchiveState {
+  if (copier === undefined) return state
+  return {
+    ...state,
+    completeUntil: copier.completeUntil(),
+    eventsCompleteUntil: state.completeUntil,
+    keys: copier.state(),
+  }
+}

@@ -1,0 +1,265 @@
+// Presents an archive as the byte stream of a backup, up to the last restore point before a given time. `restore` and
+// `verify` therefore treat archives exactly like backups.
+import type { AggregateKey } from '../../../core/command.ts'
+import { GlynError, hasCode } from '../../../core/errors.ts'
+import { formatToken } from '../../../core/token.ts'
+import { type BackupHeader, backupVersion } from '../../backup/backup-contents.ts'
+import { encodeBackup } from '../../backup/encode-backup.ts'
+import { objectsWith } from '../format/archive-names.ts'
+import {
+  type ArchiveReader,
+  ignoreDamage,
+  readArchive,
+  readIncrementsBackward,
+} from '../format/archive-series.ts'
+import { type Ends, type Increment, type IncrementRef, isAheadOfClock, unpack } from '../format/increment.ts'
+import type { ObjectStore } from '../locations/object-store.ts'
+import { chooseCluster } from './choose-cluster.ts'
+import { readAfterPoint } from './later-deletions.ts'
+import { endsOf, salvageHistory } from './salvage-history.ts'
+import { salvagingReader } from './salvaging-reader.ts'
+
+export interface ArchiveMoment {
+  /** Null selects the newest restore point. */
+  readonly atMs: number | null
+  /**
+   * The cluster id, required if the location holds several clusters. A suffix such as `/2` selects one series, for when
+   * two copies of a cluster have written there.
+   */
+  readonly cluster?: string | undefined
+  readonly signal: AbortSignal
+  /** Aggregates to restore although they were deleted after the restore point. */
+  readonly undelete?: readonly AggregateKey[]
+  /** Yields a gap for the entries that are damaged or missing, instead of throwing. */
+  readonly skipsDamage?: boolean
+  /** Receives the message of every fault that was skipped, possibly repeatedly. */
+  readonly onDamage?: (message: string) => void
+  readonly onPhase?: (phase: string) => void
+}
+
+/** One restore point of an archive. Each call reads the same point again, even if the archive has grown. */
+export type ArchivedPoint = () => AsyncGenerator<Uint8Array, void, undefined>
+
+const iso = (timeMs: number): string => new Date(timeMs).toISOString()
+
+/**
+ * Throws ENTITY_NOT_FOUND if no restore point precedes the requested time, INVALID_ARGUMENT if the cluster is
+ * ambiguous, and FILE_DAMAGED.
+ */
+export async function* archiveAsBackup(
+  store: ObjectStore,
+  moment: ArchiveMoment,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  yield* (await openArchivedPoint(store, moment))()
+}
+
+/** Throws as {@link archiveAsBackup} does. */
+export async function openArchivedPoint(store: ObjectStore, moment: ArchiveMoment): Promise<ArchivedPoint> {
+  const { atMs, signal, undelete = [], skipsDamage = false, onDamage = () => {}, onPhase } = moment
+  const { location } = store
+  const [id, only] = moment.cluster?.split('/') ?? []
+  onPhase?.('listing the archive')
+  const intact = await readArchive(store, await chooseCluster(store, { cluster: id, signal }), signal)
+  const archive = skipsDamage ? salvagingReader(intact, { store, signal, onDamage }) : intact
+  onPhase?.('finding the restore point')
+  const found = await findPoint(archive, atMs, {
+    location,
+    only: only === undefined ? null : Number(only),
+    skipsDamage,
+  })
+  const { madeAt, point, cluster, nodeVersion } = found.increment
+  const ends = endsOf(found.increment)
+  onPhase?.('looking for later deletions')
+  const header: BackupHeader = {
+    version: backupVersion,
+    cluster,
+    token: formatToken(new Map([...ends].map(([partition, { index }]) => [partition, index]))),
+    restorePoint:
+      point?.lacks === undefined
+        ? { isMade: true, closedMs: point?.closedMs ?? 0 }
+        : { isMade: false, why: point.lacks },
+    takenAt: madeAt,
+    nodeVersion,
+    isMixed: true,
+    ...(await readAfterPoint(intact, found, { store, signal, atMs, undelete, onDamage })),
+  }
+  return () =>
+    encodeBackup(
+      header,
+      skipsDamage ? salvageHistory(archive, found, location) : entriesThrough(archive, found.ref, location),
+    )
+}
+
+/** Finds the newest series that had started by `atMs`, and its last restore point at or before that time. */
+async function findPoint(
+  archive: ArchiveReader,
+  atMs: number | null,
+  {
+    location,
+    only,
+    skipsDamage,
+  }: { readonly location: string; readonly only: number | null; readonly skipsDamage: boolean },
+): Promise<{ readonly ref: IncrementRef; readonly increment: Increment }> {
+  const isBefore = ({ madeAt }: Increment): boolean => atMs === null || Date.parse(madeAt) <= atMs
+  let earliest: string | null = null
+  for (const series of archive.series().toReversed()) {
+    if (only !== null && series !== only) continue
+    const objects = archive.objects(series)
+    const last = await lastIncrementStartedBy(archive, series, atMs, skipsDamage)
+    // Falling back from a damaged restore point to an older one would lose data silently.
+    for await (const found of readIncrementsBackward(
+      archive,
+      { series, number: last },
+      { isStrict: !skipsDamage },
+    )) {
+      if (found.increment.point === null) continue
+      if (isBefore(found.increment)) {
+        if (atMs !== null) await checkTimes(archive, found, { atMs, location })
+        if (only !== null) return found
+        const alone = checkSingleHistory(archive, series, { atMs, location })
+        await (skipsDamage ? alone.catch(ignoreDamage) : alone)
+        return found
+      }
+      earliest = found.increment.madeAt
+    }
+    const [first] = objects
+    if (first === undefined) continue
+    const beginning = archive.first(series, first)
+    earliest = (await (skipsDamage ? beginning.catch(ignoreDamage) : beginning))?.madeAt ?? earliest
+  }
+  const when = atMs === null ? '' : ` of ${iso(atMs)} or before; the first one is of about ${earliest}`
+  throw new GlynError('ENTITY_NOT_FOUND', `${location} has no restore point${when}`)
+}
+
+/**
+ * Returns the last increment in the objects of a series that start at or before `atMs`, or 0 if there are none. Throws
+ * FILE_DAMAGED only if the result depends on a damaged object.
+ */
+async function lastIncrementStartedBy(
+  archive: ArchiveReader,
+  series: number,
+  atMs: number | null,
+  skipsDamage = false,
+): Promise<number> {
+  const objects = archive.objects(series)
+  const faults = new Map<number, unknown>()
+  const timeOf = async (index: number): Promise<number | null> => {
+    const object = objects[index]
+    if (object === undefined) return null
+    try {
+      return Date.parse((await archive.first(series, object)).madeAt)
+    } catch (error) {
+      if (!hasCode(error, 'FILE_DAMAGED')) throw error
+      faults.set(index, error)
+      return null
+    }
+  }
+  // Binary search: the objects before `low` start early enough.
+  let low = atMs === null ? objects.length : 0
+  for (let high = objects.length; atMs !== null && low < high; ) {
+    const middle = Math.floor((low + high) / 2)
+    let index = middle
+    let timeMs = await timeOf(index)
+    while (timeMs === null && index + 1 < high) timeMs = await timeOf(++index)
+    if (timeMs !== null && timeMs <= atMs) low = index + 1
+    else high = middle
+  }
+  // A leftover part sorts after its merged object, so the last object need not have the highest increment.
+  const last = objects.slice(0, low).reduce((most, object) => Math.max(most, object.last), 0)
+  const fault = faults.get(low)
+  if (fault === undefined || atMs === null || skipsDamage) return last
+  // Times only increase, so a damaged object is later than the increment before it.
+  const before = last === 0 ? undefined : (await archive.read({ series, number: last })).at(-1)
+  if (before !== undefined && Date.parse(before.madeAt) >= atMs) return last
+  const hint = before === undefined ? '' : `. What is before it is whole: --at ${before.madeAt}`
+  throw new GlynError('FILE_DAMAGED', `${(fault as Error).message}${hint}`, { cause: fault })
+}
+
+/**
+ * Throws if an older series continued after this one started. Two copies of the cluster were running then, and an
+ * operator must choose between their histories.
+ */
+async function checkSingleHistory(
+  archive: ArchiveReader,
+  series: number,
+  { atMs, location }: { readonly atMs: number | null; readonly location: string },
+): Promise<void> {
+  const [object] = archive.objects(series)
+  const older = archive.series().filter(other => other < series)
+  if (object === undefined || older.length === 0) return
+  const { madeAt } = await archive.first(series, object)
+  for (const other of older) {
+    // Damage in the older series is the reason why the next one was started.
+    const number = await lastIncrementStartedBy(archive, other, atMs).catch(ignoreDamage)
+    if (number === null) continue
+    const from = { series: other, number }
+    for await (const { ref, increment } of readIncrementsBackward(archive, from)) {
+      if (ref.series !== other) break
+      if (atMs !== null && Date.parse(increment.madeAt) > atMs) continue
+      if (!isAheadOfClock(Date.parse(increment.madeAt), Date.parse(madeAt))) break
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `${location}: two copies of cluster ${archive.cluster} have written there at the same time: series ${series} begins at ${madeAt}, and series ${other} went on until ${increment.madeAt}; name one: --cluster ${archive.cluster}/${series}, or --cluster ${archive.cluster}/${other}`,
+      )
+    }
+  }
+}
+
+/**
+ * Throws if the next increment has a future time. Later increments inherit the time of a clock that was ahead, even if
+ * they were made before the requested time.
+ */
+async function checkTimes(
+  archive: ArchiveReader,
+  { ref, increment }: { readonly ref: IncrementRef; readonly increment: Increment },
+  { atMs, location }: { readonly atMs: number; readonly location: string },
+): Promise<void> {
+  const next = { series: ref.series, number: ref.number + 1 }
+  if (
+    atMs === Date.parse(increment.madeAt) ||
+    objectsWith(archive.objects(next.series), next.number).length === 0
+  )
+    return
+  const found = (await archive.read(next).catch(ignoreDamage))?.find(({ number }) => number === next.number)
+  if (found === undefined || !isAheadOfClock(Date.parse(found.madeAt), Date.now())) return
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `${location}: what came after ${increment.madeAt} has the time ${found.madeAt}, because a clock was wrong, so nobody can tell what of it was there at ${iso(atMs)}; allowed: --at ${increment.madeAt}, or before; or no --at, for the newest restore point`,
+  )
+}
+
+/**
+ * Yields the history from its first entry up to `ref`, across all series on that path. If something is damaged, the
+ * error names the last intact restore point.
+ */
+async function* entriesThrough(
+  archive: ArchiveReader,
+  ref: IncrementRef,
+  location: string,
+): ReturnType<typeof unpack> {
+  let lastIntactTime: string | null = null
+  try {
+    const path: IncrementRef[] = []
+    for (let next: IncrementRef | null = ref; next !== null; ) {
+      path.unshift(next)
+      const [first]: readonly Increment[] = await archive.read({ series: next.series, number: 1 })
+      next = first?.after ?? null
+    }
+    let ends: Ends = new Map()
+    for (const { series, number: through } of path)
+      for (let number = 1; number <= through; ) {
+        const increments = await archive.read({ series, number })
+        for (const increment of increments) {
+          if (increment.number < number || increment.number > through) continue
+          yield* unpack(increment, { name: `${location}, series ${series}`, ends })
+          ends = increment.ends
+          if (increment.point !== null) lastIntactTime = increment.madeAt
+        }
+        number = (increments.at(-1)?.number ?? through) + 1
+      }
+  } catch (error) {
+    if (!hasCode(error, 'FILE_DAMAGED') || lastIntactTime === null) throw error
+    const text = `${error.message}. What is before it is whole: --at ${lastIntactTime}`
+    throw new GlynError('FILE_DAMAGED', text, { cause: error, details: error.details })
+  }
+}

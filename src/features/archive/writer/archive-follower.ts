@@ -1,0 +1,55 @@
+// On members that do not write the archive: checks that they could take over, and counts the increments that they see.
+
+import { type ArchiveObject, highestNumber, objectsWith, sortObjects } from '../format/archive-names.ts'
+import { decodeObject, type Ends } from '../format/increment.ts'
+import { checkPresence } from './archive-inventory.ts'
+import type { WriterContext } from './writer-context.ts'
+
+export interface ArchiveFollower {
+  /** Returns the number of increments in all series. Throws INVALID_ARGUMENT if the archive has disappeared. */
+  poll(): Promise<number>
+  /** Reads where the partitions end at the newest restore point. Null if the newest object has none. */
+  readEnds(): Promise<Ends | null>
+}
+
+export function createArchiveFollower(context: WriterContext): ArchiveFollower {
+  const { store, closed } = context
+  /** The highest increment number of each series. */
+  const highest = new Map<number, number>()
+  let newest: ArchiveObject | undefined
+
+  async function listAfter(
+    after?: string,
+  ): Promise<ReadonlyMap<number, readonly ArchiveObject[]> | undefined> {
+    const cluster = context.settings().clusterId
+    return sortObjects(await store.list(`${cluster}/`, closed, after === undefined ? {} : { after })).get(
+      cluster,
+    )
+  }
+
+  async function poll(): Promise<number> {
+    // The listing starts at the newest known object. It is empty only if that object was merged and nothing followed, or is lost.
+    let found = newest && (await listAfter(newest.name.slice(0, newest.name.lastIndexOf('-'))))
+    if (found === undefined) {
+      found = await listAfter()
+      highest.clear()
+    }
+    await checkPresence(context, found !== undefined)
+    for (const [series, objects] of found ?? []) highest.set(series, highestNumber(objects))
+    const series = Math.max(...highest.keys())
+    newest = objectsWith(found?.get(series) ?? [], highest.get(series) ?? 0).at(-1)
+    return [...highest.values()].reduce((sum, count) => sum + count, 0)
+  }
+
+  return {
+    poll,
+    async readEnds() {
+      await poll()
+      const object = newest
+      if (object === undefined) return new Map()
+      const bytes = await store.read(object.name, closed)
+      const increments = bytes === null ? [] : await decodeObject(bytes, object.name, { span: object })
+      return increments.findLast(({ point }) => point !== null)?.ends ?? null
+    },
+  }
+}

@@ -1,0 +1,143 @@
+// Brings the archive and the key copy up to date before a node stops, or logs what they lack.
+//
+// A restore point needs a quorum in every partition, and a stopping node cannot know whether the others are about to stop, too. So every
+// member asks the writer for a final copy and stays until it is made, and the writer stays until it has answered them.
+
+import { waitUntil } from '../../../cluster/enter-cluster.ts'
+import { GlynError } from '../../../core/errors.ts'
+import type { Log } from '../../../core/log.ts'
+import { controllerPartition } from '../../../core/partition-of.ts'
+import type { Positions } from '../../../core/position.ts'
+import { parseToken } from '../../../core/token.ts'
+import { messageOf } from '../../../core/upcast.ts'
+import type { NodeParts } from '../../../node/node-parts.ts'
+import { pause, repeat, withHardDeadline, within } from '../../../time/waiting.ts'
+import type { KeyCopier } from '../keys/key-copier.ts'
+import { positionsOf } from './archive-tail.ts'
+import type { Archiver } from './archiver.ts'
+import { defineWriterCall, type WriterCallsInit, withinCall } from './writer-calls.ts'
+
+/** The part of the time that is kept for finding out what is missing. */
+const reportMsMax = 500
+/** The time for the writer's responses to leave before it disconnects. */
+const lingerMs = 100
+const quorumPollIntervalMs = 100
+/** The message names this many partitions. The fields of the log line have all of them. */
+const namedPartitionsMax = 8
+
+/** Returns within `timeoutMs`, and never rejects. */
+export type FinalCopy = (timeoutMs: number) => Promise<void>
+
+export function createFinalCopy(
+  init: WriterCallsInit & { readonly parts: Pick<NodeParts, 'feed' | 'missingOf'>; readonly log: Log },
+  { archiver, keyCopier }: { readonly archiver: Archiver; readonly keyCopier: KeyCopier | undefined },
+): FinalCopy {
+  const { clock, log, parts } = init
+  const requests = { pending: 0, answeredAtMs: Number.NEGATIVE_INFINITY }
+
+  function describeWait(): string {
+    const keys = keyCopier?.state().problem ?? null
+    return (
+      archiver.state().problem ?? (keys === null ? 'the copy did not finish in time' : `key copy: ${keys}`)
+    )
+  }
+
+  const askWriter = defineWriterCall(init, 'archive.final-copy', async (from: string, options) => {
+    // The keys are copied even if the events cannot be.
+    const work = (signal: AbortSignal): Promise<void> =>
+      archiver.flush(signal).finally(() => keyCopier?.sync())
+    requests.pending += 1
+    try {
+      await withinCall(clock, options, work, describeWait)
+      return null
+    } finally {
+      requests.pending -= 1
+      if (from !== init.self) requests.answeredAtMs = clock.now()
+    }
+  })
+
+  /** Returns why the copy was not confirmed, or null. */
+  async function copy(timeoutMs: number): Promise<string | null> {
+    const deadline = clock.now() + timeoutMs
+    const noQuorum = new AbortController()
+    const stopPolling = repeat(clock, quorumPollIntervalMs, () => {
+      if (parts.missingOf(controllerPartition)?.hasMajority === false)
+        noQuorum.abort(new GlynError('UNAVAILABLE', 'too few members are running to make a restore point'))
+    })
+    const work = async (signal: AbortSignal): Promise<void> => {
+      // A writer that has just handed over the controller knows where the archive ends. Its successor has to list the archive first.
+      const hasHandedOver = archiver.canSync() && !parts.controller.isLeader()
+      const isFlushed =
+        hasHandedOver &&
+        (await archiver.flush(signal).then(
+          () => true,
+          () => false,
+        ))
+      if (isFlushed && keyCopier === undefined) return
+      await askWriter(init.self, { timeoutMs: Math.max(1, deadline - clock.now()), signal })
+    }
+    try {
+      const late = (): Error => new GlynError('TIMEOUT', describeWait())
+      await withHardDeadline(clock, timeoutMs, work, { late, outer: noQuorum.signal })
+      return null
+    } catch (error) {
+      return messageOf(error)
+    } finally {
+      stopPolling()
+    }
+  }
+
+  /** What this node last wrote is a lower bound, for when the location does not answer. */
+  async function archivedPositions(): Promise<Positions | null> {
+    const ends = await within(
+      clock,
+      reportMsMax,
+      archiver.readEnds().catch(() => null),
+    )
+    if (ends != null) return positionsOf(ends)
+    const { token, copying } = archiver.state()
+    return token === undefined || copying !== null ? null : parseToken(token)
+  }
+
+  async function reportMissing(reason: string): Promise<void> {
+    const { location } = archiver.state()
+    const archived = await archivedPositions()
+    const missing = [...parts.feed.heads()]
+      .map(([partition, last]) => ({ partition, first: (archived?.get(partition) ?? 0) + 1, last }))
+      .filter(({ partition, first, last }) => partition !== controllerPartition && first <= last)
+    const advice =
+      'Keep the data directories until "glyn-node archive sync" has succeeded on the running cluster'
+    if (missing.length === 0) {
+      const text = `archive: no final copy was confirmed: ${reason}. The archive has every entry that this node knows of`
+      if (keyCopier === undefined) log.info({ location }, text)
+      else log.warn({ location }, `${text}, but the key copy may lack the newest keys. ${advice}`)
+      return
+    }
+    const ranges = missing
+      .slice(0, namedPartitionsMax)
+      .map(
+        ({ partition, first, last }) =>
+          `${archived === null ? 'up' : first} to ${last} of partition ${partition}`,
+      )
+    if (missing.length > ranges.length)
+      ranges.push(`those of ${missing.length - ranges.length} more partitions`)
+    const lacks =
+      archived === null
+        ? 'It is not known whether the archive has the entries'
+        : 'The archive lacks the entries'
+    log.warn(
+      archived === null ? { location } : { location, missing },
+      `archive: the final copy failed: ${reason}. ${lacks} ${ranges.join(', ')}. ${advice}`,
+    )
+  }
+
+  return async timeoutMs => {
+    const deadline = clock.now() + timeoutMs
+    const leftMs = (): number => Math.max(0, deadline - clock.now())
+    const reason = await copy(Math.max(0, timeoutMs - reportMsMax))
+    if (reason !== null) return await reportMissing(reason)
+    log.info({ location: archiver.state().location }, 'archive: the final copy is complete')
+    await waitUntil(() => requests.pending === 0, { clock, timeoutMs: leftMs() })
+    if (clock.now() - requests.answeredAtMs < lingerMs) await pause(clock, Math.min(lingerMs, leftMs()))
+  }
+}

@@ -1,0 +1,95 @@
+// Builds the entries that a restore or a recovery appends after the surviving history.
+import type { AggregateKey } from '../../core/command.ts'
+import { hasCode } from '../../core/errors.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { removedEvent } from '../../core/retention.ts'
+import { isDeletion, removeIdPrefix } from '../../core/system-types.ts'
+import type { Entry } from '../../raft/entry.ts'
+import { readRestored, restoredRecord } from '../../readers/reactions/restores.ts'
+import { hashEntry } from '../../store/hash-entry.ts'
+import { encodeRecord } from '../../store/record-codec.ts'
+import type { LocalStore } from '../../store/store.ts'
+
+/** Assigns consecutive indexes and chained hashes to entries that follow `last`. */
+export function chainEntries(
+  last: Pick<Entry, 'index' | 'hash'>,
+  drafts: readonly Omit<Entry, 'hash' | 'index'>[],
+): Entry[] {
+  let { index, hash } = last
+  return drafts.map(partial => {
+    index += 1
+    const draft = { index, ...partial }
+    hash = hashEntry(hash, draft)
+    return { ...draft, hash }
+  })
+}
+
+/** Builds the record that marks a restore of the partition. See `restores.ts`. */
+export function restoredPayload(
+  store: Pick<LocalStore, 'readAggregate'>,
+  partition: number,
+  { lastIndex, timeMs }: { readonly lastIndex: number; readonly timeMs: number },
+): Uint8Array {
+  const before = readRestored(store, { partition, throughIndex: lastIndex }).length
+  return encodeRecord(restoredRecord(partition, { before, timeMs }))
+}
+
+const pageEvents = 1000
+/** An unreadable sequence above this indicates corruption rather than a gap. */
+const gapSequenceMax = 2 ** 40
+
+/**
+ * Builds the tombstone that removes all events of an aggregate. Returns null if the aggregate has no events or is
+ * already deleted.
+ */
+export function tombstonePayload(
+  store: Pick<LocalStore, 'readAggregate'>,
+  aggregate: AggregateKey,
+  {
+    partition,
+    throughIndex,
+    timeMs,
+  }: { readonly partition: number; readonly throughIndex: number; readonly timeMs: number },
+): Uint8Array | null {
+  const read = (fromSequence: number): readonly StoredEvent[] | null => {
+    try {
+      return store.readAggregate(aggregate, { partition, fromSequence, throughIndex, limit: pageEvents })
+    } catch (error) {
+      if (!hasCode(error, 'STORE_CORRUPT') || fromSequence > gapSequenceMax) throw error
+      return null
+    }
+  }
+  /**
+   * Skips missing sequences. A part of the archive that was rewritten after the deletion lacks some of the aggregate's
+   * events.
+   */
+  const readPastGap = (from: number): readonly StoredEvent[] => {
+    let [low, high] = [from, from]
+    let page = read(high)
+    for (let step = 1; page === null; step *= 2) {
+      low = high
+      high += step
+      page = read(high)
+    }
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2)
+      const found = read(middle)
+      if (found === null) low = middle
+      else [high, page] = [middle, found]
+    }
+    return page
+  }
+  let last: StoredEvent | undefined
+  for (;;) {
+    const page = readPastGap((last?.sequence ?? 0) + 1)
+    last = page.at(-1) ?? last
+    if (page.length < pageEvents) break
+  }
+  if (last === undefined || isDeletion(last)) return null
+  const through = last.sequence
+  return encodeRecord({
+    ...{ aggregate, commandId: `${removeIdPrefix}${through}`, firstSequence: through + 1 },
+    ...{ timeMs, metadata: '{}' },
+    events: [removedEvent({ through })],
+  })
+}

@@ -1,0 +1,26 @@
+// A backup can contain events that the cluster removed before or after the backup was made. A restore must not bring
+// them back.
+import { removedEventType } from '../../core/system-types.ts'
+import { removalsOf, removingTypes } from '../../store/removed-events.ts'
+import type { LocalStore } from '../../store/store.ts'
+
+const removalsPerPage = 50
+
+/** Applies the removals that the restored log records, so that they hold from the node's first start. */
+export async function reapplyRemovals(
+  store: Pick<LocalStore, 'readPartition' | 'readAggregate' | 'removeEvents' | 'eventKinds'>,
+  ends: ReadonlyMap<number, number>,
+): Promise<void> {
+  if (!store.eventKinds().some(({ eventType }) => eventType === removedEventType)) return
+  const filter = { eventTypes: removingTypes }
+  for (const [partition, throughIndex] of ends) {
+    for (let afterIndex = 0; afterIndex < throughIndex; ) {
+      const range = { afterIndex, throughIndex, limit: removalsPerPage, filter }
+      const page = store.readPartition(partition, range)
+      const removals = page.events.flatMap(event => removalsOf(event, store))
+      if (removals.length > 0) await store.removeEvents(partition, removals)
+      if (page.throughIndex <= afterIndex) break
+      afterIndex = page.throughIndex
+    }
+  }
+}

@@ -1,0 +1,319 @@
+// Creates a data directory from a backup. It has the same history at the same positions, and belongs to a new node of a
+// new cluster.
+import { open, readdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { v7 as uuidv7 } from 'uuid'
+import type { ClusterSettings } from '../../cluster/cluster-state.ts'
+import { clusterSettingsRow } from '../../cluster/node-settings.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { levelForLosses } from '../../core/lost-events.ts'
+import { controllerPartition, partitionOf } from '../../core/partition-of.ts'
+import { replicaId } from '../../core/replica-id.ts'
+import { openDataDirectory } from '../../platform/data-directory.ts'
+import { restoringName } from '../../platform/restoring.ts'
+import { bootstrapEntry } from '../../raft/bootstrap-entry.ts'
+import { encodeConfiguration } from '../../raft/configuration.ts'
+import type { Entry } from '../../raft/entry.ts'
+import { entryBytes } from '../../raft/entry-bytes.ts'
+import { levelSetting } from '../../store/check-write.ts'
+import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts'
+import { hashEntry } from '../../store/hash-entry.ts'
+import { encodeRecord } from '../../store/record-codec.ts'
+import type { LocalStore, PartitionWrite } from '../../store/store.ts'
+import { syncDirectory } from '../../store/sync-directory.ts'
+import type { KeyAudit } from '../archive/keys/key-audit.ts'
+import { chainEntries, restoredPayload, tombstonePayload } from './appended-entries.ts'
+import type { BackupHeader, BackupSummary } from './backup-contents.ts'
+import { checkUndeleted } from './check-undeleted.ts'
+import { createGapFiller } from './fill-gaps.ts'
+import type { AffectedAggregate, LossPlan } from './plan-loss.ts'
+import { readBackup } from './read-backup.ts'
+import { reapplyRemovals } from './reapply-removals.ts'
+
+/** The number of bytes of entries per transaction. */
+const writeBytes = 4 * 1024 * 1024
+
+export interface RestoreOptions {
+  readonly log: Log
+  readonly signal: AbortSignal
+  readonly onProgress?: (header: BackupHeader, entries: number) => void
+  /** Reads the same history in advance. Without it, a history with gaps is refused. */
+  readonly planLoss?: (() => Promise<LossPlan>) | undefined
+  /** Checks the keys of encrypted events, and supplies them. */
+  readonly keys?: KeyAudit
+}
+
+export interface RestoreSummary extends BackupSummary {
+  /** The id of the new cluster, which has one node so far. */
+  readonly clusterId: string
+  readonly peerId: string
+  /** The aggregates that had events at the restore point, but were deleted later and therefore stay deleted. */
+  readonly leftOut: readonly AggregateKey[]
+  /** Present only if entries are lost. */
+  readonly quarantined?: readonly AffectedAggregate[]
+  readonly processInstancesWithLostSteps?: number
+}
+
+/**
+ * Restores atomically. Until everything is durable, a marker file prevents a node from starting on the directory, and
+ * an interrupted restore starts over in the same directory. The node's identity, storage id and cluster are new, so it
+ * cannot vote in place of an old member (rule R9) and is foreign to the old cluster.
+ *
+ * Throws INVALID_ARGUMENT for a directory that is not empty, ALREADY_RUNNING, FILE_DAMAGED, STORE_FULL and the store's
+ * errors. After an error, the created files are removed.
+ */
+export async function restoreBackup(
+  source: AsyncIterable<Uint8Array>,
+  name: string,
+  directory: string,
+  options: RestoreOptions,
+): Promise<RestoreSummary> {
+  const lock = lockDirectory(directory)
+  try {
+    await begin(directory, name)
+    try {
+      const summary = await fill(source, name, directory, { ...options, lock })
+      await finish(directory)
+      return summary
+    } catch (error) {
+      await rollBack(directory, options.log)
+      throw error
+    }
+  } finally {
+    lock.release()
+  }
+}
+
+/** Whether a file belongs to the directory lock. */
+const isLockFile = (file: string): boolean => /^lock(-journal|-wal|-shm)?$/.test(file)
+/** Whether a restore creates a file of this name. */
+const isRestoredFile = (file: string): boolean =>
+  /^((glyn|keys)\.db(-wal|-shm|-journal)?|keys\.bin|identity\.key(\..*\.tmp)?)$/.test(file)
+
+/** A fresh ext4 volume has a lost+found folder, which only root can read. It does not count. */
+async function begin(directory: string, name: string): Promise<void> {
+  const found = (await readdir(directory)).filter(file => !isLockFile(file) && file !== 'lost+found')
+  if (found.includes(restoringName)) await clear(directory)
+  else if (found.length > 0) {
+    const text = `${directory} is not empty: it holds ${found.slice(0, 3).join(', ')}; a restore makes a new data directory`
+    throw new GlynError('INVALID_ARGUMENT', text)
+  }
+  const mark = await open(join(directory, restoringName), 'w', 0o600)
+  try {
+    await mark.writeFile(`${JSON.stringify({ restoring: name, begun: new Date().toISOString() })}\n`)
+    await mark.sync()
+  } finally {
+    await mark.close()
+  }
+  syncDirectory(directory)
+}
+
+async function clear(directory: string): Promise<void> {
+  for (const file of await readdir(directory)) if (isRestoredFile(file)) await rm(join(directory, file))
+}
+
+/** If the cleanup fails too, the marker of an incomplete restore stays in the directory. */
+async function rollBack(directory: string, log: Log): Promise<void> {
+  try {
+    await clear(directory)
+    await finish(directory)
+  } catch (error) {
+    log.warn({ error: String(error) }, `restore: what was made in ${directory} could not be taken away`)
+  }
+}
+
+/** Removes the marker of an incomplete restore, durably. */
+async function finish(directory: string): Promise<void> {
+  syncDirectory(directory)
+  await rm(join(directory, restoringName))
+  syncDirectory(directory)
+}
+
+async function fill(
+  source: AsyncIterable<Uint8Array>,
+  name: string,
+  directory: string,
+  options: RestoreOptions & { readonly lock: DirectoryLock },
+): Promise<RestoreSummary> {
+  const { lock, log } = options
+  const opened = await openDataDirectory(directory, log, { lock, isRestoring: true })
+  try {
+    const { store, identity } = opened
+    const { peerId } = identity
+    const own = { store, peerId, clusterId: uuidv7(), timeMs: Date.now() }
+    const summary = await fillStore(source, name, { ...options, ...own })
+    await options.keys?.installInto(opened.keys)
+    return summary
+  } finally {
+    await opened.close()
+  }
+}
+
+/** Fills an empty store with the backup's history, as the store of the only node of a new cluster. */
+export async function fillStore(
+  source: AsyncIterable<Uint8Array>,
+  name: string,
+  options: Omit<RestoreOptions, 'log'> & {
+    readonly store: LocalStore
+    readonly peerId: string
+    readonly clusterId: string
+    readonly timeMs: number
+  },
+): Promise<RestoreSummary> {
+  const { store, peerId, clusterId, timeMs, signal, onProgress } = options
+  const loss = await options.planLoss?.()
+  const filler = createGapFiller(name, loss)
+  const writer = createWriter(store)
+  /** By partition: the index of the last entry whose events were removed. */
+  const lastRemoved = new Map<number, number>()
+  let header: BackupHeader | null = null
+  let count = 0
+  for await (const part of readBackup(source, name)) {
+    signal.throwIfAborted()
+    await options.keys?.take(part, signal)
+    if (part.type === 'header') header = part.header
+    else if (part.type === 'gap') {
+      for (const entries of filler.fill(part.gap)) await writer.add(part.gap.partition, entries)
+    } else if (part.type === 'entries') {
+      const removed = part.entries.findLast(({ kind }) => kind === 'removed')
+      if (removed !== undefined) lastRemoved.set(part.partition, removed.index)
+      await writer.add(part.partition, filler.take(part.partition, part.entries))
+      count += part.entries.length
+      if (header !== null) onProgress?.(header, count)
+    } else {
+      const { summary } = part
+      filler.checkEnd(summary)
+      await writer.flush()
+      const voter = replicaId({ peerId, storageId: store.storageId })
+      const cluster = restoredSettings(summary, timeMs)
+      const locate = (aggregate: AggregateKey) => {
+        const partition = partitionOf(aggregate, cluster.partitions, cluster.groupedTypes?.[aggregate.type])
+        return { partition, throughIndex: filler.last(partition)?.index ?? 0 }
+      }
+      for (const wanted of summary.removedLater?.undeleted ?? []) {
+        const location = locate(wanted.aggregate)
+        checkUndeleted(store, wanted, {
+          ...location,
+          lastRemovedIndex: lastRemoved.get(location.partition) ?? 0,
+        })
+      }
+      const deletions = (summary.removedLater?.aggregates ?? []).flatMap(aggregate => {
+        const location = locate(aggregate)
+        const payload = tombstonePayload(store, aggregate, { ...location, timeMs })
+        return payload === null ? [] : [{ aggregate, partition: location.partition, payload }]
+      })
+      const deletionsIn = Map.groupBy(deletions, ({ partition }) => partition)
+      const partitions = Array.from({ length: cluster.partitions + 1 }, (_, partition) => {
+        const payloads = [
+          ...(deletionsIn.get(partition) ?? []).map(({ payload }) => payload),
+          ...(loss?.markersIn(partition, timeMs) ?? []).map(record => encodeRecord(record)),
+        ]
+        return firstOwnEntries(partition, { last: filler.last(partition), payloads, voter, store, timeMs })
+      })
+      await store.write({
+        partitions,
+        snapshots: [],
+        settings: {
+          ...clusterSettingsRow({ ...cluster, clusterId }),
+          ...(summary.lostRanges === undefined ? {} : { [levelSetting]: String(levelForLosses) }),
+        },
+      })
+      await reapplyRemovals(
+        store,
+        new Map(partitions.map(({ partition, entries }) => [partition, entries.at(-1)?.index ?? 0])),
+      )
+      const restored = { ...summary, clusterId, peerId, leftOut: deletions.map(({ aggregate }) => aggregate) }
+      if (loss === undefined || summary.lostRanges === undefined) return restored
+      return {
+        ...restored,
+        quarantined: loss.quarantined,
+        processInstancesWithLostSteps: loss.processInstances,
+      }
+    }
+  }
+  throw new GlynError('FILE_DAMAGED', `${name}: it has no end`)
+}
+
+/**
+ * Keeps the global order if the backup ends at a restore point. Nodes write no ordering barriers while that point is
+ * made, so the backup has every entry that its barriers refer to. Without a restore point, or if barriers may be lost,
+ * a new list of barriers starts when the order is first requested.
+ */
+function restoredSettings(summary: BackupSummary, timeMs: number): ClusterSettings {
+  const { cluster, restorePoint, takenAt, lostRanges } = summary
+  const { cuts, ...rest } = cluster
+  const restoredFrom = { clusterId: cluster.clusterId, takenAt, restoredAt: new Date(timeMs).toISOString() }
+  const settings = { ...rest, restoredFrom }
+  const keepsOrder = cuts !== undefined && restorePoint?.isMade === true && lostRanges === undefined
+  return keepsOrder ? { ...settings, cuts } : settings
+}
+
+/**
+ * Builds the entries that follow the history and make this node the only voter, in a term above that of the last
+ * restored entry. The controller starts with a new log, because its old one describes the old cluster's nodes.
+ */
+function firstOwnEntries(
+  partition: number,
+  {
+    last,
+    payloads,
+    voter,
+    store,
+    timeMs,
+  }: {
+    readonly last: Entry | undefined
+    /** Records that follow the restore marker. */
+    readonly payloads: readonly Uint8Array[]
+    readonly voter: string
+    readonly store: LocalStore
+    readonly timeMs: number
+  },
+): PartitionWrite {
+  const configuration = { voters: [voter], learners: [] }
+  if (partition === controllerPartition || last === undefined) {
+    const entry = bootstrapEntry({ configuration, hashEntry })
+    return { partition, hardState: { term: 1, vote: null, commit: 1 }, truncateFrom: null, entries: [entry] }
+  }
+  const term = last.term + 1
+  const entries = chainEntries(last, [
+    { term, kind: 'config', payload: encodeConfiguration(configuration) },
+    { term, kind: 'command', payload: restoredPayload(store, partition, { lastIndex: last.index, timeMs }) },
+    ...payloads.map(payload => ({ term, kind: 'command' as const, payload })),
+  ])
+  const commit = last.index + entries.length
+  return { partition, hardState: { term, vote: null, commit }, truncateFrom: null, entries }
+}
+
+/** Batches the entries of all partitions into a few large transactions, because each transaction is synced. */
+function createWriter(store: LocalStore): {
+  add(partition: number, entries: readonly Entry[]): Promise<void>
+  flush(): Promise<void>
+} {
+  let batch = new Map<number, Entry[]>()
+  let bytes = 0
+
+  async function flush(): Promise<void> {
+    const partitions = [...batch].flatMap(([partition, entries]) => {
+      const last = entries.at(-1)
+      if (last === undefined) return []
+      const hardState = { term: last.term, vote: null, commit: last.index }
+      return [{ partition, hardState, truncateFrom: null, entries }]
+    })
+    batch = new Map()
+    bytes = 0
+    if (partitions.length > 0) await store.write({ partitions, snapshots: [], settings: {} })
+  }
+
+  return {
+    flush,
+    async add(partition, entries) {
+      const known = batch.get(partition)
+      if (known === undefined) batch.set(partition, [...entries])
+      else known.push(...entries)
+      for (const entry of entries) bytes += entryBytes(entry)
+      if (bytes >= writeBytes) await flush()
+    },
+  }
+}

@@ -1,0 +1,102 @@
+// Saves a backup to a file, which gets its final name once it is complete, verified and durable.
+import { type BigIntStats, createReadStream, existsSync } from 'node:fs'
+import { open, rename, rm, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { GlynError } from '../../core/errors.ts'
+import { syncDirectory } from '../../store/sync-directory.ts'
+import { toFileError } from '../export/run-export.ts'
+import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
+import { partOf } from './backup-series.ts'
+import { readBackup } from './read-backup.ts'
+
+export interface BackupProgress {
+  readonly onProgress?: (header: BackupHeader, entries: number) => void
+  /** Reading waits until this callback has finished. */
+  readonly onPart?: (part: BackupPart) => Promise<void> | void
+}
+
+/**
+ * Throws INVALID_ARGUMENT if the file exists or another backup writes it concurrently. A failed backup leaves no file.
+ */
+export async function saveBackup(
+  source: AsyncIterable<Uint8Array>,
+  file: string,
+  options: BackupProgress & { readonly signal: AbortSignal },
+): Promise<BackupSummary> {
+  if (existsSync(file))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `${file} is there already; name another file, or one with {date} in its name, or a folder`,
+    )
+  const part = partOf(file)
+  let created: BigIntStats | undefined
+  try {
+    // Always create a new file. A process that still writes the old one detects the replacement when it finishes.
+    await rm(part, { force: true })
+    const handle = await open(part, 'wx', 0o600)
+    try {
+      created = await handle.stat({ bigint: true })
+      const onBytes = async (bytes: Buffer): Promise<void> => {
+        options.signal.throwIfAborted()
+        await handle.writeFile(bytes)
+      }
+      const summary = await readToEnd(source, 'the backup', { ...options, onBytes })
+      await handle.sync()
+      if (!(await isSameFile(part, created)) || existsSync(file))
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `${file}: another one writes a backup there; name another file`,
+        )
+      await handle.close()
+      await rename(part, file)
+      syncDirectory(dirname(file))
+      return summary
+    } finally {
+      await handle.close()
+    }
+  } catch (error) {
+    if (created !== undefined && (await isSameFile(part, created))) await rm(part, { force: true })
+    throw toFileError(error, part)
+  }
+}
+
+/** Returns false if another process has replaced or removed the file. */
+async function isSameFile(path: string, created: BigIntStats): Promise<boolean> {
+  try {
+    const { ino, dev } = await stat(path, { bigint: true })
+    return ino === created.ino && dev === created.dev
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
+    throw error
+  }
+}
+
+/** Throws FILE_DAMAGED with the kind and location of the damage, and INVALID_ARGUMENT if the file cannot be read. */
+export async function verifyBackup(file: string, options: BackupProgress = {}): Promise<BackupSummary> {
+  try {
+    return await readToEnd(createReadStream(file, { highWaterMark: 1024 * 1024 }), file, options)
+  } catch (error) {
+    throw toFileError(error, file)
+  }
+}
+
+export async function readToEnd(
+  source: AsyncIterable<Uint8Array>,
+  name: string,
+  options: BackupProgress & {
+    readonly onBytes?: (bytes: Buffer) => Promise<void>
+  },
+): Promise<BackupSummary> {
+  let header: BackupHeader | null = null
+  let count = 0
+  let summary: BackupSummary | null = null
+  for await (const part of readBackup(source, name, options)) {
+    await options.onPart?.(part)
+    if (part.type === 'header') header = part.header
+    else if (part.type === 'end') summary = part.summary
+    else if (part.type === 'entries') count += part.entries.length
+    if (header !== null) options.onProgress?.(header, count)
+  }
+  if (summary !== null) return summary
+  throw new GlynError('FILE_DAMAGED', `${name}: it has no end`)
+}

@@ -1,0 +1,46 @@
+// Manages the parked events of consumers, handlers and processes. Any node serves it by asking all partition leaders.
+import { checkSelection } from '../../api/check-arguments.ts'
+import type { ParkedEventOutcome, ParkedEventSelection, ParkedEventsApi } from '../../api/consumers-api.ts'
+import type { ReadOptions } from '../../api/node-api.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
+import type { ConsumerLeaders, Owner } from '../consumers/consumer-leaders.ts'
+
+/**
+ * `kind` is omitted for consumers. `canPark` is false while older members support only consumers; no other reader has
+ * parked events then.
+ */
+export function createParkedEventsApi(
+  leaders: Pick<ConsumerLeaders, 'askAll'>,
+  { kind, canPark = () => true }: Pick<Owner, 'kind'> & { readonly canPark?: () => boolean } = {},
+): ParkedEventsApi {
+  const ownerOf = (name: string): Owner => ({ name, ...(kind === undefined ? {} : { kind }) })
+
+  async function handle(
+    action: ParkedAction,
+    name: string,
+    selection: ParkedEventSelection,
+    options: ReadOptions,
+  ): Promise<ParkedEventOutcome> {
+    const chosen = checkSelection(selection, 'the id of an event or of an aggregate')
+    const given = { ...ownerOf(name), action, selection: chosen }
+    const found = canPark() ? await leaders.askAll('handleParked', given, options) : []
+    const handled = found.reduce((sum, one) => sum + one.handled, 0)
+    if (handled > 0 || 'all' in chosen) return { handled }
+    throw new GlynError(
+      'ENTITY_NOT_FOUND',
+      `${kind ?? 'consumer'} ${name} has parked nothing of ${JSON.stringify(chosen.of)}, or it is handled again now`,
+    )
+  }
+
+  return {
+    async parked(name, options = {}) {
+      const found = canPark() ? await leaders.askAll('parked', ownerOf(name), options) : []
+      // During a leadership change, both leaders may report the same event.
+      const byEvent = new Map(found.flatMap(({ events }) => events.map(one => [one.event, one])))
+      return [...byEvent.values()].sort((a, b) => (a.time < b.time ? -1 : 1))
+    },
+    retryParked: (name, selection, options = {}) => handle('retry', name, selection, options),
+    dropParked: (name, selection, options = {}) => handle('drop', name, selection, options),
+  }
+}

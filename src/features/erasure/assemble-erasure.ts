@@ -1,0 +1,97 @@
+// Wires the subjects' encryption keys into a node, and decrypts events for readers.
+
+import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { peerIdOf } from '../../core/replica-id.ts'
+import type { Mesh } from '../../mesh/mesh.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import type { LogCopy } from '../../readers/log-copy.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { CreateSubjectKey } from '../../store/event-cipher.ts'
+import type { KeyStore } from '../../store/key-store.ts'
+import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { createErasure, type Erasure } from './erasure.ts'
+
+export function assembleErasure(init: {
+  readonly mesh: Mesh
+  readonly rpc: Rpc
+  readonly keys: KeyStore
+  /** Generates encryption keys. The default uses `node:crypto`. */
+  readonly createSubjectKey?: CreateSubjectKey | undefined
+  readonly clock: Clock
+  readonly log: Log
+  readonly scope: string
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  readonly codeMayChange?: boolean
+  readonly engine: RaftEngine
+  readonly state: () => ClusterState
+  readonly dataPartitions: () => readonly number[]
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly host: () => AggregateHost
+  readonly logCopy: () => LogCopy
+}): Erasure {
+  const { mesh, rpc, clock, log, scope, engine, state } = init
+  return createErasure({
+    self: mesh.peerId,
+    scope,
+    store: init.keys,
+    createSubjectKey: init.createSubjectKey,
+    rpc,
+    clock,
+    log,
+    members: () =>
+      [...state().nodes.values()]
+        .filter(node => node.state !== 'removed')
+        .map(({ peerId, name }) => ({ peerId, name })),
+    isConnected: peerId => mesh.isConnected(peerId),
+    votersOf: partition => engine.status(partition)?.configuration.voters.map(peerIdOf) ?? [],
+    voterSets: () =>
+      init.dataPartitions().map(partition => {
+        const here = engine.status(partition)
+        const isReplica =
+          here !== undefined &&
+          [...here.configuration.voters, ...here.configuration.learners].includes(here.id)
+        return (isReplica ? here.configuration : state().wanted.get(partition))?.voters.map(peerIdOf) ?? []
+      }),
+    partitionOf: init.partitionOf,
+    partitions: init.dataPartitions,
+    history: init.logCopy,
+    leads(partition) {
+      const status = engine.status(partition)
+      return status?.role === 'leader' && status.canServe
+    },
+    execute: (partition, command) => init.host().execute(partition, command),
+    onForgotten: aggregates => init.host().forgetKeysOf(aggregates),
+    hasSubjects:
+      init.codeMayChange === true ||
+      [...init.aggregates.values()].some(({ definition }) => definition.subject !== undefined),
+  })
+}
+
+/** Wraps a feed so that it decrypts events. It waits for keys that this node does not have yet. */
+export function decryptingFeed(feed: Feed, cipher: SubjectCipher): Feed {
+  const decryptAll = async (events: readonly StoredEvent[]): Promise<readonly StoredEvent[]> => {
+    try {
+      return events.map(cipher.open)
+    } catch (error) {
+      if (!hasCode(error, 'KEY_UNAVAILABLE')) throw error
+      await cipher.fetch((error.details as { readonly key: string }).key)
+      return await decryptAll(events)
+    }
+  }
+  return {
+    ...feed,
+    async read(partition, range, options) {
+      const page = await feed.read(partition, range, options)
+      if (options.signal.aborted)
+        throw new GlynError('TIMEOUT', `partition ${partition}: nobody waits any more`)
+      return { ...page, events: await decryptAll(page.events) }
+    },
+  }
+}

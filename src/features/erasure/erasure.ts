@@ -1,0 +1,105 @@
+// Wires together the parts that encrypt the data of subjects and erase it by destroying keys.
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
+import type { Log } from '../../core/log.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
+import type { CreateSubjectKey } from '../../store/event-cipher.ts'
+import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
+import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { createForgetting, type Forgetting } from './forgetting.ts'
+import { type GatherKeysInit, gatherKeys } from './gather-keys.ts'
+import { createKeyExchange } from './key-exchange.ts'
+import { createKeyGate, type KeyGate } from './key-gate.ts'
+import { createLostKeySearch, type LostKeySearch, type LostKeySearchInit } from './lost-keys.ts'
+import { createSubjectKeys } from './subject-keys.ts'
+import { createTombstones } from './tombstones.ts'
+
+export interface ErasureInit {
+  readonly self: string
+  readonly scope: string
+  readonly store: KeyStore
+  /** Generates encryption keys. The default uses `node:crypto`. */
+  readonly createSubjectKey?: CreateSubjectKey | undefined
+  readonly rpc: Rpc
+  readonly clock: Clock
+  readonly log: Log
+  /** Returns the members, excluding removed ones. */
+  readonly members: () => readonly { readonly peerId: string; readonly name: string }[]
+  readonly isConnected: (peerId: string) => boolean
+  /** Returns the peer ids of a partition's voters. */
+  readonly votersOf: (partition: number) => readonly string[]
+  readonly voterSets: GatherKeysInit['voterSets']
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly leads: (partition: number) => boolean
+  /** Executes a command on this node, which must lead the partition. */
+  readonly execute: (partition: number, command: CommandEnvelope) => Promise<unknown>
+  /** Called when keys of these aggregates have been destroyed. */
+  readonly onForgotten: (aggregates: readonly AggregateKey[]) => void
+  /** Whether any aggregate type on this node has a `subject`. */
+  readonly hasSubjects: boolean
+  readonly partitions: LostKeySearchInit['partitions']
+  readonly history: LostKeySearchInit['history']
+}
+
+export interface Erasure extends Forgetting {
+  readonly lostKeys: LostKeySearch
+  readonly cipher: SubjectCipher
+  /** Returns the aggregates for which the subject with this reference has, or had, keys. */
+  aggregatesOf(reference: string): readonly AggregateKey[]
+  readonly gate: KeyGate
+  /** Calls the listener whenever keys are destroyed. Data decrypted with them must no longer be shown. */
+  onForgotten(listener: () => void): void
+  /** Calls the listener with the keys that this node has generated or received. */
+  onNewKeys(listener: (keys: readonly SubjectKey[]) => void): void
+  /** See {@link gatherKeys}. */
+  gatherKeys(signal: AbortSignal): Promise<void>
+  /** Resolves once this node knows the erasures that it missed while it was down, or after a timeout. */
+  whenReady(): Promise<void>
+  roleChanged(partition: number, role: { readonly isLeader: boolean; readonly canServe: boolean }): void
+  start(): void
+  stop(): void
+}
+
+export function createErasure(init: ErasureInit): Erasure {
+  const { self, scope, store, rpc, clock, members } = init
+  const tombstones = createTombstones(init)
+  const listeners: (() => void)[] = []
+  const newKeyListeners: ((keys: readonly SubjectKey[]) => void)[] = []
+  const exchange = createKeyExchange({
+    ...init,
+    members: () => members().map(({ peerId }) => peerId),
+    onDestroyed(keys) {
+      init.onForgotten(keys.map(({ aggregate }) => aggregate))
+      for (const listener of listeners) listener()
+    },
+    onUntold: tombstones.wake,
+    onNewKeys(keys) {
+      for (const listener of newKeyListeners) listener(keys)
+    },
+  })
+  const isUsed = (): boolean => init.hasSubjects || !store.isEmpty()
+  const gate = createKeyGate({ self, exchange, clock, isUsed })
+  const forgetting = createForgetting({ self, scope, store, exchange, tombstones, rpc, clock, members })
+  return {
+    ...forgetting,
+    cipher: createSubjectKeys({ scope, store, exchange, clock, createKey: init.createSubjectKey }),
+    aggregatesOf: reference => store.keysOf(reference).map(({ aggregate }) => aggregate),
+    gate,
+    onForgotten: listener => void listeners.push(listener),
+    onNewKeys: listener => void newKeyListeners.push(listener),
+    gatherKeys: signal => gatherKeys({ ...init, exchange }, signal),
+    lostKeys: createLostKeySearch({ ...init, exchange }),
+    whenReady: () => exchange.whenReady(),
+    roleChanged(partition, { isLeader, canServe }) {
+      gate.roleChanged(partition, isLeader)
+      if (isLeader && canServe && !store.isEmpty()) tombstones.wake()
+    },
+    start() {
+      exchange.start()
+    },
+    stop() {
+      exchange.stop()
+      tombstones.stop()
+    },
+  }
+}

@@ -1,0 +1,274 @@
+// Erases a subject on every member and reports which members have confirmed. A member that is down learns of the
+// erasure when it returns.
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
+import { checkName } from '../../core/names.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
+import { referenceOf } from '../../store/event-cipher.ts'
+import type { KeyStore } from '../../store/key-store.ts'
+import { pause } from '../../time/waiting.ts'
+import type { KeyExchange } from './key-exchange.ts'
+import type { TombstoneProgress, Tombstones } from './tombstones.ts'
+
+const forgetMethod = 'subject.forget'
+const statusMethod = 'subject.status'
+/** The delay before unconfirmed members are asked again. */
+const retryDelayMs = 250
+
+/** The erasure state that one member reports. */
+export interface MemberMemory {
+  readonly peerId: string
+  readonly name: string
+  /**
+   * `forgotten` means that the keys are permanently destroyed, and `remembers` that they are not. `unknown` means that
+   * the member did not answer. It destroys the keys as soon as another member notifies it.
+   */
+  readonly state: 'forgotten' | 'remembers' | 'unknown'
+  /**
+   * The number of the subject's keys, destroyed or not, with one per aggregate. It is null if the member did not
+   * answer.
+   */
+  readonly keys: number | null
+  /**
+   * The number of aggregates whose log still lacks a tombstone, among those that the member leads or that have no
+   * leader. It is null if the last request got no answer.
+   */
+  readonly untold: number | null
+  /** Why the last request got no answer. */
+  readonly error: string | null
+}
+
+/** A location that may hold a subject's data and that `forget` cannot erase. */
+export interface NotReached {
+  /** A description of the location and what to do about it. */
+  readonly text: string
+  /** The names of the members that have it. */
+  readonly nodes: readonly string[]
+}
+
+/** The state of a subject's erasure on each member. */
+export interface SubjectReport extends KeysReport {
+  /**
+   * Where the data may remain: read models, parked entries, process managers, handlers and files unknown to glyn-node.
+   * It is empty if nothing was encrypted for the subject.
+   */
+  readonly notReached: readonly NotReached[]
+  /** The state of the key copy. Omitted without `--keys-to`, and while no member has forgotten the subject. */
+  readonly keyCopy?: KeyCopyReport | undefined
+}
+
+/** Whether the keys of a forgotten subject have left the key copy (`--keys-to`). */
+export interface KeyCopyReport {
+  /** The URL of the key copy, without credentials. */
+  readonly location: string
+  /** False while the removal is pending. */
+  readonly isRemoved: boolean
+  /** Why the removal is pending. */
+  readonly problem: string | null
+  /** The ids of other clusters that have keys in the same location. Their copies are not changed. */
+  readonly otherClusters: readonly string[]
+}
+
+/** The state of a subject's keys. */
+export interface KeysReport {
+  /** The subject as the caller named it. */
+  readonly subject: string
+  /** The pseudonym that stands for the subject in key files. */
+  readonly reference: string
+  /**
+   * True once every member has destroyed its keys, every aggregate's log has a tombstone, and the keys have left the
+   * key copy.
+   */
+  readonly complete: boolean
+  readonly members: readonly MemberMemory[]
+}
+
+/** The options for erasing a subject. */
+export interface ForgetOptions {
+  /** How long to wait for members to confirm. Defaults to 10,000. */
+  readonly timeoutMs?: number
+  /** Erases the subject even if no responding member has a key for it, which may indicate a typo. */
+  readonly force?: boolean
+  readonly signal?: AbortSignal
+}
+
+export interface Forgetting {
+  /** Throws ENTITY_NOT_FOUND for a subject without keys, unless `force` is set. */
+  forget(subject: string, options: ForgetOptions & { readonly timeoutMs: number }): Promise<KeysReport>
+  status(
+    subject: string,
+    options: { readonly timeoutMs: number; readonly signal?: AbortSignal },
+  ): Promise<KeysReport>
+}
+
+interface Answer extends Pick<MemberMemory, 'state' | 'keys' | 'untold'> {
+  /** Members before 0.4.0 omit this. */
+  readonly logs?: readonly TombstoneProgress[]
+}
+
+type MemberResponse = MemberMemory & Answer
+
+/**
+ * During an election or leadership transfer, every member may be idle while a log still lacks tombstones. A log is
+ * complete once some member knows of as many tombstones as any member has keys.
+ */
+function countMissingTombstones(responses: readonly MemberResponse[]): readonly MemberMemory[] {
+  const isIdle = responses.every(({ untold, logs }) => untold === 0 && logs !== undefined)
+  const written = new Map<number, number>()
+  for (const { partition, told: tombstones } of responses.flatMap(({ logs = [] }) => logs))
+    written.set(partition, Math.max(tombstones, written.get(partition) ?? 0))
+  const lacking = (sum: number, { partition, keys }: TombstoneProgress): number =>
+    sum + Math.max(0, keys - (written.get(partition) ?? 0))
+  return responses.map(({ logs = [], ...member }) =>
+    isIdle ? { ...member, untold: logs.reduce(lacking, 0) } : member,
+  )
+}
+
+/**
+ * Destroyed keys never return, so an earlier confirmation stays valid if the member stops answering. The tombstone
+ * count becomes unknown, though.
+ */
+function keepConfirmation(confirmed: Map<string, MemberMemory>, answer: MemberMemory): MemberMemory {
+  const { peerId, state, error } = answer
+  if (state === 'forgotten') confirmed.set(peerId, answer)
+  const earlier = confirmed.get(peerId)
+  return state === 'unknown' && earlier !== undefined ? { ...earlier, untold: null, error } : answer
+}
+
+const isUnknownSubject = (known: readonly MemberMemory[]): boolean =>
+  known.every(({ state, keys }) => state !== 'forgotten' && (keys ?? 0) === 0)
+
+const answerCount = (known: readonly MemberMemory[]): number =>
+  known.filter(({ state }) => state !== 'unknown').length
+
+/** A key reaches a majority before its first event is stored, so only a majority can prove that there is none. */
+const isMajority = (known: readonly MemberMemory[]): boolean => 2 * answerCount(known) > known.length
+
+export function createForgetting(init: {
+  readonly self: string
+  readonly scope: string
+  readonly store: KeyStore
+  readonly exchange: KeyExchange
+  readonly tombstones: Tombstones
+  readonly rpc: Rpc
+  readonly clock: Clock
+  readonly members: () => readonly { readonly peerId: string; readonly name: string }[]
+}): Forgetting {
+  const { self, scope, store, exchange, tombstones, rpc, clock, members } = init
+
+  const here = (reference: string): Answer => ({
+    state: store.isForgotten(reference) ? 'forgotten' : 'remembers',
+    keys: store.keysOf(reference).length,
+    ...tombstones.progress(reference),
+  })
+
+  async function forgetHere(reference: string): Promise<Answer> {
+    await exchange.join({ keys: [], forgotten: [reference] })
+    return here(reference)
+  }
+
+  async function ask(
+    method: string,
+    reference: string,
+    member: { readonly peerId: string; readonly name: string },
+    options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+  ): Promise<MemberResponse> {
+    const { timeoutMs, signal } = options
+    try {
+      if (member.peerId === self) {
+        const own = method === forgetMethod ? await forgetHere(reference) : here(reference)
+        return { ...member, ...own, error: null }
+      }
+      const body = await rpc.request(member.peerId, method, encodeJson({ reference }), {
+        timeoutMs,
+        ...(signal === undefined ? {} : { signal }),
+      })
+      return { ...member, ...decodeJson<Answer>(body), error: null }
+    } catch (error) {
+      signal?.throwIfAborted()
+      const why = error instanceof Error ? error.message : String(error)
+      return { ...member, state: 'unknown', keys: null, untold: null, error: why }
+    }
+  }
+
+  const report = (subject: string, reference: string, found: readonly MemberMemory[]): KeysReport => ({
+    subject,
+    reference,
+    complete: found.every(({ state, untold }) => state === 'forgotten' && untold === 0),
+    members: [...found].sort((a, b) => (a.name < b.name ? -1 : 1)),
+  })
+
+  async function askAll(
+    method: string,
+    reference: string,
+    options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+  ): Promise<readonly MemberMemory[]> {
+    const { timeoutMs, signal } = options
+    return countMissingTombstones(
+      await Promise.all(members().map(member => ask(method, reference, member, { timeoutMs, signal }))),
+    )
+  }
+
+  for (const [method, answer] of [
+    [forgetMethod, forgetHere],
+    [statusMethod, here],
+  ] as const) {
+    rpc.serve(method, async (from, body) => {
+      if (!members().some(({ peerId }) => peerId === from)) {
+        throw new GlynError('UNAUTHORIZED', `${method}: ${from} is no member of this cluster`)
+      }
+      const { reference } = decodeJson<{ readonly reference: unknown }>(body)
+      if (typeof reference !== 'string' || !/^[A-Za-z0-9_-]{43}$/.test(reference)) {
+        throw new GlynError('INVALID_ARGUMENT', `${method}: the reference cannot be read`)
+      }
+      return encodeJson(await answer(reference))
+    })
+  }
+
+  return {
+    async status(subject, options) {
+      checkName('subject', subject)
+      const reference = referenceOf(scope, subject)
+      return report(subject, reference, await askAll(statusMethod, reference, options))
+    },
+    async forget(subject, { timeoutMs, force = false, signal }) {
+      checkName('subject', subject)
+      const reference = referenceOf(scope, subject)
+      const deadline = clock.now() + timeoutMs
+      const leftMs = (): number => Math.max(1, deadline - clock.now())
+      if (!force) {
+        const survey = (waitMs: number): Promise<readonly MemberMemory[]> =>
+          askAll(statusMethod, reference, { timeoutMs: Math.min(waitMs, leftMs()), signal })
+        let known = await survey(2000)
+        // The other members, or this node, may only have been busy.
+        if (isUnknownSubject(known) && !isMajority(known)) known = await survey(5000)
+        if (isUnknownSubject(known)) {
+          const count = answerCount(known)
+          if (!isMajority(known)) {
+            throw new GlynError(
+              'UNAVAILABLE',
+              `only ${count} of ${known.length} members said whether anything is encrypted for the subject ${JSON.stringify(subject)}; start the others, or force it`,
+            )
+          }
+          throw new GlynError(
+            'ENTITY_NOT_FOUND',
+            `nothing is encrypted for the subject ${JSON.stringify(subject)} on the ${count} of ${known.length} members that answered; look at how it is written, or force it`,
+          )
+        }
+      }
+      // Once the erasure is durable here, it spreads automatically, even if this call fails.
+      await forgetHere(reference)
+      const confirmed = new Map<string, MemberMemory>()
+      for (;;) {
+        const timeout = Math.min(5000, leftMs())
+        const answers = await askAll(forgetMethod, reference, { timeoutMs: timeout, signal })
+        const found = answers.map(answer => keepConfirmation(confirmed, answer))
+        const result = report(subject, reference, found)
+        if (result.complete || clock.now() + retryDelayMs >= deadline) return result
+        await pause(clock, retryDelayMs, signal)
+        signal?.throwIfAborted()
+      }
+    },
+  }
+}

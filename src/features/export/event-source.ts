@@ -1,0 +1,75 @@
+// The source that an export reads from: a running node, or a store without one.
+import type { NodeApi, SubscribeOptions } from '../../api/node-api.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import type { Positions } from '../../core/position.ts'
+import { parseToken } from '../../core/token.ts'
+
+export interface EventSource {
+  /** Identifies the history that the positions refer to. */
+  readonly history: string
+  /** The id of the cluster that the events belong to. */
+  readonly cluster: string
+  readonly scope: string
+  readonly partitions: number
+  /** The head of each partition, for progress reports. */
+  readonly heads: Positions
+  /** True if events are upcast by the node's current code. If omitted, they are exported as stored. */
+  readonly upcast?: boolean
+  /** Set if events arrive in the global order. If omitted, they are ordered only within each partition. */
+  readonly order?: 'cluster'
+  /**
+   * Yields the committed events from after a position token up to now, keeping the events of a command together.
+   * `token`, if present, returns the current position.
+   */
+  events(options: {
+    readonly from: string
+    readonly types: readonly string[] | null
+    readonly signal: AbortSignal
+  }): AsyncIterable<EventEnvelope> & { token?(): string }
+  /** Describes what was left out and why. The list is complete only after all events were read. */
+  remarks(): readonly string[]
+}
+
+/** Reads from a running node, in this process or through its control server. */
+export async function runningSource(
+  node: Pick<NodeApi, 'status' | 'heads' | 'subscribe'>,
+  { upcast = false, order }: Pick<SubscribeOptions, 'upcast' | 'order'> = {},
+): Promise<EventSource> {
+  const { cluster } = await node.status()
+  // The node's local heads may lag behind what other nodes have acknowledged.
+  const until = await node.heads()
+  const inOrder = order === undefined ? {} : { order }
+  return {
+    history: cluster.id,
+    cluster: cluster.id,
+    scope: cluster.scope,
+    partitions: cluster.partitions,
+    heads: parseToken(until),
+    upcast,
+    ...inOrder,
+    events: ({ from, types, signal }) =>
+      node.subscribe({
+        from: from === '' ? 'start' : from,
+        until,
+        upcast,
+        ...inOrder,
+        ...(types === null ? {} : { filter: { aggregateTypes: types } }),
+        signal,
+      }),
+    remarks: () => [],
+  }
+}
+
+/** Measures the progress from a position token to the heads, in log entries. */
+export function createProgressMeter(
+  heads: Positions,
+  from: string,
+): { readonly total: number; done(positions: Positions): number } {
+  const start = parseToken(from)
+  const sum = (positions: Positions): number =>
+    [...heads.keys()].reduce(
+      (done, partition) => done + Math.max(0, (positions.get(partition) ?? 0) - (start.get(partition) ?? 0)),
+      0,
+    )
+  return { total: sum(heads), done: sum }
+}

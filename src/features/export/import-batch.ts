@@ -1,0 +1,189 @@
+// Writes the commands of an export in order, and stops an aggregate at its first conflict. A command written after a
+// conflict would build on the wrong history.
+//
+// An aggregate's commands are sent together only if the aggregate is known to end just before the first of them.
+// Otherwise the last command is sent first as a probe, with an expected sequence that no aggregate has. The probe
+// writes nothing, and its result shows either that the command exists or the aggregate's current sequence. Commands up
+// to that sequence can only be duplicates or conflicts.
+import { LRUCache } from 'lru-cache'
+import type { GivenAppend, GivenAppendResult } from '../../api/node-api.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { type Forgotten, forgottenEventType, withoutOwnMetadata } from '../../core/system-types.ts'
+import { toExactEnvelope } from '../../store/event-envelope.ts'
+import { hashOfEvent } from './content-hash.ts'
+
+export interface ImportCommand {
+  readonly events: readonly EventEnvelope[]
+  /** The line number of the first event in the file. */
+  readonly line: number
+}
+
+export interface Conflict {
+  readonly aggregate: EventEnvelope['aggregate']
+  readonly commandId: string
+  readonly line: number
+  readonly expected: number
+  /** The aggregate's current sequence. Null if the command already exists with different events. */
+  readonly found: number | null
+}
+
+export interface BatchResult {
+  readonly appended: number
+  readonly there: number
+  /** The first conflict of each aggregate. */
+  readonly conflicts: readonly Conflict[]
+}
+
+export type SendAppends = (appends: readonly GivenAppend[]) => Promise<readonly GivenAppendResult[]>
+
+export interface ImportWriter {
+  /**
+   * Writes commands, which must be in file order. Throws what `send` throws, after which the same commands can be
+   * written again.
+   */
+  write(commands: readonly ImportCommand[]): Promise<BatchResult>
+}
+
+/** No aggregate reaches this sequence. */
+const probeSequence = Number.MAX_SAFE_INTEGER - 1
+/** The number of aggregates whose last sequence is cached. Others are probed. */
+const cachedSequencesMax = 100_000
+
+interface Group {
+  readonly name: string
+  readonly commands: readonly ImportCommand[]
+  /** The first conflict, if any. */
+  conflict: Conflict | null
+  /** The number of commands that were written or found to exist. */
+  done: number
+}
+
+export function createImportWriter(send: SendAppends): ImportWriter {
+  /** The last sequence of each aggregate whose last command this import wrote. */
+  const ends = new LRUCache<string, number>({ max: cachedSequencesMax })
+
+  async function write(commands: readonly ImportCommand[]): Promise<BatchResult> {
+    const counts = { appended: 0, there: 0 }
+    const groups = groupsOf(commands)
+    const unknown = groups.filter(({ name, commands: own }) => ends.get(name) !== expectedOf(own[0]))
+    const reached = await probe(unknown)
+    await settle(
+      unknown.map(group => ({ group, count: countExisting(group, reached.get(group) ?? 0) })),
+      counts,
+    )
+    await settle(
+      groups.map(group => ({ group, count: group.commands.length })),
+      counts,
+    )
+    return { ...counts, conflicts: groups.flatMap(({ conflict }) => conflict ?? []) }
+  }
+
+  /** Returns the current sequence of each aggregate. */
+  async function probe(groups: readonly Group[]): Promise<ReadonlyMap<Group, number>> {
+    if (groups.length === 0) return new Map()
+    const results = await send(
+      groups.map(({ commands }) => ({ ...toAppend(commands.at(-1)), expectedSequence: probeSequence })),
+    )
+    return new Map(
+      groups.map((group, index) => {
+        const result = results[index]
+        const last = group.commands.at(-1)?.events.at(-1)?.sequence ?? 0
+        return [group, result?.type === 'conflict' ? result.sequence : last]
+      }),
+    )
+  }
+
+  /** Sends the unsettled commands among the first `count` of each group. Groups with a conflict are skipped. */
+  async function settle(
+    wanted: readonly { readonly group: Group; readonly count: number }[],
+    counts: { appended: number; there: number },
+  ): Promise<void> {
+    const sent = wanted.flatMap(({ group, count }) =>
+      group.conflict === null
+        ? group.commands.slice(group.done, count).map(command => ({ group, command }))
+        : [],
+    )
+    if (sent.length === 0) return
+    // A failed call may have written some commands, so the cached sequences are dropped first.
+    for (const { group } of sent) ends.delete(group.name)
+    const results = await send(sent.map(({ command }) => toAppend(command)))
+    for (const [index, { group, command }] of sent.entries()) {
+      if (group.conflict !== null) continue
+      const result = results[index]
+      group.conflict = conflictOf(command, result)
+      if (group.conflict !== null) continue
+      group.done += 1
+      counts[result?.type === 'appended' ? 'appended' : 'there'] += 1
+      if (result?.type === 'appended') ends.set(group.name, command.events.at(-1)?.sequence ?? 0)
+    }
+    for (const { group } of sent) if (group.conflict !== null) ends.delete(group.name)
+  }
+
+  return { write }
+}
+
+function groupsOf(commands: readonly ImportCommand[]): Group[] {
+  const groups = new Map<string, ImportCommand[]>()
+  for (const command of commands) {
+    const { type = '', id = '' } = command.events[0]?.aggregate ?? {}
+    const name = `${type}\u0000${id}`
+    const group = groups.get(name)
+    if (group === undefined) groups.set(name, [command])
+    else group.push(command)
+  }
+  return [...groups].map(([name, own]) => ({ name, commands: own, conflict: null, done: 0 }))
+}
+
+const expectedOf = (command: ImportCommand | undefined): number => (command?.events[0]?.sequence ?? 1) - 1
+
+/**
+ * Counts the commands that start before the end of the aggregate. They are duplicates or conflicts, and write nothing.
+ */
+const countExisting = ({ commands }: Group, sequence: number): number =>
+  commands.filter(command => expectedOf(command) < sequence).length
+
+function toAppend(command: ImportCommand | undefined): GivenAppend {
+  const [first] = command?.events ?? []
+  if (command === undefined || first === undefined)
+    throw new Error('a command of an export has one event at least')
+  return {
+    aggregate: first.aggregate,
+    expectedSequence: first.sequence - 1,
+    commandId: first.commandId,
+    timeMs: Date.parse(first.time),
+    metadata: JSON.stringify(first.metadata),
+    events: command.events.map(({ type, version, data }) => ({ type, version, data: JSON.stringify(data) })),
+  }
+}
+
+function conflictOf({ events, line }: ImportCommand, result: GivenAppendResult | undefined): Conflict | null {
+  const [first] = events
+  if (first === undefined || result === undefined || result.type === 'appended') return null
+  const { aggregate, commandId, sequence } = first
+  const conflict = { aggregate, commandId, line, expected: sequence - 1 }
+  if (result.type === 'conflict') return { ...conflict, found: result.sequence }
+  const stored = result.events.map(toExactEnvelope)
+  const isSame =
+    stored.length === events.length &&
+    events.every((event, index) => {
+      const other = stored[index]
+      return other !== undefined && (isSameEvent(other, event) || isForgotten(other, event))
+    })
+  return isSame ? null : { ...conflict, found: null }
+}
+
+/**
+ * If the file does not name an event's author, the stored event names the access token of the import, which the
+ * comparison ignores.
+ */
+function isSameEvent(stored: EventEnvelope, event: EventEnvelope): boolean {
+  const isSigned = withoutOwnMetadata(event.metadata) !== event.metadata
+  const metadata = isSigned ? stored.metadata : withoutOwnMetadata(stored.metadata)
+  return hashOfEvent({ ...stored, metadata }) === hashOfEvent(event)
+}
+
+/** Whether the store has this event, but its subject has since been erased. It then counts as already imported. */
+const isForgotten = (stored: EventEnvelope, { sequence, type }: EventEnvelope): boolean =>
+  stored.type === forgottenEventType &&
+  stored.sequence === sequence &&
+  (stored.data as Forgotten).type === type

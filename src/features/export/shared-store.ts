@@ -1,0 +1,107 @@
+// Exports from and imports into a shared store directly, without a node.
+
+import { checkAppend } from '../../api/check-append.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { partitionOf } from '../../core/partition-of.ts'
+import { isSystemType } from '../../core/system-types.ts'
+import { parseToken } from '../../core/token.ts'
+import { nodeDefaults } from '../../node/node-options.ts'
+import { storeFromText } from '../../platform/store-from-text.ts'
+import { toExactEnvelope } from '../../store/event-envelope.ts'
+import type { SharedStore, StoreBinding } from '../../store/shared-store.ts'
+import type { EventSource } from './event-source.ts'
+import type { ImportTarget } from './run-import.ts'
+
+const pageEvents = 1000
+
+export interface BoundSharedStore {
+  readonly store: SharedStore
+  readonly binding: StoreBinding
+}
+
+/**
+ * Opens the database at a `postgres://` URL. Omitted fields of the binding default to the store's existing binding, or
+ * to the node defaults for a new store. Throws INVALID_ARGUMENT for any other kind of URL, CLUSTER_MISMATCH for a
+ * different binding, and the store's errors.
+ */
+export async function openBoundSharedStore(
+  url: string,
+  wanted: Partial<StoreBinding>,
+): Promise<BoundSharedStore> {
+  if (!/^postgres(ql)?:\/\//.test(url))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      // The message omits the URL, which may contain a password.
+      'the store is of no known kind; allowed: postgres://user@host/database',
+    )
+  const { scope, partitions } = nodeDefaults
+  const binding = { scope, partitions, ...wanted }
+  try {
+    return await open(url, binding)
+  } catch (error) {
+    if (!hasCode(error, 'CLUSTER_MISMATCH')) throw error
+    const { found } = error.details as { readonly found: StoreBinding }
+    const isOther = Object.entries(wanted).some(
+      ([field, value]) => found[field as keyof StoreBinding] !== value,
+    )
+    if (isOther) throw error
+    return await open(url, found)
+  }
+}
+
+async function open(url: string, binding: StoreBinding): Promise<BoundSharedStore> {
+  // An export may read from a standby, which keeps load off the primary.
+  const readable = url.includes('target_session_attrs=')
+    ? url
+    : `${url}${url.includes('?') ? '&' : '?'}target_session_attrs=any`
+  const store = storeFromText(readable)
+  try {
+    await store.open(binding)
+    return { store, binding }
+  } catch (error) {
+    await store.close()
+    throw error
+  }
+}
+
+export async function sharedSource({ store, binding }: BoundSharedStore): Promise<EventSource> {
+  const heads = await store.heads()
+  return {
+    history: store.location,
+    // A store that no node has ever used has no cluster id.
+    cluster: (await store.cluster()) ?? store.location,
+    scope: binding.scope,
+    partitions: binding.partitions,
+    heads,
+    async *events({ from, types, signal }) {
+      const after = parseToken(from)
+      const filter = types === null ? undefined : { aggregateTypes: types }
+      for (const [partition, head] of [...heads].sort(([one], [other]) => one - other)) {
+        for (let afterIndex = after.get(partition) ?? 0; afterIndex < head; ) {
+          if (signal.aborted) return
+          const rows = await store.readLog(partition, { afterIndex, limit: pageEvents, filter })
+          for (const row of rows) {
+            if (row.index > head) break
+            if (isSystemType(row.aggregateType)) continue
+            if (types === null || types.includes(row.aggregateType)) yield toExactEnvelope(row)
+          }
+          afterIndex = rows.at(-1)?.index ?? head
+        }
+      }
+    },
+    remarks: () => [],
+  }
+}
+
+export const sharedTarget = ({ store, binding }: BoundSharedStore): ImportTarget => ({
+  async append(inputs, { signal } = {}) {
+    const appends = inputs.map((one, index) => ({
+      ...checkAppend(one, `append ${index + 1}`),
+      partition: partitionOf(one.aggregate, binding.partitions),
+    }))
+    const results = await store.append(appends, signal === undefined ? {} : { signal })
+    return results.map((result, index) =>
+      result.type === 'appended' ? { ...result, partition: appends[index]?.partition ?? 0 } : result,
+    )
+  },
+})

@@ -1,0 +1,272 @@
+// Exposes a running node as an event store. Appends go to the leaders, and reads return what the leaders have.
+
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import { collectPages, type RemoteAggregates, readPage } from '../../aggregates/remote-aggregates.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { isSystemType } from '../../core/system-types.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import type { SharedFeed } from '../../pubsub/shared-feed.ts'
+import type { LogCopy } from '../../readers/log-copy.ts'
+import type { Router } from '../../registry/router.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import { readWithFetch } from '../../store/read-with-fetch.ts'
+import type { Append, AppendResult, SharedStore } from '../../store/shared-store.ts'
+import type { LocalStore } from '../../store/store.ts'
+import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { withDeadline } from '../../time/waiting.ts'
+import { readHeads } from '../backup/write-backup.ts'
+import { prepareAppend } from '../commands/appender.ts'
+import type { StoreOfNode } from './glyn-store.ts'
+
+const timeoutMs = 10_000
+
+export interface StoreOfNodeInit {
+  /** The node's cluster, which already owns the store regardless of later claims. */
+  readonly clusterId: string
+  readonly scope: string
+  readonly partitions: number
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly router: Router
+  readonly host: AggregateHost
+  readonly remote: RemoteAggregates
+  readonly append: NodeApi['append']
+}
+
+function bindingCheck({ scope, partitions }: StoreOfNodeInit): StoreOfNode['open'] {
+  return async binding => {
+    if (binding.scope === scope && binding.partitions === partitions) return
+    throw new GlynError(
+      'CLUSTER_MISMATCH',
+      `the node on this store belongs to scope ${scope} with ${partitions} partitions, not to scope ${binding.scope} with ${binding.partitions}`,
+      { details: { found: { scope, partitions }, wanted: binding } },
+    )
+  }
+}
+
+function checkPartitions(appends: readonly Append[], partitionOf: StoreOfNodeInit['partitionOf']): void {
+  for (const [index, { partition, aggregate }] of appends.entries()) {
+    const named = partitionOf(aggregate)
+    if (partition === named) continue
+    const text = `append ${index}: partition is ${partition}; allowed: ${named}, the one that the hash of the aggregate names`
+    throw new GlynError('INVALID_ARGUMENT', text)
+  }
+}
+
+const throughLeaders =
+  (init: StoreOfNodeInit) =>
+  async (appends: readonly Append[], signal: AbortSignal | undefined): Promise<readonly AppendResult[]> => {
+    signal?.throwIfAborted()
+    const options = { timeoutMs, ...(signal === undefined ? {} : { signal }) }
+    const results = await init.append(appends, options).catch((error: unknown) => {
+      // Like every store, reject with the caller's own abort reason.
+      signal?.throwIfAborted()
+      throw error
+    })
+    return results.map(result =>
+      result.type === 'appended' ? { type: 'appended', index: result.index } : result,
+    )
+  }
+
+/** Reads go directly to the shared store. Appends go through the leaders, so that their state stays current. */
+export function sharedStoreOfNode(
+  init: StoreOfNodeInit & { readonly store: SharedStore; readonly feed: SharedFeed },
+): StoreOfNode {
+  const { store, feed, partitionOf } = init
+  const append = throughLeaders(init)
+  return {
+    open: bindingCheck(init),
+    cluster: async () => init.clusterId,
+    async append(appends, { isAtomic = false, signal } = {}) {
+      checkPartitions(appends, partitionOf)
+      if (!isAtomic) return await append(appends, signal)
+      const checked = appends.map((one, index) => prepareAppend(one, `append ${index}`, partitionOf).append)
+      // No node leads all these aggregates, so the store provides the atomicity. Leaders notice the write by its
+      // sequence, and other nodes by polling.
+      const results = await store.append(checked, { isAtomic, ...(signal === undefined ? {} : { signal }) })
+      feed.refresh().catch(() => {})
+      return results
+    },
+    readStream: (aggregate, range) => store.readStream(aggregate, range),
+    sequences: aggregates => store.sequences(aggregates),
+    readCommand: (aggregate, commandId) => store.readCommand(aggregate, commandId),
+    readLog: (partition, range) => store.readLog(partition, range),
+    heads: () => store.heads(),
+    latestSnapshot: aggregate => store.latestSnapshot(aggregate),
+    writeSnapshots: snapshots => store.writeSnapshots(snapshots),
+    aggregates: filter => store.aggregates(filter),
+    statistics: () => store.statistics(),
+  }
+}
+
+/**
+ * The store API over replicated local stores. Aggregate reads go to the leaders. Indexes refer to the replicated log,
+ * which also has entries without events. Counts, lists and snapshots cover only this node's data.
+ */
+export function replicatedStoreOfNode(
+  init: StoreOfNodeInit & {
+    readonly store: LocalStore
+    /** A feed of decrypted events. */
+    readonly feed: Feed
+    readonly logCopy: LogCopy
+    readonly engine: RaftEngine
+    readonly clock: Clock
+    readonly cipher: Pick<SubjectCipher, 'openState'>
+    /** Whether the states of this type may contain personal data. */
+    readonly hasSubjects: (type: string) => boolean
+  },
+): StoreOfNode {
+  const { clock, store, feed, logCopy, engine, partitions, partitionOf, router, host, remote } = init
+  const commitIndexOf = (partition: number): number => engine.status(partition)?.commitIndex ?? 0
+  const append = throughLeaders(init)
+  const readStream: StoreOfNode['readStream'] = async (aggregate, range) => {
+    const partition = partitionOf(aggregate)
+    try {
+      return await collectPages({ ...range, fromSequence: Math.max(1, range.fromSequence) }, page =>
+        router.route({
+          partition,
+          timeoutMs,
+          here: () => readPage(page, part => host.loadEvents(partition, aggregate, part)),
+          there: (peerId, attempt) =>
+            remote.loadEvents(peerId, partition, { aggregate, ...page }, attempt.timeoutMs),
+        }),
+      )
+    } catch (error) {
+      // To a store, a type without events and without code is an empty stream.
+      if (hasCode(error, 'UNKNOWN_AGGREGATE_TYPE')) return []
+      throw error
+    }
+  }
+  /** Lists the users' aggregates, without internal ones. */
+  const listed = (type?: string): ReturnType<LocalStore['aggregates']> =>
+    store
+      .aggregates({ ...(type === undefined ? {} : { type }), commitIndexOf, limit: Number.MAX_SAFE_INTEGER })
+      .filter(found => !isSystemType(found.type))
+  return {
+    open: bindingCheck(init),
+    cluster: async () => init.clusterId,
+    async append(appends, { isAtomic = false, signal } = {}) {
+      checkPartitions(appends, partitionOf)
+      if (!isAtomic) return await append(appends, signal)
+      if (appends.length <= 1) return atomically(appends, await append(appends, signal))
+      throw new GlynError(
+        'TRANSACTION_FAILED',
+        `${appends.length} appends cannot be made all or none where the nodes replicate the events: partitions commit by themselves. Allowed: one, or a shared store`,
+      )
+    },
+    readStream,
+    sequences: aggregates =>
+      Promise.all(
+        aggregates.map(aggregate => {
+          const partition = partitionOf(aggregate)
+          return router.route({
+            partition,
+            timeoutMs,
+            here: () => host.sequenceOf(partition, aggregate),
+            there: (peerId, attempt) => remote.sequenceOf(peerId, partition, aggregate, attempt.timeoutMs),
+          })
+        }),
+      ),
+    async readCommand(aggregate, commandId) {
+      const partition = partitionOf(aggregate)
+      return await router.route({
+        partition,
+        timeoutMs,
+        here: () => host.readCommand(partition, { aggregate, commandId }),
+        there: (peerId, attempt) =>
+          remote.readCommand(peerId, partition, { aggregate, commandId }, attempt.timeoutMs),
+      })
+    },
+    readLog: (partition, { afterIndex, limit }) =>
+      withDeadline(clock, timeoutMs, async signal => {
+        let after = Math.max(0, afterIndex)
+        let head = feed.heads().get(partition) ?? 0
+        let isAsked = false
+        for (;;) {
+          if (after < head) {
+            const page = await feed.read(partition, { afterIndex: after, limit }, { signal })
+            if (page.events.length > 0) return page.events
+            if (page.throughIndex <= after) await advance(feed, signal)
+            else after = page.throughIndex
+          } else if (isAsked) {
+            return []
+          } else {
+            // This node may not have received what another node has just acknowledged.
+            head = await logCopy.head(partition, signal)
+            isAsked = true
+          }
+        }
+      }),
+    async heads() {
+      const all = Array.from({ length: partitions }, (_, index) => index + 1)
+      const heads = await withDeadline(clock, timeoutMs, signal => readHeads(logCopy, all, signal))
+      return new Map([...heads].filter(([, index]) => index > 0))
+    },
+    latestSnapshot(aggregate) {
+      const found = store.latestSnapshot(aggregate)
+      if (found === undefined) return Promise.resolve(undefined)
+      const { index: _index, partition: _partition, ...snapshot } = found
+      const opened = init.cipher.openState(snapshot.state, snapshot)
+      return Promise.resolve(opened === undefined ? undefined : { ...snapshot, state: opened.state })
+    },
+    async writeSnapshots(snapshots) {
+      for (const snapshot of snapshots) {
+        const { aggregate, sequence } = snapshot
+        // The keys behind this snapshot are unknown, and an unencrypted snapshot would outlive them.
+        if (init.hasSubjects(aggregate.type)) continue
+        const partition = partitionOf(aggregate)
+        const range = { partition, fromSequence: sequence, limit: 1 }
+        const [last] = await readWithFetch(store, () =>
+          store.readAggregate(aggregate, { ...range, throughIndex: commitIndexOf(partition) }),
+        )
+        // Keep a snapshot only if this node holds its last event.
+        if (last?.sequence === sequence) engine.writeSnapshot({ ...snapshot, partition, index: last.index })
+      }
+    },
+    async aggregates({ type, after, limit }) {
+      const all = listed(type)
+      const index = after === undefined ? 0 : all.findIndex(key => isAfter(key, after))
+      return index === -1 ? [] : all.slice(index, index + limit)
+    },
+    async statistics() {
+      const all = listed()
+      return { events: all.reduce((sum, { sequence }) => sum + sequence, 0), aggregates: all.length }
+    },
+  }
+}
+
+/** Resolves when the feed advances. */
+function advance(feed: Feed, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const end = (settle: () => void) => (): void => {
+      forget()
+      signal.removeEventListener('abort', fail)
+      settle()
+    }
+    const fail = end(() =>
+      reject(new GlynError('UNAVAILABLE', `this node has not caught up within ${timeoutMs} ms`)),
+    )
+    const forget = feed.onAdvance(end(resolve))
+    signal.addEventListener('abort', fail)
+    if (signal.aborted) fail()
+  })
+}
+
+function atomically(appends: readonly Append[], results: readonly AppendResult[]): readonly AppendResult[] {
+  const [result] = results
+  if (result === undefined || result.type === 'appended') return results
+  const [{ aggregate, commandId } = { aggregate: { type: '', id: '' }, commandId: '' }] = appends
+  const text = `nothing was written: command ${commandId} of ${aggregate.type}/${aggregate.id} is a ${result.type}`
+  throw new GlynError('TRANSACTION_ROLLED_BACK', text, {
+    details: { append: 0, aggregate, commandId, result },
+  })
+}
+
+const isAfter = (
+  key: { readonly type: string; readonly id: string },
+  after: { readonly type: string; readonly id: string },
+): boolean =>
+  (Buffer.compare(Buffer.from(key.type), Buffer.from(after.type)) ||
+    Buffer.compare(Buffer.from(key.id), Buffer.from(after.id))) > 0

@@ -1,0 +1,227 @@
+// Applies a recovery plan to the stores of stopped nodes. This is an unsafe Raft configuration change: anything that
+// only the lost nodes had may be lost, so it requires explicit confirmation.
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import type { ControllerCommand } from '../../cluster/cluster-state.ts'
+import { foldController } from '../../cluster/fold-controller.ts'
+import { recoveredHistoryRow } from '../../cluster/node-settings.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { controllerPartition } from '../../core/partition-of.ts'
+import { replicaId } from '../../core/replica-id.ts'
+import { type DataDirectory, openDataDirectory } from '../../platform/data-directory.ts'
+import { bootstrapEntry } from '../../raft/bootstrap-entry.ts'
+import { encodeConfiguration } from '../../raft/configuration.ts'
+import { type Entry, genesisHash } from '../../raft/entry.ts'
+import { levelForRestores } from '../../readers/reactions/restores.ts'
+import { witnessResetSettings } from '../../replication/stale-directory.ts'
+import { hashEntry } from '../../store/hash-entry.ts'
+import { encodeRecord } from '../../store/record-codec.ts'
+import type { LocalStore, PartitionWrite } from '../../store/store.ts'
+import { verifyLog } from '../../store/verify-log.ts'
+import { chainEntries, restoredPayload } from '../backup/appended-entries.ts'
+import { type GroupPlan, planRecovery, type RecoveryPlan, type Survivor } from './recovery-plan.ts'
+
+/** The number of bytes of the controller's log that are read at a time. */
+const pageBytesMax = 1024 * 1024
+
+/**
+ * Writes each survivor's store in one transaction, and can be repeated after an interruption between two stores. Throws
+ * STORE_CORRUPT, before writing anything, if a replica's hash chain is broken.
+ */
+export async function recover(
+  plan: RecoveryPlan,
+  survivors: readonly Survivor[],
+  now: { readonly timeMs: number; readonly caller?: string },
+): Promise<void> {
+  const written = plan.groups.filter(({ action }) => action !== 'keep')
+  for (const group of written) verify(storeOf(survivors, group), group)
+  const controller = written.find(({ partition }) => partition === controllerPartition)
+  const mayMark = levelOfSurvivors(survivors) >= levelForRestores
+  const isFirst = ({ peerId }: Survivor): boolean => peerId === controller?.holder
+  // The holder of the controller's log is written first, so that no other survivor records a recovery that never
+  // happened.
+  for (const survivor of [...survivors.filter(isFirst), ...survivors.filter(one => !isFirst(one))]) {
+    const { store, peerId } = survivor
+    const partitions = written
+      .filter(({ holder }) => holder === peerId)
+      .map(group => writeOf(group, { plan, store, peerId, timeMs: now.timeMs, mayMark }))
+    if (controller !== undefined && !isFirst(survivor))
+      partitions.push(copyOfController(storeOf(survivors, controller), store))
+    // Queries may have received lost events from other replicas, so their read models are rebuilt.
+    await store.write({
+      partitions,
+      snapshots: [],
+      settings: { ...recoveredHistoryRow(plan.clusterId, now), ...witnessResetSettings(store) },
+    })
+  }
+}
+
+/** Takes the highest level, because any copy of the controller's log may lag. */
+const levelOfSurvivors = (survivors: readonly Survivor[]): number =>
+  Math.max(
+    ...survivors.map(({ store }) => {
+      const { lastIndex = 0 } =
+        store.recover().find(({ partition }) => partition === controllerPartition) ?? {}
+      return foldController(store.log(controllerPartition), lastIndex).state.level
+    }),
+  )
+
+/**
+ * Copies the controller's log to another survivor, which must know at startup which nodes were removed: a lost node may
+ * be alive and contact it before the holder does. Equal hashes at an index imply equal logs up to that index.
+ */
+function copyOfController(from: LocalStore, to: LocalStore): PartitionWrite {
+  const find = (store: LocalStore) =>
+    store.recover().find(({ partition }) => partition === controllerPartition)
+  const [source, target] = [from.log(controllerPartition), to.log(controllerPartition)]
+  const { hardState, lastIndex } = find(from) ?? {
+    hardState: { term: 0, vote: null, commit: 0 },
+    lastIndex: 0,
+  }
+  const targetLast = find(to)?.lastIndex ?? 0
+  let same = Math.min(lastIndex, targetLast)
+  while (same > 0 && !isSameHash(source.hash(same), target.hash(same))) same -= 1
+  const entries: Entry[] = []
+  while (same + entries.length < lastIndex) {
+    const page = source.entries(same + entries.length + 1, lastIndex, pageBytesMax)
+    if (page.length === 0)
+      throw new GlynError('STORE_CORRUPT', `store ${from.location}: the controller's log cannot be read`)
+    entries.push(...page)
+  }
+  const truncateFrom = targetLast > same ? same + 1 : null
+  return { partition: controllerPartition, hardState: { ...hardState, vote: null }, truncateFrom, entries }
+}
+
+const isSameHash = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
+  a !== undefined && b !== undefined && a.every((byte, offset) => byte === b[offset])
+
+function storeOf(survivors: readonly Survivor[], { holder, partition }: GroupPlan): LocalStore {
+  const survivor = survivors.find(({ peerId }) => peerId === holder)
+  if (survivor === undefined)
+    throw new GlynError('INVALID_ARGUMENT', `partition ${partition}: the store of ${holder} is not given`)
+  return survivor.store
+}
+
+function verify(store: LocalStore, { partition, lastIndex, action }: GroupPlan): void {
+  if (action !== 'recover') return
+  const steps = verifyLog(store.log(partition), { throughIndex: lastIndex, hashEntry })
+  for (let step = steps.next(); ; step = steps.next()) {
+    if (step.done !== true) continue
+    if (step.value === null) return
+    const { index, reason } = step.value
+    throw new GlynError(
+      'STORE_CORRUPT',
+      `store ${store.location}: partition ${partition}, index ${index}: ${reason}. Recover from another replica`,
+    )
+  }
+}
+
+function writeOf(
+  group: GroupPlan,
+  context: {
+    readonly plan: RecoveryPlan
+    readonly store: LocalStore
+    readonly peerId: string
+    readonly timeMs: number
+    /** Whether all members understand the restore marker. */
+    readonly mayMark: boolean
+  },
+): PartitionWrite {
+  const { partition, nextTerm: term, lastIndex } = group
+  const { store, peerId } = context
+  const configuration = { voters: [replicaId({ peerId, storageId: store.storageId })], learners: [] }
+  if (group.action === 'begin-anew') {
+    const entry = bootstrapEntry({ configuration, hashEntry })
+    return { partition, hardState: { term, vote: null, commit: 1 }, truncateFrom: null, entries: [entry] }
+  }
+  const commands =
+    partition === controllerPartition
+      ? recoveryCommands(group, context)
+      : context.mayMark
+        ? [restoredPayload(store, partition, { lastIndex, timeMs: context.timeMs })]
+        : []
+  const entries = chainEntries(
+    { index: lastIndex, hash: store.log(partition).hash(lastIndex) ?? genesisHash },
+    [
+      { term, kind: 'config', payload: encodeConfiguration(configuration) },
+      ...commands.map(payload => ({ term, kind: 'command' as const, payload })),
+    ],
+  )
+  // Everything in this replica's log becomes committed history.
+  const commit = lastIndex + entries.length
+  return { partition, hardState: { term, vote: null, commit }, truncateFrom: null, entries }
+}
+
+/**
+ * Removes the lost nodes permanently, because as a former majority they could continue a divergent history. It also
+ * restarts the global order, because earlier ordering barriers may refer to lost entries.
+ */
+function recoveryCommands(
+  { lastIndex, nextTerm }: GroupPlan,
+  {
+    plan,
+    store,
+    timeMs,
+  }: { readonly plan: RecoveryPlan; readonly store: LocalStore; readonly timeMs: number },
+): Uint8Array[] {
+  const { sequence, state } = foldController(store.log(controllerPartition), lastIndex)
+  const replaces = state.settings?.cuts
+  const commands: readonly ControllerCommand[] = [
+    ...plan.lost.map(({ peerId }) => ({ type: 'remove-node', peerId }) as const),
+    ...(replaces === undefined ? [] : [{ type: 'begin-cuts', list: `${timeMs}`, replaces } as const]),
+  ]
+  return commands.map((command, offset) => {
+    const firstSequence = sequence + 1 + offset
+    return encodeRecord({
+      aggregate: { type: 'glyn.controller', id: 'cluster' },
+      commandId: `recover-${nextTerm}-${firstSequence}`,
+      firstSequence,
+      timeMs,
+      metadata: '{}',
+      events: [{ type: command.type, version: 1, data: JSON.stringify(command) }],
+    })
+  })
+}
+
+// Opens the data directories of stopped nodes, plans a recovery, and applies it after confirmation.
+
+/**
+ * Calls `confirm` with the plan before writing anything, and changes nothing if it returns false. Throws what
+ * `planRecovery` throws, ALREADY_RUNNING for the directory of a running node, and ENTITY_NOT_FOUND for a directory
+ * without a database.
+ */
+export async function recoverDirectories(
+  paths: readonly string[],
+  options: {
+    readonly log: Log
+    readonly confirm: (plan: RecoveryPlan) => Promise<boolean>
+    readonly timeMs: () => number
+    /** The operator's identity, for the audit. */
+    readonly caller: string
+  },
+): Promise<{ readonly plan: RecoveryPlan; readonly isDone: boolean }> {
+  for (const path of paths) {
+    if (existsSync(join(path, 'glyn.db')) && existsSync(join(path, 'identity.key'))) continue
+    throw new GlynError(
+      'ENTITY_NOT_FOUND',
+      `${path} is no data directory of a node: it has no glyn.db and identity.key`,
+    )
+  }
+  const opened: DataDirectory[] = []
+  try {
+    const survivors: Survivor[] = []
+    for (const path of paths) {
+      const directory = await openDataDirectory(path, options.log)
+      opened.push(directory)
+      survivors.push({ path, peerId: directory.identity.peerId, store: directory.store })
+    }
+    const plan = planRecovery(survivors)
+    const isNeeded = plan.groups.some(({ action }) => action !== 'keep')
+    if (!isNeeded || !(await options.confirm(plan))) return { plan, isDone: false }
+    await recover(plan, survivors, { timeMs: options.timeMs(), caller: options.caller })
+    return { plan, isDone: true }
+  } finally {
+    await Promise.all(opened.map(directory => directory.close()))
+  }
+}

@@ -1,0 +1,188 @@
+// Deletes aggregates. The leader appends `glyn.Removed` when nothing blocks the deletion, and otherwise reports the blockers.
+
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { RemoveCommandData } from '../../aggregates/system-decisions.ts'
+import type { Deletion } from '../../api/deletion.ts'
+import { checkMember, levelForRemovals } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
+import { checkAggregateKey } from '../../core/names.ts'
+import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../../core/system-types.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
+import type { NodeParts } from '../../node/node-parts.ts'
+import { pause, within } from '../../time/waiting.ts'
+import { type Blocker, nameOf } from './blocker.ts'
+import { askTimeoutMs, type BlockerFinder, blockingCopies, type MemberAnswers } from './find-blockers.ts'
+import { remainingDataOf, withStoreLine } from './remaining-data.ts'
+import type { RunningCopies } from './running-copies.ts'
+
+const method = 'aggregate.delete'
+/** The delay before a blocked deletion is tried again. */
+const retryDelayMs = 250
+/**
+ * The maximum age of the members' lists of copies when a deletion is written. A copy that started since then waits only
+ * for a limited time.
+ */
+const answersMsMax = 2000
+
+/** Members get a third of the timeout to answer, but at least this long, so that the result can name a member that hangs. */
+const askMsMin = 1000
+/** The leader stops waiting for replicas this long before the caller's deadline. */
+const replyMs = 250
+
+/** The longest wait for one attempt, whatever the timeout. */
+const attemptMsMax = 60_000
+
+/** Releases up to 0.4.0 send and read only the aggregate. */
+interface Request extends AggregateKey {
+  /** How long members have to answer. */
+  readonly askMs?: number
+  /** How long the caller waits for this attempt. */
+  readonly leftMs?: number
+}
+
+/** The result of one attempt on the leader. */
+type Attempt = Omit<Deletion, 'aggregate'>
+
+/**
+ * Throws ENTITY_NOT_FOUND for an aggregate without events, UNAVAILABLE until the cluster's feature level is high
+ * enough, and the errors of any call to a leader.
+ */
+export type DeleteAggregate = (
+  aggregate: AggregateKey,
+  options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+) => Promise<Deletion>
+
+export function createDeleteAggregate(init: {
+  readonly rpc: Rpc
+  readonly clock: Clock
+  readonly parts: Pick<
+    NodeParts,
+    'router' | 'leaderWait' | 'host' | 'partitionOf' | 'state' | 'controller' | 'removalMarks'
+  >
+  readonly blockerFinder: BlockerFinder
+  readonly copies: Pick<RunningCopies, 'deleting'>
+}): DeleteAggregate {
+  const { rpc, clock, parts, blockerFinder } = init
+  const { router, leaderWait, host, partitionOf } = parts
+
+  const deleteLocally = (partition: number, request: Request): Promise<Attempt> =>
+    init.copies.deleting(() => attemptLocally(partition, request))
+
+  async function attemptLocally(partition: number, request: Request): Promise<Attempt> {
+    const { type, id, askMs = askTimeoutMs, leftMs = Number.POSITIVE_INFINITY } = request
+    const aggregate = { type, id }
+    const replyByMs = clock.now() + leftMs - replyMs
+    const sequence = await host.sequenceOf(partition, aggregate)
+    if (sequence === 0)
+      throw new GlynError('ENTITY_NOT_FOUND', `${nameOf(aggregate)} has no events; look at how it is written`)
+    const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
+    const ask = (aggregates: readonly AggregateKey[]): Promise<MemberAnswers> =>
+      blockerFinder.ask(partition, { isDeleting: true, aggregates, timeoutMs: askMs })
+    const askedMs = clock.now()
+    const answers = await ask([aggregate])
+    const notReached = remainingDataOf(aggregate, answers)
+    const blocked = (blockers: readonly Blocker[]): Attempt => ({
+      isDeleted: false,
+      waitsFor: blockers.map(({ text, nodes }) => ({ text, nodes })),
+      notReached,
+    })
+    if (last === undefined) return blocked([])
+    let index: number | null = last.index
+    if (!isDeletion(last)) {
+      const target = { aggregate, partition, index }
+      const [held = []] = await blockerFinder.findBlockers([target], { answers, purpose: 'delete' })
+      const isStale = held.length === 0 && clock.now() - askedMs > answersMsMax
+      const blockers = isStale ? blockingCopies(await ask([]), target) : held
+      if (blockers.length > 0) return blocked(blockers)
+      index = await appendRemoved(host, { ...target, sequence }, { isAgain: last.type === removedEventType })
+      if (index === null) return blocked([])
+    }
+    // The deletion is committed. A slow replica finds it in its own log later, and must not turn it into a timeout.
+    const waitMs = Math.min(askMs, Math.max(replyMs, replyByMs - clock.now()))
+    await within(clock, waitMs, parts.removalMarks.notifyEntry(partition, index))
+    return { isDeleted: true, waitsFor: [], notReached }
+  }
+
+  async function deleteRemotely(peerId: string, request: Request, timeoutMs: number): Promise<Attempt> {
+    try {
+      const body = await rpc.request(peerId, method, encodeJson(request), { timeoutMs })
+      const attempt = decodeJson<Attempt>(body)
+      return { ...attempt, notReached: withStoreLine(attempt.notReached) }
+    } catch (error) {
+      // A node can lead before its queries have started, and serves this method only after that.
+      if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes(`rpc method is "${method}"`))
+        throw error
+      const nodes = [parts.state().nodes.get(peerId)?.name ?? peerId]
+      return { isDeleted: false, waitsFor: [{ text: 'it is starting: try again', nodes }], notReached: [] }
+    }
+  }
+
+  rpc.serve(method, async (from, body) => {
+    checkMember(parts.state(), from)
+    const request = decodeJson<Request>(body)
+    const partition = partitionOf(request)
+    return encodeJson(await leaderWait.run(partition, () => deleteLocally(partition, request)))
+  })
+
+  return async (aggregate, { timeoutMs, signal }) => {
+    checkAggregateKey(aggregate)
+    if (isSystemType(aggregate.type))
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `type is ${aggregate.type}, which is glyn-node's own; allowed: yours`,
+      )
+    await parts.controller.requireLevel(levelForRemovals, 'delete', 'UNAVAILABLE')
+    const partition = partitionOf(aggregate)
+    const untilMs = clock.now() + timeoutMs
+    const askMs = Math.min(askTimeoutMs, Math.max(askMsMin, Math.floor(timeoutMs / 3)))
+    for (;;) {
+      const beganMs = clock.now()
+      const attempt = await router.route({
+        partition,
+        timeoutMs: Math.max(1, Math.round(untilMs - clock.now())),
+        // An attempt takes many round trips. If it were abandoned after the usual time, each retry would start over and fail in the same way.
+        attemptMsMax,
+        signal,
+        here: ({ timeoutMs: leftMs }) => deleteLocally(partition, { ...aggregate, askMs, leftMs }),
+        there: (peerId, { timeoutMs: leftMs }) =>
+          deleteRemotely(peerId, { ...aggregate, askMs, leftMs }, leftMs),
+      })
+      // An attempt that times out names no blockers, so start one only if the previous one's duration fits, with a
+      // margin.
+      const lastBeginMs = untilMs - (clock.now() - beganMs) - retryDelayMs
+      if (attempt.isDeleted || clock.now() + retryDelayMs >= lastBeginMs) return { aggregate, ...attempt }
+      await pause(clock, retryDelayMs, signal)
+      signal?.throwIfAborted()
+      if (clock.now() >= lastBeginMs) return { aggregate, ...attempt }
+    }
+  }
+}
+
+/** Marks all events through the last one, `sequence`, as removed. Returns false if the aggregate has changed meanwhile. */
+export const markRemoved = async (...parameters: Parameters<typeof appendRemoved>): Promise<boolean> =>
+  (await appendRemoved(...parameters)) !== null
+
+/** As {@link markRemoved}, but returns the index of the new entry, or null. */
+async function appendRemoved(
+  host: Pick<AggregateHost, 'execute'>,
+  { aggregate, partition, sequence }: { aggregate: AggregateKey; partition: number; sequence: number },
+  order: RemoveCommandData,
+): Promise<number | null> {
+  try {
+    const outcome = await host.execute(partition, {
+      aggregate,
+      command: { type: 'Remove', data: order },
+      // The reason is part of the id, so that an earlier end is not mistaken for the outcome of a deletion.
+      commandId: `${removeIdPrefix}${sequence}${order.reason === undefined ? '' : `/${order.reason}`}`,
+      expectedSequence: sequence,
+      metadata: {},
+    })
+    return outcome.type === 'accepted' ? outcome.position.index : null
+  } catch (error) {
+    if (hasCode(error, 'SEQUENCE_CONFLICT')) return null
+    throw error
+  }
+}

@@ -1,0 +1,45 @@
+// Lists where the data of a deleted aggregate can remain, and what the operator can do about it.
+import type { AggregateKey } from '../../core/command.ts'
+import { removedEventType } from '../../core/system-types.ts'
+import { readsType } from '../../readers/reactions/pending-readers.ts'
+import type { NotReached } from '../erasure/forgetting.ts'
+import { groupByText, type MemberAnswers, type QueryRemovalProgress } from './find-blockers.ts'
+
+const erasingStore =
+  'glyn.db: the events are overwritten in the background, but the type and id stay, and unused space in the file can keep fragments of the text. To remove those, stop the node and run VACUUM on the file'
+const olderStore =
+  'glyn.db keeps the text of the events until they are compressed, because the node runs 0.4.0 or older. Upgrade it, then stop it and run VACUUM on the file'
+const mixedStores =
+  'glyn.db keeps the text of the events on nodes that run 0.4.0 or older, and can keep fragments on the others. Upgrade every node, then stop it and run VACUUM on the file'
+const unknownStore =
+  'glyn.db may keep the text of the events, because the node did not answer. Start it, or destroy its disk'
+const outside = 'backups, archives, exports, logs and other systems keep their copies. Delete those yourself'
+
+/** A leader of 0.4.0 reports nothing about the database files, so the node that the user asked adds this. */
+export function withStoreLine(notReached: readonly NotReached[]): readonly NotReached[] {
+  // The last line of every release names all members.
+  const nodes = notReached.at(-1)?.nodes
+  if (nodes === undefined || notReached.some(({ text }) => text.startsWith('glyn.db'))) return notReached
+  return [...notReached, { text: mixedStores, nodes }]
+}
+
+export function remainingDataOf(aggregate: AggregateKey, answers: MemberAnswers): readonly NotReached[] {
+  const readModels = answers.flatMap(({ node, answer }) =>
+    (typeof answer === 'string' ? [] : answer.queries)
+      .filter(({ filter }) => readsType(filter, aggregate))
+      .map(query => ({ node, text: describeReadModel(query) })),
+  )
+  const stores = answers.map(({ node, answer }) => {
+    if (typeof answer === 'string') return { node, text: unknownStore }
+    return { node, text: answer.erasesRows === true ? erasingStore : olderStore }
+  })
+  return groupByText([...readModels, ...stores, ...answers.map(({ node }) => ({ node, text: outside }))])
+}
+
+function describeReadModel({ name, form, filter }: QueryRemovalProgress): string {
+  if (form === 'function')
+    return `query ${name} is a function: what it wrote anywhere is for it to delete, or for you`
+  return filter.eventTypes?.includes(removedEventType) === false
+    ? `the read model of query ${name} keeps what it has until it is built again: its filter leaves ${removedEventType} out`
+    : `the read model of query ${name}: it gets ${removedEventType}, and its handle has to delete what it has`
+}

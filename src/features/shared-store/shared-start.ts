@@ -1,0 +1,205 @@
+// The extra startup steps of a node on a shared store: it waits for the store and binds to it.
+
+import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
+import type { ClusterSettings } from '../../cluster/cluster-state.ts'
+import { readForming, rememberForming } from '../../cluster/node-settings.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import type { CompleteNodeOptions } from '../../node/node-options.ts'
+import type { SharedFeed } from '../../pubsub/shared-feed.ts'
+import type { SharedStore } from '../../store/shared-store.ts'
+import type { LocalStore } from '../../store/store.ts'
+import { pause } from '../../time/waiting.ts'
+import { createStoreGate, type StoreGate } from './store-gate.ts'
+
+export interface SharedStart {
+  /** Undefined if the nodes store the events. */
+  readonly gate: StoreGate | undefined
+  /** Part of the settings of the cluster. */
+  readonly mode: 'shared' | undefined
+  /**
+   * Waits until the store is usable. The cluster id is omitted if this node is about to form a cluster. Throws
+   * UNAVAILABLE after a minute, and CLUSTER_MISMATCH if the store belongs to another cluster.
+   */
+  connect(
+    settings: Pick<ClusterSettings, 'scope' | 'partitions'> & Partial<Pick<ClusterSettings, 'clusterId'>>,
+  ): Promise<void>
+  /**
+   * Claims the store for a new cluster and returns the cluster's id. Throws CLUSTER_MISMATCH if another cluster claimed
+   * it first, and UNAVAILABLE after a minute.
+   */
+  claim(): Promise<string>
+  /**
+   * Waits until this node knows the store's heads, without which `now` would mean the beginning. Throws UNAVAILABLE
+   * after a minute. Returns immediately if the nodes store the events.
+   */
+  awaitHeads(feed: Pick<SharedFeed, 'refresh'> | undefined): Promise<void>
+}
+
+const headsMsMax = 60_000
+const retryDelayMs = 200
+
+export function startShared(init: {
+  readonly shared: SharedStore | undefined
+  /** This node's local store. */
+  readonly store: LocalStore
+  readonly clock: Clock
+  readonly log: Log
+  readonly onProgress: ((text: string) => void) | undefined
+  readonly signal: AbortSignal
+  readonly createClusterId: () => string
+}): SharedStart {
+  const { shared, store, clock, log, onProgress, signal } = init
+  if (shared === undefined) {
+    const nothing = (): Promise<void> => Promise.resolve()
+    return {
+      gate: undefined,
+      mode: undefined,
+      connect: nothing,
+      claim: async () => init.createClusterId(),
+      awaitHeads: nothing,
+    }
+  }
+  const gate = createStoreGate({ store: shared, clock })
+  /** The cluster that already owns the store, because this node formed it or was interrupted while forming it. */
+  let resumed: string | undefined
+  const reportProgress = (text: string): void => {
+    if (onProgress === undefined) log.warn({}, `node: ${text}`)
+    else onProgress(text)
+  }
+  return {
+    gate,
+    mode: 'shared',
+    connect({ scope, partitions, clusterId }) {
+      const check =
+        clusterId === undefined ? checkUnclaimed(shared, readForming(store)) : checkBelongs(shared, clusterId)
+      return gate.connect(
+        { scope, partitions },
+        {
+          signal,
+          onProgress: reportProgress,
+          check(found) {
+            check(found)
+            resumed = found ?? undefined
+          },
+        },
+      )
+    },
+    async claim() {
+      // Reuse an id only for the store of the interrupted start. Two stores with the same id would be
+      // indistinguishable.
+      const clusterId = resumed ?? init.createClusterId()
+      if (resumed === undefined) await rememberForming(store, clusterId)
+      await gate.claim(clusterId, {
+        signal,
+        onProgress: reportProgress,
+        check: checkUnclaimed(shared, clusterId),
+      })
+      return clusterId
+    },
+    async awaitHeads(feed) {
+      const deadline = clock.now() + headsMsMax
+      for (let attempt = 1; feed !== undefined; attempt += 1) {
+        signal.throwIfAborted()
+        try {
+          await feed.refresh()
+          return
+        } catch (error) {
+          if (!hasCode(error, 'UNAVAILABLE') || clock.now() >= deadline) throw error
+          if (attempt === 1) reportProgress(`waiting for the store: ${error.message}`)
+        }
+        await pause(clock, retryDelayMs, signal)
+      }
+    },
+  }
+}
+
+/**
+ * A cluster stores its events either on its nodes or in a shared store. Throws CLUSTER_MISMATCH if this node differs.
+ */
+export function checkStoreMode(
+  options: Pick<CompleteNodeOptions, 'dataDirectory'>,
+  settings: ClusterSettings | undefined,
+  shared: SharedStore | undefined,
+): void {
+  const mode = shared === undefined ? undefined : 'shared'
+  if (settings === undefined || settings.store === mode) return
+  const where = options.dataDirectory ?? 'this node'
+  throw new GlynError(
+    'CLUSTER_MISMATCH',
+    shared === undefined
+      ? `${where} belongs to cluster ${settings.clusterId}, whose events rest in a shared store; start it with the --store of its other nodes, or use another data directory`
+      : `${where} belongs to cluster ${settings.clusterId}, whose events rest on its nodes, and not in ${shared.location}; start it without --store, or use another data directory and move the events with export and import`,
+  )
+}
+
+/**
+ * Throws INVALID_CONFIGURATION for features that need node-local stores. Subject keys live on a partition's replicas,
+ * and refusing to start is better than storing personal data unencrypted. A deposed leader can still write to a shared
+ * store, so a unique value could get a second holder.
+ */
+export function checkShareable(
+  bindings: ReadonlyMap<string, AggregateBinding>,
+  shared: SharedStore | undefined,
+): void {
+  if (shared === undefined) return
+  const refuse = (isMeant: (definition: AnyAggregate) => boolean, why: string, advice: string): void => {
+    const types = [...bindings].filter(([, { definition }]) => isMeant(definition)).map(([type]) => type)
+    if (types.length === 0) return
+    throw new GlynError(
+      'INVALID_CONFIGURATION',
+      `aggregate ${types.join(', ')} ${why} in a shared store (${shared.location}); run it on nodes with stores of their own (without --store), or leave out ${advice}`,
+      { details: { types } },
+    )
+  }
+  refuse(
+    ({ subject }) => subject !== undefined,
+    'has a subject, whose data cannot be kept encrypted',
+    'its subject',
+  )
+  refuse(
+    ({ grouped }) => grouped === true,
+    'is grouped, and one command cannot change several aggregates',
+    '`grouped: true`',
+  )
+  refuse(({ claims }) => claims !== undefined, 'has claims, which cannot be kept unique', 'its claims')
+  refuse(
+    ({ ends, carry }) => ends !== undefined || carry !== undefined,
+    'has `ends` or `carry`, and no event can be removed',
+    'these',
+  )
+}
+
+// All nodes of a cluster must use the same shared store, or they would serve two different histories.
+
+type Located = Pick<SharedStore, 'location'>
+
+/** The check for a joining or restarting node, which never claims a store. Throws CLUSTER_MISMATCH. */
+function checkBelongs({ location }: Located, clusterId: string): (found: string | null) => void {
+  return found => {
+    if (found === clusterId) return
+    const whose = found === null ? 'belongs to no cluster yet' : `belongs to cluster ${found}`
+    throw new GlynError(
+      'CLUSTER_MISMATCH',
+      `store ${location}: it ${whose}, and this node to cluster ${clusterId}, whose events rest in another one; start it with the --store of its other nodes: the same database and ?schema=`,
+      { details: { found, wanted: clusterId } },
+    )
+  }
+}
+
+/**
+ * The check for a node that forms a cluster: the store must be unclaimed. `forming` is the cluster id of an earlier,
+ * interrupted start. Throws CLUSTER_MISMATCH.
+ */
+function checkUnclaimed({ location }: Located, forming: string | undefined): (found: string | null) => void {
+  return found => {
+    if (found === null || found === forming) return
+    throw new GlynError(
+      'CLUSTER_MISMATCH',
+      `store ${location}: it belongs to cluster ${found}, and this node, which has no --bootstrap and no data of that cluster, would form ${forming === undefined ? 'a new one' : `cluster ${forming}`}; join with --bootstrap, come back with the data directory, or take another --store or ?schema=. If all nodes of cluster ${found} are lost for good, docs/stores.md, "One cluster, one store", says how to hand the store over`,
+      { details: { found, wanted: forming ?? null } },
+    )
+  }
+}

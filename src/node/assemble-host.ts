@@ -1,0 +1,107 @@
+// Assembles the aggregate host, on top of either the replicated log or a shared store.
+
+import {
+  type AggregateBinding,
+  type AggregateHost,
+  createAggregateHost,
+} from '../aggregates/aggregate-host.ts'
+import { type ClaimsInit, claimAggregate } from '../aggregates/claims.ts'
+import type { Quarantine } from '../aggregates/quarantine.ts'
+import { createRaftJournal } from '../aggregates/raft-journal.ts'
+import { createSharedJournal } from '../aggregates/shared-journal.ts'
+import { levelForRemovals, levelForSealedRejections } from '../cluster/cluster-state.ts'
+import type { Clock } from '../core/clock.ts'
+import { cutsAggregate } from '../core/event-order.ts'
+import type { Log } from '../core/log.ts'
+import { secretAggregate } from '../features/claims/claim-registers.ts'
+import type { EventOrder } from '../features/ordering/event-order.ts'
+import { retentionAggregate } from '../features/retention/retention-aggregate.ts'
+import { tracedCommand } from '../platform/tracing.ts'
+import type { NodePubsub } from '../pubsub/assemble-pubsub.ts'
+import type { Reactions } from '../readers/reactions/reactions.ts'
+import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { SharedStore } from '../store/shared-store.ts'
+import type { LocalStore } from '../store/store.ts'
+import type { SubjectCipher } from '../store/subject-cipher.ts'
+
+/** The code version of the built-in aggregates. Snapshots of another version are ignored. */
+const ownCode = 'glyn:1'
+const ownAggregates = new Map(
+  [claimAggregate, secretAggregate, cutsAggregate, retentionAggregate].map(one => [one.type, one]),
+)
+
+/** Wraps a host so that it rejects commands and appends whenever `refusal` returns an error. */
+export function guardHost(host: AggregateHost, refusal: () => Error | null): AggregateHost {
+  return {
+    ...host,
+    execute(partition, command) {
+      const reason = refusal()
+      return reason === null
+        ? tracedCommand(command, 'leader', one => host.execute(partition, one))
+        : Promise.reject(reason)
+    },
+    append(partition, appends) {
+      const reason = refusal()
+      return reason === null ? host.append(partition, appends) : Promise.reject(reason)
+    },
+  }
+}
+
+export function assembleHost(init: {
+  readonly store: LocalStore
+  readonly shared?: SharedStore
+  readonly clock: Clock
+  readonly log: Log
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  /** The errors of aggregate files that failed to load. */
+  readonly aggregateProblems?: () => readonly string[]
+  readonly actorsMax?: number
+  readonly engine: RaftEngine
+  readonly cipher: SubjectCipher
+  readonly quarantine: Quarantine
+  /** See `AggregateHostInit`. */
+  readonly recordGrouped: (type: string) => Promise<void> | undefined
+  /** The cluster's feature level. */
+  readonly level: () => number
+  readonly reactions: Pick<Reactions, 'aggregates'>
+  readonly claims: ClaimsInit
+  readonly pubsub: Pick<NodePubsub, 'sharedFeed' | 'appended'>
+  readonly order: () => Pick<EventOrder, 'whenAllReached'> | undefined
+}): AggregateHost {
+  const { store, shared, clock, log, engine, cipher, quarantine, pubsub } = init
+  const own = new Map<string, AggregateBinding>()
+  const ownOf = (type: string): AggregateBinding | undefined => {
+    const definition = ownAggregates.get(type) ?? init.reactions.aggregates.get(type)
+    if (definition !== undefined && !own.has(type)) own.set(type, { definition, definitionId: ownCode })
+    return own.get(type)
+  }
+  const hosting = {
+    statusOf: engine.status,
+    clock,
+    log,
+    // Look up instead of copying, because user code may be reloaded.
+    aggregates: {
+      get: (type: string) => init.aggregates.get(type) ?? ownOf(type),
+      has: (type: string) => init.aggregates.has(type) || init.reactions.aggregates.has(type),
+      keys: () => [...init.aggregates.keys(), ...init.reactions.aggregates.keys()],
+      problems: init.aggregateProblems ?? (() => []),
+    },
+    quarantine,
+    recordGrouped: init.recordGrouped,
+    ...(init.actorsMax === undefined ? {} : { cache: { actorsMax: init.actorsMax } }),
+  }
+  if (shared === undefined || pubsub.sharedFeed === undefined)
+    return createAggregateHost({
+      ...hosting,
+      journal: createRaftJournal({ engine, store, clock, cipher }),
+      claims: init.claims,
+      whenAllReached: positions => init.order()?.whenAllReached(positions),
+      mayRemove: () => init.level() >= levelForRemovals,
+      sealsRejections: () => init.level() >= levelForSealedRejections,
+    })
+  const { headOf } = pubsub.sharedFeed
+  const journal = createSharedJournal({ store: shared, clock, log, headOf, onAppended: pubsub.appended })
+  const host = createAggregateHost({ ...hosting, journal })
+  pubsub.sharedFeed.onTruncated(({ partition }) => host.truncated(partition))
+  return host
+}

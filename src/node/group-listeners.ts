@@ -1,0 +1,66 @@
+// Dispatches the commits and role changes of each Raft group to the parts of the node, in a fixed order.
+
+import type { AggregateHost } from '../aggregates/aggregate-host.ts'
+import type { ControllerLog } from '../cluster/controller-log.ts'
+import { controllerPartition } from '../core/partition-of.ts'
+import type { Erasure } from '../features/erasure/erasure.ts'
+import type { NodePubsub } from '../pubsub/assemble-pubsub.ts'
+import type { ReactionLeadership } from '../readers/reactions/reaction-leadership.ts'
+import type { Reactions } from '../readers/reactions/reactions.ts'
+import type { Announcer } from '../registry/announcer.ts'
+import type { LeaderTable } from '../registry/leader-table.ts'
+import type { LocalPartitions } from '../replication/local-partitions.ts'
+import type { GroupListener } from '../replication/raft-engine.ts'
+
+export function createGroupListeners(parts: {
+  readonly controller: ControllerLog
+  readonly table: LeaderTable
+  readonly locals: LocalPartitions
+  readonly host: AggregateHost
+  readonly erasure: Erasure
+  readonly reactions: Reactions
+  readonly reactionLeadership: ReactionLeadership
+  readonly pubsub: Pick<NodePubsub, 'feed' | 'sharedFeed' | 'publisher'>
+  readonly announcer: Announcer
+}): (partition: number) => GroupListener {
+  const { controller, table, locals, host, erasure, reactions, reactionLeadership, announcer } = parts
+  const { feed, sharedFeed, publisher } = parts.pubsub
+
+  const controllerListener: GroupListener = {
+    committed: range => controller.committed(range),
+    roleChanged(change) {
+      controller.roleChanged(change)
+      table.changed(controllerPartition)
+    },
+    read: () => {},
+  }
+
+  function dataListener(partition: number): GroupListener {
+    let term = 0
+    let isLeader = false
+    return {
+      committed(range) {
+        host.committed(partition, range)
+        if (!locals.has(partition)) locals.invalidate()
+        // On a shared store, the store reports the commits.
+        if (sharedFeed !== undefined) return
+        feed.committed(partition, range.to)
+        reactions.committed(partition, range.to)
+        if (isLeader) publisher.committed(partition, { ...range, term })
+      },
+      roleChanged(change) {
+        term = change.term
+        isLeader = change.role === 'leader'
+        host.roleChanged(partition, change)
+        erasure.roleChanged(partition, { isLeader, canServe: change.canServe })
+        reactionLeadership.roleChanged(partition, change)
+        locals.invalidate()
+        table.changed(partition)
+        if (isLeader && change.canServe) announcer.announce(partition)
+      },
+      read: read => host.read(partition, read),
+    }
+  }
+
+  return partition => (partition === controllerPartition ? controllerListener : dataListener(partition))
+}

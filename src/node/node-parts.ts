@@ -1,0 +1,170 @@
+// Declares the inputs for assembling a node, and the parts that higher layers use.
+
+import type { AggregateBinding, AggregateHost } from '../aggregates/aggregate-host.ts'
+import type { Quarantine } from '../aggregates/quarantine.ts'
+import type { RemoteAggregates } from '../aggregates/remote-aggregates.ts'
+import type { CatchUp } from '../cluster/catch-up.ts'
+import type { ClusterSettings, ClusterState } from '../cluster/cluster-state.ts'
+import type { Contacts } from '../cluster/contacts.ts'
+import type { ControllerLog } from '../cluster/controller-log.ts'
+import type { CopyLimits } from '../cluster/copying.ts'
+import type { Leaving } from '../cluster/decommission/leaving.ts'
+import type { PaceLimits } from '../cluster/disk-pace.ts'
+import type { MemberCalls } from '../cluster/member-calls.ts'
+import type { MemberContacts } from '../cluster/member-contacts.ts'
+import type { Membership } from '../cluster/membership.ts'
+import type { MissingReplicas } from '../cluster/missing-replicas.ts'
+import type { Reconciler } from '../cluster/reconciler.ts'
+import type { ReplacingTimes } from '../cluster/replace-members.ts'
+import type { SlowDisks } from '../cluster/slow-disks.ts'
+import type { Clock, Random } from '../core/clock.ts'
+import type { AggregateKey } from '../core/command.ts'
+import type { GlynError } from '../core/errors.ts'
+import type { ReleaseLevels } from '../core/level.ts'
+import type { Log } from '../core/log.ts'
+import type { RestorePoints } from '../features/backup/restore-points.ts'
+import type { DuplicateClaims } from '../features/claims/claim-reservations.ts'
+import type { Erasure } from '../features/erasure/erasure.ts'
+import type { EventOrder } from '../features/ordering/event-order.ts'
+import type { RemovalMarks } from '../features/retention/removal-marks.ts'
+import type { Detours } from '../mesh/detours.ts'
+import type { Mesh } from '../mesh/mesh.ts'
+import type { Rpc } from '../mesh/rpc.ts'
+import type { StartThread } from '../plugin/start-thread.ts'
+import type { Feed } from '../pubsub/feed.ts'
+import type { MessageInbox } from '../pubsub/message-inbox.ts'
+import type { Publisher } from '../pubsub/publisher.ts'
+import type { SharedFeed } from '../pubsub/shared-feed.ts'
+import type { LogCopy } from '../readers/log-copy.ts'
+import type { HostedHandler, HostedProcess } from '../readers/reactions/hosted-reactions.ts'
+import type { Reactions } from '../readers/reactions/reactions.ts'
+import type { EventUpcaster } from '../readers/upcast-events.ts'
+import type { Announcer } from '../registry/announcer.ts'
+import type { LeaderTable } from '../registry/leader-table.ts'
+import type { LeaderWait } from '../registry/leader-wait.ts'
+import type { Router } from '../registry/router.ts'
+import type { GroupListener, RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
+import type { CreateSubjectKey } from '../store/event-cipher.ts'
+import type { KeyStore } from '../store/key-store.ts'
+import type { SharedStore } from '../store/shared-store.ts'
+import type { LocalStore } from '../store/store.ts'
+
+export interface NodePartsInit {
+  readonly mesh: Mesh
+  readonly rpc: Rpc
+  readonly store: LocalStore
+  /**
+   * The shared event store, with which Raft only elects leaders. If omitted, events are kept in `store` and replicated
+   * by Raft.
+   */
+  readonly shared?: SharedStore
+  /** Defaults to an in-memory store. The caller closes it. */
+  readonly keys?: KeyStore
+  /** Generates encryption keys. The default uses `node:crypto`. */
+  readonly createSubjectKey?: CreateSubjectKey | undefined
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+  readonly timing: RaftTiming
+  readonly topic: string
+  readonly scope: string
+  readonly name: string
+  readonly role: 'full' | 'query'
+  readonly zone?: string | undefined
+  /** The value for this member's record. Omitted if this node keeps all events. */
+  readonly oldEvents?: 'offloaded' | 'archive-alone' | undefined
+  /** Overrides the replacement delays in tests and simulations. */
+  readonly replacing?: ReplacingTimes
+  /** Overrides the copy limits in tests and simulations. */
+  readonly copyLimits?: CopyLimits
+  /** The thresholds at which a disk counts as slow, and as recovered. */
+  readonly paceLimits?: PaceLimits
+  /** As in `RaftOptions`, for tests and simulations, whose logs are short. */
+  readonly caughtUpEntriesMax?: number
+  /** Emulates another release in tests. */
+  readonly release?: ReleaseLevels
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  /** One line per aggregate file that failed to load. */
+  readonly aggregateProblems?: () => readonly string[]
+  /** True if `aggregates` may be reloaded while the node runs. */
+  readonly codeMayChange?: boolean
+  /** The secret from which the ids of claim registers are derived. Defaults to a random one. */
+  readonly claimSecret?: string
+  /** Defaults to none. */
+  readonly handlers?: readonly HostedHandler[]
+  readonly processes?: readonly HostedProcess[]
+  readonly startThread?: StartThread
+  /** Returns the cluster's settings once this node belongs to one. */
+  readonly settings: () => ClusterSettings | undefined
+  /** Called when this node must stop immediately. After a store failure, its leaderships are handed over first. */
+  readonly onFatal: (error: Error) => void
+  /** Called on a store failure, before the leaderships are handed over. */
+  readonly onStoreFailed?: (error: Error) => void
+  /** Called when this node is no longer a member. `hasLeft` is true if it asked to leave. */
+  readonly onRemoved?: (error: GlynError, options: { readonly hasLeft: boolean }) => void
+  /** How and when to warn that no member is reachable. Defaults to a warning in the log. */
+  readonly isolationWarning?: { readonly warn: (text: string) => void; readonly warnAfterMs?: number }
+  /** The maximum number of cached actors. */
+  readonly actorsMax?: number
+  /** The maximum number of entries in one part of the reactions' checkpoints. */
+  readonly checkpointsPerPartMax?: number
+  /** Wraps each Raft listener, so that the simulator sees commits before any part acts on them. */
+  readonly watch?: (partition: number, listener: GroupListener) => GroupListener
+}
+
+export interface NodeParts {
+  /** The supplied RPC layer, extended to route around broken links. */
+  readonly rpc: Detours
+  readonly members: MemberCalls
+  readonly memberContacts: MemberContacts
+  readonly engine: RaftEngine
+  readonly host: AggregateHost
+  readonly quarantine: Quarantine
+  readonly upcaster: EventUpcaster
+  readonly controller: ControllerLog
+  readonly membership: Membership
+  readonly reconciler: Reconciler
+  readonly leaving: Leaving
+  /** Catches up with cluster changes that were made through other nodes. */
+  readonly catchUp: CatchUp
+  readonly table: LeaderTable
+  readonly router: Router
+  readonly leaderWait: LeaderWait
+  readonly remote: RemoteAggregates
+  readonly announcer: Announcer
+  readonly publisher: Publisher
+  readonly feed: Feed
+  /** The same object as `feed` on a shared store, and otherwise undefined. */
+  readonly sharedFeed: SharedFeed | undefined
+  /** Undefined on a shared store, which has no global order. */
+  readonly order: EventOrder | undefined
+  readonly erasure: Erasure
+  readonly inbox: MessageInbox
+  readonly reactions: Reactions
+  readonly contacts: Contacts
+  readonly logCopy: LogCopy
+  readonly removalMarks: RemovalMarks
+  readonly restorePoints: RestorePoints
+  state(): ClusterState
+  /** Returns 1 to the partition count, or nothing before the cluster is known. */
+  dataPartitions(): readonly number[]
+  /** See {@link ClusterLookup.revision}. */
+  revision(): number
+  /** Returns the aggregate's partition, whether or not the aggregate exists. */
+  partitionOf(aggregate: AggregateKey): number
+  isLocal(partition: number): boolean
+  /** Returns the unreachable voters, or null if there are none. */
+  missingOf(partition: number): MissingReplicas | null
+  readonly slowDisks: SlowDisks
+  /** Why this node is about to stop. */
+  failure(): Error | undefined
+  /** Returns a warning if no member has been reachable for some time, and otherwise null. */
+  isolationWarning(): string | null
+  /** Unique values that two aggregates hold. */
+  duplicateClaims(): readonly DuplicateClaims[]
+  /** Opens the stored partitions and starts all timers except those of membership. */
+  start(): void
+  /** Starts the membership timers. Call it once the node belongs to a cluster. */
+  startMembership(): void
+  stop(): Promise<void>
+}

@@ -1,0 +1,94 @@
+// What a node takes from its environment. Production uses the system ports; tests pass others to run the same node on virtual time.
+import { v7 as uuidv7 } from 'uuid'
+import { createCommandId } from '../api/command-id.ts'
+import type { Clock, Random } from '../core/clock.ts'
+import type { Log } from '../core/log.ts'
+import type { ObjectStore } from '../features/archive/locations/object-store.ts'
+import { openObjectStore } from '../features/archive/locations/open-object-store.ts'
+import type { NodeQueries } from '../features/queries/start-queries.ts'
+import { parseContactAddress } from '../mesh/listen-address.ts'
+import type { Mesh } from '../mesh/mesh.ts'
+import { type DataDirectory, openDataDirectory } from '../platform/data-directory.ts'
+import { waitForDiskSpace } from '../platform/disk-reserve.ts'
+import { systemClock } from '../platform/system-clock.ts'
+import { type StartThread, startThread } from '../plugin/start-thread.ts'
+import type { ConnectReadModel } from '../readers/query/thread/read-model.ts'
+import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
+import type { PackingOptions } from '../store/sqlite/packer.ts'
+import type { CompleteNodeOptions } from './node-options.ts'
+import type { NodeParts, NodePartsInit } from './node-parts.ts'
+
+export interface DirectoryRequest {
+  /** Null keeps everything in memory. */
+  readonly path: string | null
+  readonly log: Log
+  readonly signal: AbortSignal
+  readonly onProgress: ((text: string) => void) | undefined
+  /** Called when another process has taken over the directory. */
+  readonly onTaken: (error: Error) => void
+  /** Undefined turns compression off. */
+  readonly packing: PackingOptions | undefined
+}
+
+export interface MeshRequest {
+  readonly options: CompleteNodeOptions
+  readonly directory: DataDirectory
+  readonly clock: Clock
+}
+
+export interface NodeInternals {
+  readonly parts: NodeParts
+  readonly queries: NodeQueries
+}
+
+export interface NodePorts {
+  readonly clock: Clock
+  /** Used for jitter and election timeouts, never for secrets. */
+  readonly random: Random
+  /** Returns a UUID of version 7. */
+  createClusterId(): string
+  /** Returns a UUID of version 7, for a command or a message whose sender gave no id. */
+  readonly createCommandId: () => string
+  /** Fixes the secret that unique values are hashed with. By default it comes from `node:crypto`. */
+  readonly claimSecret?: string
+  /** Generates an encryption key. Nonces always come from `node:crypto`. */
+  readonly createSubjectKey: CreateSubjectKey
+  openDirectory(request: DirectoryRequest): Promise<DataDirectory>
+  /** Returns the address in the form that the mesh dials. Throws INVALID_CONFIGURATION. */
+  parseContactAddress(text: string): string
+  /** Resolves with a mesh that is listening. */
+  startMesh(request: MeshRequest): Promise<Mesh>
+  /** Opens the archive or the key location. Throws INVALID_ARGUMENT. */
+  openObjectStore(location: string): Promise<ObjectStore>
+  /** Starts the thread of a query file or a handler file. The threads of the store belong to the directory. */
+  readonly startThread: StartThread
+  /** Opens the read models of queries that are given in code. By default they are files in the data directory. */
+  readonly readModels?: { readonly directory: string; readonly connect: ConnectReadModel }
+  /** Wraps the listener of a Raft group. The simulator uses it to see a commit before the node acts on it. */
+  readonly watchGroup?: NonNullable<NodePartsInit['watch']>
+  /** Called when the parts of the node exist, before any of them starts. */
+  onAssembled?(parts: NodeParts): void
+  /** Called when the node begins to close by itself. The options `onFatal` and `onLeft` are called only after it has closed. */
+  onClosing?(error: Error, cause: 'failed' | 'removed'): void
+  /** Called once the node has started. A test cluster uses it to see when the node is idle. */
+  onStarted?(internals: NodeInternals): void
+}
+
+export const systemPorts: NodePorts = {
+  clock: systemClock,
+  random: Math.random,
+  createClusterId: () => uuidv7(),
+  createCommandId,
+  createSubjectKey,
+  async openDirectory({ path, log, signal, onProgress, onTaken, packing }) {
+    await waitForDiskSpace(path, { clock: systemClock, log, signal, onProgress })
+    const opening = openDataDirectory(path, log, { onTaken, ...(packing === undefined ? {} : { packing }) })
+    // libp2p loads while the writer thread starts. If loading fails, `startMesh` throws the error.
+    await Promise.allSettled([opening, import('./start-mesh.ts')])
+    return await opening
+  },
+  parseContactAddress,
+  startMesh: async request => await (await import('./start-mesh.ts')).startMesh(request),
+  openObjectStore,
+  startThread,
+}

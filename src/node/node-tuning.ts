@@ -1,0 +1,20 @@
+// Internal limits and intervals that tests and the simulator reduce, so that a short run reaches what takes months in production.
+import type { ReleaseLevels } from '../core/level.ts'
+import type { NodePartsInit } from './node-parts.ts'
+
+export interface NodeTuning {
+  readonly blocks?: { readonly charactersMin?: number; readonly fetchedBytesMax?: number }
+  /** Makes the node behave as another release, or shortens the period in which a downgrade is possible. */
+  readonly release?: ReleaseLevels
+  readonly archiveEveryMs?: number
+  /** The pause between two archive objects that are verified. */
+  readonly checkEveryMs?: number
+  /** The number of entries of each partition that stay local whatever their age. */
+  readonly newestEntries?: number
+  /** False makes a node accept expired requests after a pause. Refusing them is best effort, so the simulator runs without it. */
+  readonly refusesLateRequests?: boolean
+  readonly limits?: Pick<
+    NodePartsInit,
+    'replacing' | 'copyLimits' | 'paceLimits' | 'caughtUpEntriesMax' | 'actorsMax' | 'checkpointsPerPartMax'
+  >
+}

@@ -1,0 +1,91 @@
+// Defines the order in which the parts of a node start and stop. Around that, `start-node.ts` opens and closes the data
+// directory, the shared store, the mesh and the queries.
+
+import type { ChangeLog } from '../cluster/change-log.ts'
+import type { Departures } from '../cluster/decommission/departures.ts'
+import type { LeftReplicas } from '../cluster/decommission/left-replicas.ts'
+import type { IsolationWarning } from '../cluster/isolation-warning.ts'
+import type { LevelRaiser } from '../cluster/raise-level.ts'
+import type { MemberReplacing } from '../cluster/replace-members.ts'
+import type { ClaimReservations } from '../features/claims/claim-reservations.ts'
+import type { Mesh, RecordRules, TopicHandler } from '../mesh/mesh.ts'
+import type { ReactionLeadership } from '../readers/reactions/reaction-leadership.ts'
+import type { NodeParts } from './node-parts.ts'
+
+type ManagedParts = Omit<
+  NodeParts,
+  'start' | 'startMembership' | 'stop' | 'isolationWarning' | 'duplicateClaims'
+> & {
+  readonly mesh: Mesh
+  readonly topic: string
+  readonly topicGate: TopicHandler
+  readonly recordRules: RecordRules
+  readonly claimReservations: ClaimReservations
+  readonly reactionLeadership: ReactionLeadership
+  readonly departures: Departures
+  readonly leftReplicas: LeftReplicas
+  readonly levelRaiser: LevelRaiser
+  readonly memberReplacing: MemberReplacing
+  readonly changeLog: ChangeLog
+  readonly isolationWarning: IsolationWarning
+}
+
+export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'startMembership' | 'stop'> {
+  return {
+    /** Runs before the node belongs to a cluster. The node can then vote, receive messages and be discovered. */
+    start() {
+      parts.mesh.setRecordRules(parts.recordRules)
+      parts.mesh.subscribe(parts.topic, parts.topicGate)
+      parts.engine.start()
+      parts.feed.start()
+      parts.announcer.start()
+      parts.erasure.start()
+    },
+
+    /** Runs once the node belongs to a cluster. It starts monitoring the members and moving replicas. */
+    startMembership() {
+      parts.membership.start()
+      parts.memberContacts.start()
+      parts.changeLog.start()
+      parts.isolationWarning.start()
+      parts.slowDisks.start()
+      parts.reconciler.start()
+      if (parts.sharedFeed === undefined) parts.removalMarks.start()
+      parts.departures.start()
+      parts.leftReplicas.start()
+      parts.levelRaiser.start()
+      parts.memberReplacing.start()
+    },
+
+    /**
+     * Stops the sources of new work first, then the parts that carry it, and last those that answer waiting callers.
+     */
+    async stop() {
+      parts.claimReservations.stop()
+      parts.removalMarks.stop()
+      parts.order?.stop()
+      parts.reactionLeadership.stop()
+      parts.changeLog.stop()
+      parts.isolationWarning.stop()
+      parts.slowDisks.stop()
+      parts.reconciler.stop()
+      parts.leaving.stop()
+      parts.departures.stop()
+      parts.leftReplicas.stop()
+      parts.levelRaiser.stop()
+      parts.memberReplacing.stop()
+      parts.membership.stop()
+      parts.memberContacts.stop()
+      parts.announcer.stop()
+      parts.publisher.stop()
+      parts.feed.stop()
+      parts.erasure.stop()
+      await parts.reactions.close()
+      parts.router.stop()
+      // This waits for in-flight writes, whose callers the host still answers.
+      await parts.engine.stop()
+      parts.host.stop()
+      parts.rpc.close()
+    },
+  }
+}

@@ -1,0 +1,76 @@
+// Resolves where a node stores events: on its disk, in memory or in a shared store.
+import { GlynError } from '../core/errors.ts'
+import { type GlynStore, isGlynStore } from '../features/glyn-store/glyn-store.ts'
+import type { InnerStore, LocalStoreChoice } from '../features/glyn-store/inner-store.ts'
+import type { SharedStore } from '../store/shared-store.ts'
+import { type CompleteNodeOptions, type NodeOptions, nodeDefaults } from './node-options.ts'
+
+export interface ChosenStore {
+  readonly options: CompleteNodeOptions
+  /** Undefined if the node stores the events. */
+  readonly shared: SharedStore | undefined
+  /** The `glynStore` to which the running node attaches. */
+  readonly wrapper: GlynStore | undefined
+}
+
+/** Applies the defaults. Throws INVALID_ARGUMENT for conflicting options. */
+export function chooseStore(input: NodeOptions): ChosenStore {
+  const wrapper = isGlynStore(input.store) ? input.store : undefined
+  const inner = isGlynStore(input.store) ? input.store.inner : input.store
+  const topic = reconcile('topic', input.topic, wrapper?.topic)
+  const scope = reconcile('scope', input.scope, wrapper?.scope) ?? nodeDefaults.scope
+  if (topic === undefined) throw missing('topic', 'a name, here or in glynStore')
+  const local = inner !== undefined && isLocalChoice(inner) ? inner : undefined
+  const shared = inner === undefined || isLocalChoice(inner) ? undefined : checkShared(inner)
+  const dataDirectory =
+    local === undefined ? input.dataDirectory : reconcile('dataDirectory', input.dataDirectory, local.path)
+  if (dataDirectory === undefined) throw missing('dataDirectory', 'a folder, or null: everything in memory')
+  const queries = [...(wrapper?.queries ?? []), ...(input.queries ?? [])]
+  return {
+    options: { ...nodeDefaults, ...input, topic, scope, dataDirectory, queries },
+    shared,
+    wrapper,
+  }
+}
+
+const isLocalChoice = (store: InnerStore): store is LocalStoreChoice =>
+  'kind' in store && store.kind === 'local'
+
+const sharedMethods = [
+  'open',
+  'cluster',
+  'append',
+  'readStream',
+  'sequences',
+  'readCommand',
+  'readLog',
+  'heads',
+  'latestSnapshot',
+  'writeSnapshots',
+  'aggregates',
+  'statistics',
+  'close',
+] as const satisfies readonly (keyof SharedStore)[]
+
+/** A custom store may be written in JavaScript. */
+function checkShared(store: SharedStore): SharedStore {
+  const absent = sharedMethods.filter(method => typeof store[method] !== 'function')
+  if (absent.length === 0 && typeof store.location === 'string') return store
+  const what = absent.length === 0 ? 'location' : absent.join(', ')
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `store lacks ${what}; allowed: sqliteStore, memoryStore, glynStore, or an object with all of a SharedStore`,
+  )
+}
+
+function reconcile<T>(field: string, input: T | undefined, wrapped: T | undefined): T | undefined {
+  if (input === undefined) return wrapped
+  if (wrapped === undefined || input === wrapped) return input
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `${field} is ${JSON.stringify(input)}; allowed: what the store says, ${JSON.stringify(wrapped)}, or left out`,
+  )
+}
+
+const missing = (field: string, allowed: string): GlynError =>
+  new GlynError('INVALID_ARGUMENT', `${field} is missing; allowed: ${allowed}`)

@@ -1,0 +1,174 @@
+// Serves named consumers across all partitions that this node leads. A client gets events from the next partition that
+// has some and is not leased, or waits until there is one.
+import type { Clock } from '../../core/clock.ts'
+import { newestError } from '../../plugin/error-text.ts'
+import type { ParkedOwner } from '../dead-letters/parked-events.ts'
+import type { PartitionReactions } from '../reactions/partition-reactions.ts'
+import type { Consumers, StoredConsumer } from './consumer.ts'
+import {
+  type ConsumerPartition,
+  type ConsumerPartitionStatus,
+  leaseEnded,
+  type Pulled,
+  type PullOptions,
+  type Settlement,
+} from './consumer-partition.ts'
+
+/** The minimum interval between notifications to waiting clients, because each one triggers a read. */
+const notifyIntervalMs = 10
+/** The polling interval while a partition's checkpoint is still being read. */
+const openingMs = 20
+/** How long a status request waits for such a partition. */
+const openingMsMax = 500
+
+/**
+ * Covers the partitions that this node leads. For a globally ordered consumer, the leader of partition 1 reports on all
+ * of them.
+ */
+export interface ConsumerReport extends Omit<ConsumerPartitionStatus, 'isLeased' | 'lagMs' | 'places'> {
+  /** The largest lag of any partition. Earlier releases omit it. */
+  readonly lagMs?: number
+  readonly partitions: readonly number[]
+  /** The position in each of `partitions`, or null if it is unknown. Earlier releases omit it. */
+  readonly places?: readonly (number | null)[]
+  /** The number of leased partitions. */
+  readonly leased: number
+}
+
+export interface ConsumerHost {
+  /** Returns undefined if no events are available. */
+  pull(consumer: StoredConsumer, options: PullOptions): Promise<Pulled | undefined>
+  /** Resolves when `pull` may return events, or after the timeout. */
+  wait(consumer: StoredConsumer, timeoutMs: number): Promise<void>
+  /** Throws LEASE_ENDED if this node does not lead the partition, and any error of `ConsumerPartition.settle`. */
+  settle(
+    partition: number,
+    settled: { readonly name: string; readonly lease: string; readonly settlement: Settlement },
+  ): Promise<void>
+  report(consumer: StoredConsumer): Promise<ConsumerReport>
+  /** Drops the state of consumers that are not in the list. */
+  forgetOthers(list: Consumers): void
+  /** Returns the owners by partition, omitting partitions that take too long to start. */
+  owners(consumer: StoredConsumer): Promise<ReadonlyMap<number, ParkedOwner>>
+}
+
+export function createConsumerHost(init: {
+  readonly clock: Clock
+  /** The partitions that this node leads, by number. */
+  readonly led: () => ReadonlyMap<number, PartitionReactions>
+}): { readonly host: ConsumerHost; readonly notify: () => void } {
+  const { clock } = init
+  const waiting = new Set<() => void>()
+  let notifications = 0
+  let notifiedAtMs = 0
+  let isNotifyScheduled = false
+  /** The partition served last. The next pull starts after it, for fairness. */
+  let lastPartition = 0
+
+  function notify(): void {
+    notifications += 1
+    if (isNotifyScheduled || waiting.size === 0) return
+    isNotifyScheduled = true
+    clock.after(Math.max(0, notifiedAtMs + notifyIntervalMs - clock.now()), () => {
+      isNotifyScheduled = false
+      notifiedAtMs = clock.now()
+      for (const wake of [...waiting]) wake()
+    })
+  }
+
+  function nextNotification(timeoutMs: number): Promise<void> {
+    return new Promise(resolve => {
+      const end = (): void => {
+        cancel()
+        waiting.delete(end)
+        resolve()
+      }
+      const cancel = clock.after(timeoutMs, end)
+      waiting.add(end)
+    })
+  }
+
+  /** Returns the partitions that know the consumer's position. `isWhole` means that all do. */
+  function open(consumer: StoredConsumer): {
+    readonly partitions: ReadonlyMap<number, ConsumerPartition>
+    readonly isWhole: boolean
+  } {
+    const led = init.led()
+    const found = [...led].flatMap(([id, partition]) => {
+      const opened = partition.consumer(consumer)
+      return opened === undefined ? [] : [[id, opened] as const]
+    })
+    return { partitions: new Map(found), isWhole: found.length === led.size }
+  }
+
+  /** Opens all partitions, except those that take too long to start. */
+  async function openAll(consumer: StoredConsumer): Promise<ReadonlyMap<number, ConsumerPartition>> {
+    const untilMs = clock.now() + openingMsMax
+    for (;;) {
+      const { partitions, isWhole } = open(consumer)
+      if (isWhole || clock.now() >= untilMs) return partitions
+      await nextNotification(openingMs)
+    }
+  }
+
+  const host: ConsumerHost = {
+    async pull(consumer, options) {
+      const all = [...open(consumer).partitions].sort(([a], [b]) => a - b)
+      const later = all.filter(([id]) => id > lastPartition)
+      for (const [id, partition] of [...later, ...all.slice(0, all.length - later.length)]) {
+        const pulled = await partition.pull(options)
+        if (pulled === undefined) continue
+        lastPartition = id
+        // Waiting clients must learn when this lease expires.
+        notify()
+        return pulled
+      }
+      return undefined
+    },
+
+    async wait(consumer, timeoutMs) {
+      const untilMs = clock.now() + timeoutMs
+      for (;;) {
+        const seen = notifications
+        const { partitions, isWhole } = open(consumer)
+        let nextMs = isWhole ? untilMs : Math.min(untilMs, clock.now() + openingMs)
+        for (const partition of partitions.values()) nextMs = Math.min(nextMs, await partition.poll())
+        if (nextMs <= clock.now()) return
+        // A notification may have arrived during the poll.
+        await nextNotification(seen === notifications ? nextMs - clock.now() : notifyIntervalMs)
+      }
+    },
+
+    async settle(id, { name, lease, settlement }) {
+      const partition = init.led().get(id)?.openConsumer(name)
+      if (partition === undefined) throw leaseEnded(lease)
+      await partition.settle(lease, settlement)
+    },
+
+    async report(consumer) {
+      const partitions = await openAll(consumer)
+      const found = await Promise.all([...partitions.values()].map(partition => partition.status()))
+      const positions = [...partitions.keys()].flatMap((id, at): (readonly [number, number | null])[] => [
+        ...(found[at]?.places ?? [[id, null] as const]),
+      ])
+      return {
+        partitions: positions.map(([id]) => id),
+        places: positions.map(([, position]) => position),
+        lag: found.reduce((sum, { lag }) => sum + lag, 0),
+        lagMs: Math.max(0, ...found.map(({ lagMs }) => lagMs)),
+        leased: found.filter(({ isLeased }) => isLeased).length,
+        isRetrying: found.some(({ isRetrying }) => isRetrying),
+        parked: found.reduce((sum, { parked }) => sum + parked, 0),
+        silentMs: found.length === 0 ? 0 : Math.min(...found.map(({ silentMs }) => silentMs)),
+        lastError: newestError(found.map(({ lastError }) => lastError)),
+      }
+    },
+
+    forgetOthers(list) {
+      for (const partition of init.led().values()) partition.forgetConsumers(list)
+    },
+
+    owners: openAll,
+  }
+  return { host, notify }
+}

@@ -1,0 +1,443 @@
+// One named consumer in one partition, on its leader. It hands out events under a lease, and no more until they are
+// done, have failed or the lease has expired. Events are therefore handled in order, however many clients pull. Handled
+// events advance the consumer's checkpoint, as for a handler. An event that fails too often is parked along with the
+// later events of its aggregate, while other aggregates continue.
+//
+// `consumer-reader.ts` selects the next events, and `parked-events.ts` keeps the parked ones. This file tracks the
+// lease and the last failure. Leases live in memory, so after a leader change all unacknowledged events are
+// redelivered.
+
+import { blame } from '../../core/blame.ts'
+import { runningTime } from '../../core/clock.ts'
+import type { Metadata } from '../../core/command.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Positions } from '../../core/position.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { createErrorMemory, type LastError } from '../../plugin/error-text.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
+import { createOneAtATime } from '../../time/waiting.ts'
+import {
+  createParkedEvents,
+  type FailingEvent,
+  isSameAggregateKey,
+  keyOf,
+  type ParkedEvent,
+  type ParkedEvents,
+  type ParkedOwner,
+  parkedMax,
+} from '../dead-letters/parked-events.ts'
+import type { Checkpointer } from '../reactions/checkpointer.ts'
+import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
+import { type Restores, withRestore } from '../reactions/restores.ts'
+import { consumerKey, type StoredConsumer } from './consumer.ts'
+import { type ConsumerBatch, createConsumerReader } from './consumer-reader.ts'
+import { createOrderedConsumerReader } from './ordered-consumer.ts'
+
+/** The delay before a failed read is retried. */
+const readRetryMs = 1000
+
+export interface PullOptions {
+  /** The maximum number of events. The events of one command are never split, even if they exceed it. */
+  readonly max: number
+  readonly leaseMs: number
+}
+
+/** Leased events, all from one partition. */
+export interface Pulled {
+  /** The lease id: `<partition>.<term>.<generation>.<number>`. */
+  readonly lease: string
+  readonly leaseMs: number
+  /** The attempt number of the first event, counted from 1 by this leader. */
+  readonly attempt: number
+  readonly rows: readonly StoredEvent[]
+}
+
+/** The result that a client reports for a lease. Events are named by id. */
+export type Settlement =
+  /** All events are done, or those up to `through`, in which case the lease is renewed for the rest. */
+  | { readonly type: 'ack'; readonly through?: string | undefined }
+  /**
+   * The events before `event` are done; it defaults to the first. It failed with `error`, or was not started if there
+   * is none.
+   */
+  | { readonly type: 'nack'; readonly event?: string | undefined; readonly error?: string | undefined }
+  | { readonly type: 'extend'; readonly leaseMs: number }
+
+export interface ConsumerPartitionStatus {
+  /** The number of unhandled entries, counted from the first that the consumer wants. */
+  readonly lag: number
+  /**
+   * The index up to which each partition is handled or skipped. It is null until the checkpoint and the parked events
+   * are loaded. For a globally ordered consumer, the reading partition reports all positions and the others report
+   * none.
+   */
+  readonly places: Positions | null
+  /** The age of the oldest unhandled event, or 0 if there is none. */
+  readonly lagMs: number
+  readonly isLeased: boolean
+  /** True while a failed event is being retried. */
+  readonly isRetrying: boolean
+  readonly parked: number
+  /** The time since a client last pulled here, or since this node became leader. */
+  readonly silentMs: number
+  readonly lastError: LastError | null
+}
+
+export interface ConsumerPartition extends ParkedOwner {
+  readonly consumer: StoredConsumer
+  /**
+   * Returns when a pull is next worthwhile, by the clock's `now`: 0 for at once, or infinity if nothing is expected.
+   */
+  poll(): Promise<number>
+  /** Returns undefined if there are no events or the partition is leased. Never rejects. */
+  pull(options: PullOptions): Promise<Pulled | undefined>
+  /**
+   * Resolves when the result is durable. Throws LEASE_ENDED, OUTCOME_UNKNOWN, or INVALID_ARGUMENT for an event outside
+   * the lease.
+   */
+  settle(lease: string, settlement: Settlement): Promise<void>
+  status(): Promise<ConsumerPartitionStatus>
+}
+
+/** The leased events. Finished events are removed from it. */
+interface Lease extends ConsumerBatch {
+  readonly name: string
+  readonly leaseMs: number
+  readonly untilMs: number
+  /** The last finished event, whose acknowledgement may be repeated. */
+  readonly through?: string
+}
+
+export function createConsumerPartition(init: {
+  readonly consumer: StoredConsumer
+  readonly partition: number
+  readonly term: number
+  readonly environment: ReactionEnvironment
+  readonly checkpointer: Checkpointer
+  readonly restores: Restores
+  /** All positions in the previous leader's checkpoint. */
+  readonly positions: Readonly<Record<string, number>>
+  readonly commitIndex: () => number
+  /** Aborted when this node stops leading the partition. */
+  readonly signal: AbortSignal
+  /** Called when the result of `poll` may have changed. */
+  readonly onChange: () => void
+}): ConsumerPartition {
+  const { consumer, partition, term, environment, signal, onChange } = init
+  const { clock, log } = environment
+  // Leases and backoffs also run out during time that a test cluster skips.
+  const now = (): number => runningTime(clock)
+  const toClockTime = (atMs: number): number => atMs - (clock.skips?.totalMs() ?? 0)
+  const key = consumerKey(consumer)
+  const { all } = environment
+  const ordered =
+    consumer.order === undefined || all === undefined
+      ? undefined
+      : createOrderedConsumerReader({ ...init, all, known: init.positions, parked: () => parked })
+  const parked: ParkedEvents = createParkedEvents({
+    environment: ordered === undefined ? environment : { ...environment, store: ordered.store },
+    listId: { owner: key, partition },
+    term,
+  })
+  const reader = ordered ?? createConsumerReader({ ...init, position: init.positions[key], parked })
+  const turns = createOneAtATime()
+  const lastError = createErrorMemory(clock)
+  /** Lease numbers start from the time, because terms and generations may repeat after a cluster recovery. */
+  let lastLease = Math.floor(clock.wallTime())
+  let lease: Lease | undefined
+  /** The last finished lease. Its client retries the acknowledgement if the response was lost. */
+  let lastDone: string | undefined
+  /** The event that failed last, and its number of attempts. */
+  let failing: { readonly event: string; readonly row: StoredEvent; readonly attempts: number } | undefined
+  /** No events are handed out before this `runningTime`. */
+  let notBeforeMs = 0
+  let lastPullMs = now()
+  let isOpen = false
+
+  async function open(): Promise<void> {
+    if (isOpen) return
+    await parked.open()
+    await reader.open()
+    isOpen = true
+  }
+
+  /** Returns the number of earlier attempts. */
+  const attemptsAt = (row: StoredEvent, { released }: Pick<ConsumerBatch, 'released'>): number => {
+    const known = released ?? failing
+    return known?.event === eventIdOf(row) ? known.attempts : 0
+  }
+
+  async function take({ max, leaseMs }: PullOptions): Promise<Pulled | undefined> {
+    if (now() < notBeforeMs) return undefined
+    await open()
+    await endLease()
+    if (lease !== undefined || now() < notBeforeMs) return undefined
+    const found = await reader.find(max)
+    const first = found?.rows[0]
+    if (found === undefined || first === undefined || signal.aborted) return undefined
+    lastLease += 1
+    const name = `${partition}.${term}.${consumer.generation}.${lastLease}`
+    lease = { ...found, name, leaseMs, untilMs: now() + leaseMs }
+    return { lease: name, leaseMs, attempt: attemptsAt(first, found) + 1, rows: found.rows.map(toHandOut) }
+  }
+
+  /** Adds the restore number, which the client needs for its idempotency key. */
+  function toHandOut(row: StoredEvent): StoredEvent {
+    const restore = reader.restoreBefore(row)
+    if (restore === undefined) return row
+    const metadata = withRestore(JSON.parse(row.metadata) as Metadata, restore)
+    return { ...row, metadata: JSON.stringify(metadata) }
+  }
+
+  /** Ends the lease if it has expired. */
+  async function endLease(): Promise<void> {
+    if (lease === undefined || now() < lease.untilMs) return
+    const ended = lease
+    const [first] = ended.rows
+    lease = undefined
+    if (first === undefined) return
+    if (blame(ended.rows.length).next === 'singly') reader.suspect(ended)
+    else await fail(first, ended, `nobody said within the lease of ${ended.leaseMs} ms what became of it`)
+  }
+
+  /**
+   * Retries the event after a backoff, or parks it. A previously parked event is parked again at once, because an
+   * operator is already dealing with it.
+   */
+  async function fail(
+    row: StoredEvent,
+    { released }: Pick<ConsumerBatch, 'released'>,
+    message: string,
+  ): Promise<void> {
+    const event = eventIdOf(row)
+    const before = attemptsAt(row, { released })
+    const policy = { onError: 'park', attemptsMax: consumer.maxAttempts, attempts: before } as const
+    const { next, attempts } = blame(1, policy)
+    if (released !== undefined) return await parked.park(row, { message, attempts })
+    lastError.remember({ message, stack: null })
+    const text = `${key}: event ${event}: ${message}`
+    const fields = { consumer: consumer.name, partition, index: row.index, attempt: attempts }
+    failing = { event, row, attempts }
+    notBeforeMs = now() + retryDelayMs(attempts)
+    if (next !== 'park') {
+      const tried = `${text}; tried again in ${retryDelayMs(attempts)} ms`
+      throttledLog(log, clock, `${key}: ${message}`).warn(fields, tried)
+    } else if (parked.count >= parkedMax) {
+      log.error(fields, `${text}; not parked, because ${parkedMax} events of partition ${partition} are`)
+    } else {
+      await parked.park(row, { message, attempts })
+      log.error(fields, `${text}; parked: glyn-node consumers parked ${consumer.name}`)
+      notBeforeMs = 0
+      await finish([row], undefined)
+    }
+  }
+
+  /** Marks everything up to the last of these events as done, and resolves when that is durable. */
+  async function finish(rows: readonly StoredEvent[], next: StoredEvent | undefined): Promise<void> {
+    reader.done(rows, next)
+    if (rows.some(row => eventIdOf(row) === failing?.event)) failing = undefined
+    await persistPosition(rows.length)
+  }
+
+  async function persistPosition(performed: number): Promise<void> {
+    if (!(await reader.keep(performed))) throw leadershipLost(partition)
+  }
+
+  /** Finishes the first `count` events of the lease and returns the remainder. */
+  async function finishHeld(held: Lease, count: number): Promise<Lease> {
+    const done = held.rows.slice(0, count)
+    const last = done.at(-1)
+    if (last === undefined) return held
+    const rows = held.rows.slice(count)
+    if (held.released === undefined) await finish(done, rows[0] ?? held.next)
+    else {
+      // Held-back events lie before the position. It must be durable first, or the next leader would redeliver them.
+      await persistPosition(done.length)
+      await parked.done(held.released, last)
+    }
+    lease = { ...held, rows, through: eventIdOf(last) }
+    return lease
+  }
+
+  async function settleHeld(held: Lease, settlement: Settlement): Promise<void> {
+    switch (settlement.type) {
+      case 'extend':
+        lease = { ...held, untilMs: now() + settlement.leaseMs }
+        return
+      case 'ack': {
+        const { through } = settlement
+        const isRepeated = through !== undefined && through === held.through
+        const count = isRepeated
+          ? 0
+          : through === undefined
+            ? held.rows.length
+            : indexInLease(through, held) + 1
+        const left = await finishHeld(held, count)
+        lease = left.rows.length > 0 ? { ...left, untilMs: now() + held.leaseMs } : undefined
+        if (lease === undefined) lastDone = held.name
+        return
+      }
+      case 'nack': {
+        const { event, error } = settlement
+        const left = await finishHeld(held, event === undefined ? 0 : indexInLease(event, held))
+        const [row] = left.rows
+        lease = undefined
+        if (error !== undefined && row !== undefined) await fail(row, left, error)
+      }
+    }
+  }
+
+  async function hasNext(): Promise<boolean> {
+    await open()
+    return lease === undefined && (parked.hasReleased || (await reader.find(1)) !== undefined)
+  }
+
+  /** Runs the action exclusively. A failure is retried shortly and shows in the status until then. */
+  async function tryExclusively<Result>(action: () => Promise<Result>): Promise<Result | undefined> {
+    try {
+      return await turns.run(action)
+    } catch (error) {
+      if (signal.aborted) return undefined
+      const message = error instanceof Error ? error.message : String(error)
+      lastError.remember({ message, stack: null })
+      notBeforeMs = now() + readRetryMs
+      const fields = { consumer: consumer.name, partition }
+      throttledLog(log, clock, `${key}: ${message}`).warn(
+        fields,
+        `${key}: partition ${partition}: ${message}`,
+      )
+      return undefined
+    }
+  }
+
+  /** Part of a lease may already be done. Formerly parked events do not count, because they waited for an operator. */
+  const waitingSinceMs = (): number | null =>
+    (lease?.released === undefined ? lease?.rows[0]?.timeMs : undefined) ?? reader.foundMs
+
+  return {
+    consumer,
+    async poll() {
+      if (turns.isBusy) return Number.POSITIVE_INFINITY
+      if (lease !== undefined) return toClockTime(lease.untilMs)
+      if (notBeforeMs > now()) return toClockTime(notBeforeMs)
+      if (isOpen && !parked.hasReleased && reader.lag() === 0) return Number.POSITIVE_INFINITY
+      const found = await tryExclusively(hasNext)
+      if (signal.aborted) return Number.POSITIVE_INFINITY
+      // The read may have stopped before the end of the log.
+      if (found !== true && notBeforeMs <= now() && reader.lag() === 0) return Number.POSITIVE_INFINITY
+      return found === true ? 0 : Math.max(toClockTime(notBeforeMs), reader.nextPollMs)
+    },
+    async pull(options) {
+      lastPullMs = now()
+      if (turns.isBusy) return undefined
+      return await tryExclusively(() => take(options))
+    },
+    async settle(name, settlement) {
+      try {
+        await turns.run(async () => {
+          if (settlement.type === 'ack' && name === lastDone) return
+          if (lease?.name !== name) throw leaseEnded(name)
+          await settleHeld(lease, settlement)
+        })
+      } finally {
+        onChange()
+      }
+    },
+    async status() {
+      if (!turns.isBusy && notBeforeMs <= now()) await tryExclusively(hasNext)
+      const lag = reader.lag()
+      return {
+        lag,
+        places: isOpen ? reader.positions() : null,
+        lagMs: lag === 0 ? 0 : Math.max(0, clock.wallTime() - (waitingSinceMs() ?? clock.wallTime())),
+        isLeased: lease !== undefined && now() < lease.untilMs,
+        isRetrying: failing !== undefined,
+        parked: parked.count,
+        silentMs: now() - lastPullMs,
+        lastError: lastError.last,
+      }
+    },
+    parked: () =>
+      turns.run(async () => {
+        await open()
+        return parked.list()
+      }),
+    async handleParked(action, isChosen) {
+      const count = await turns.run(async () => {
+        await open()
+        await endLease()
+        // Events that a client is handling are not taken away from it.
+        const handled = lease?.released?.aggregate
+        const isFree = ({ aggregate }: ParkedEvent): boolean =>
+          handled === undefined || !isSameAggregateKey(aggregate, handled)
+        return await parked.handle(action, one => isChosen(one) && isFree(one))
+      })
+      onChange()
+      return count
+    },
+    failing: failingNow,
+    async urge(action, isChosen) {
+      const count = await turns.run(async () => {
+        const [event] = failingNow()
+        // A client that is handling the event is not disturbed.
+        if (event === undefined || failing === undefined || lease !== undefined || !isChosen(event)) return 0
+        notBeforeMs = 0
+        if (action === 'retry') return 1
+        const { row } = failing
+        await parked.park(row, event)
+        await finish([row], undefined)
+        return 1
+      })
+      onChange()
+      return count
+    },
+  }
+
+  function failingNow(): readonly FailingEvent[] {
+    if (failing === undefined || lastError.last === null) return []
+    const { event, row, attempts } = failing
+    const { type, index } = row
+    const about = { aggregate: keyOf(row), event, type, index, stopsAll: true }
+    return [{ ...about, attempts, ...lastError.last }]
+  }
+}
+
+/** The stand-in for a globally ordered consumer in partitions other than 1, where it has nothing to read. */
+export const emptyConsumerPartition = (consumer: StoredConsumer): ConsumerPartition => ({
+  consumer,
+  poll: async () => Number.POSITIVE_INFINITY,
+  pull: async () => undefined,
+  async settle(lease) {
+    throw leaseEnded(lease)
+  },
+  status: async () => ({
+    ...{ lag: 0, places: new Map(), lagMs: 0, isLeased: false, isRetrying: false, parked: 0 },
+    ...{ silentMs: Number.MAX_SAFE_INTEGER, lastError: null },
+  }),
+  parked: async () => [],
+  handleParked: async () => 0,
+  failing: () => [],
+  urge: async () => 0,
+})
+
+function indexInLease(event: string, { rows }: Lease): number {
+  const found = rows.findIndex(row => eventIdOf(row) === event)
+  if (found !== -1) return found
+  const allowed = rows.map(eventIdOf)
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `event is ${JSON.stringify(event)}; allowed: one of the lease, from ${allowed[0]} to ${allowed.at(-1)}`,
+  )
+}
+
+export const leaseEnded = (lease: string): GlynError =>
+  new GlynError(
+    'LEASE_ENDED',
+    `lease ${JSON.stringify(lease)} has ended: its time was over, or another node leads the partition now. Its events are handed out again: ask for events`,
+  )
+
+const leadershipLost = (partition: number): GlynError =>
+  new GlynError(
+    'OUTCOME_UNKNOWN',
+    `leadership of partition ${partition} was lost before it was known that the place of the consumer is stored`,
+  )

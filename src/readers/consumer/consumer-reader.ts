@@ -1,0 +1,235 @@
+// Selects a consumer's next events in one partition and tracks its position. Parked events that an operator has
+// released come first, then the events after the position. `ordered-consumer.ts` does the same for the global order.
+import type { Clock } from '../../core/clock.ts'
+import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
+import type { Positions } from '../../core/position.ts'
+import { isBefore, type PartPosition, type StoredEvent } from '../../core/record.ts'
+import { isSystemType } from '../../core/system-types.ts'
+import { parseToken } from '../../core/token.ts'
+import { firstEntries, requireProgress } from '../../store/event-page.ts'
+import { nextTurn } from '../../time/waiting.ts'
+import {
+  isSameAggregateKey,
+  type ParkedEvents,
+  type StoredParkedEvent,
+} from '../dead-letters/parked-events.ts'
+import type { Checkpointer } from '../reactions/checkpointer.ts'
+import { positionAtTime } from '../reactions/position-at-time.ts'
+import { type ReactionEnvironment, whyUnclear } from '../reactions/reaction.ts'
+import type { Restores } from '../reactions/restores.ts'
+import { consumerKey, isTime, type StoredConsumer, timeOf } from './consumer.ts'
+
+/** The page limits in rows and in characters of data. The first entry is always included. */
+export const pageRowsMin = 50
+export const pageCharactersMax = 1024 * 1024
+/** The number of entries that one read scans, which blocks the node for a few milliseconds. */
+const entriesPerRead = 10_000
+/** The number of reads per call. A later call continues from there. */
+export const readsMax = 50
+
+/** Events to hand out, in order. */
+export interface ConsumerBatch {
+  readonly rows: readonly StoredEvent[]
+  /** The next event of the same command, if its events are handed out one by one. */
+  readonly next: StoredEvent | undefined
+  /** Set if the events belong to a parked aggregate that was released. */
+  readonly released: StoredParkedEvent | undefined
+}
+
+export interface ConsumerReader {
+  /** Determines the starting position. It must be called first. */
+  open(): Promise<void>
+  /** Returns the number of entries not yet handled or skipped. */
+  lag(): number
+  /** Returns the index up to which each partition is handled or skipped. */
+  positions(): Positions
+  /** Returns the number of the last restore before this event, if any. */
+  restoreBefore(row: StoredEvent): number | undefined
+  /** When to poll again, by the clock's `now`, if later events exist but none can be handed out yet. */
+  readonly nextPollMs: number
+  /** The wall-clock time of the first event that the last search found. */
+  readonly foundMs: number | null
+  /**
+   * Finds the next wanted events, skipping others. Returns undefined if there are none, or if the read limit was
+   * reached.
+   */
+  find(max: number): Promise<ConsumerBatch | undefined>
+  /** Reports that an unknown one of these events caused a failure. They are then delivered one by one. */
+  suspect(found: Pick<ConsumerBatch, 'rows' | 'released'>): void
+  /** Marks these events as done, but not `next`. */
+  done(rows: readonly StoredEvent[], next: StoredEvent | undefined): void
+  /**
+   * Resolves when the position is durable, or to false if the leadership was lost. `performed` counts the events done
+   * since the last call.
+   */
+  keep(performed: number): Promise<boolean>
+}
+
+export function createConsumerReader(init: {
+  readonly consumer: StoredConsumer
+  readonly partition: number
+  readonly environment: Pick<ReactionEnvironment, 'store' | 'renamed' | 'whyUnread'> & {
+    readonly clock: Clock
+  }
+  readonly checkpointer: Checkpointer
+  readonly parked: ParkedEvents
+  readonly restores: Restores
+  /** The position in the previous leader's checkpoint, if there is one. */
+  readonly position: number | undefined
+  readonly commitIndex: () => number
+  readonly signal: AbortSignal
+}): ConsumerReader {
+  const { consumer, partition, environment, checkpointer, parked, commitIndex, signal } = init
+  const { store, clock } = environment
+  const { filter } = consumer
+  const key = consumerKey(consumer)
+  let position = init.position
+  /** The progress within the entry that follows the position. */
+  let doneInEntry: PartPosition & { readonly index: number } = { index: 0, sequence: 0 }
+  let suspects: Suspects | undefined
+  let foundMs: number | null = null
+
+  const { backfill, readings = [] } = consumer
+  const indexIn = (token: string): number => parseToken(token).get(partition) ?? 0
+  const read = readings.map(reading => {
+    const sinceMs = isTime(reading.after) ? timeOf(reading.after) : null
+    const after = sinceMs === null ? indexIn(reading.after) : 0
+    return { filter: reading.filter, sinceMs: sinceMs ?? 0, after, through: indexIn(reading.through) }
+  })
+
+  /** Whether the consumer already received the event under an earlier filter, or its backfill excludes it. */
+  function isSkipped(row: StoredEvent): boolean {
+    if (backfill === undefined || row.index > (read.at(-1)?.through ?? 0)) return false
+    const isOf = (wanted: EventFilter): boolean => passesSinceRenamed(wanted, row, environment.renamed)
+    if (backfill !== true && !isOf({ eventTypes: backfill })) return true
+    return read.some(
+      one =>
+        row.index > one.after && row.index <= one.through && row.timeMs >= one.sinceMs && isOf(one.filter),
+    )
+  }
+
+  /** The filter was fixed when the consumer was created, and event types may have been renamed since. */
+  const passes = (row: StoredEvent): boolean => {
+    if (passesSinceRenamed(filter, row, environment.renamed)) return !isSkipped(row)
+    const why = whyUnclear(filter, row, environment)
+    if (why !== undefined) throw new Error(why)
+    return false
+  }
+  /** Reads all event types if an aggregate's code is not loaded, because their former names are then unknown. */
+  const storedFilter = (): EventFilter => {
+    const { aggregateTypes } = filter
+    const isUnread = aggregateTypes?.some(type => environment.whyUnread?.(type) !== undefined) === true
+    return isUnread ? { aggregateTypes } : filter
+  }
+  const isWanted = (row: StoredEvent): boolean =>
+    !isSystemType(row.aggregateType) &&
+    passes(row) &&
+    !(row.index === doneInEntry.index && !isBefore(doneInEntry, row)) &&
+    !parked.holds(row)
+
+  async function findAfter(from: number, max: number): Promise<readonly StoredEvent[]> {
+    let afterIndex = from
+    for (let reads = 0; reads < readsMax && afterIndex < commitIndex() && !signal.aborted; reads += 1) {
+      const throughIndex = Math.min(commitIndex(), afterIndex + entriesPerRead)
+      const limit = Math.max(max, pageRowsMin)
+      const range = { afterIndex, throughIndex, limit, filter: storedFilter() }
+      const read = await store.readPartition(partition, range)
+      const page = requireProgress(read, { partition, afterIndex })
+      const unclear = page.events.find(row => whyUnclear(filter, row, environment) !== undefined)
+      const known = page.events.filter(({ index }) => index < (unclear?.index ?? Number.POSITIVE_INFINITY))
+      const wanted = known.filter(isWanted)
+      foundMs = wanted[0]?.timeMs ?? null
+      if (wanted.length > 0) return firstEntries(wanted, { rowsMax: max, charactersMax: pageCharactersMax })
+      if (unclear !== undefined) passes(unclear)
+      checkpointer.note(key, page.throughIndex, { passed: page.throughIndex - afterIndex })
+      afterIndex = page.throughIndex
+      position = afterIndex
+      await nextTurn(clock)
+    }
+    return []
+  }
+
+  return {
+    async open() {
+      position ??= await findStart(consumer, environment, { partition, commitIndex: commitIndex() })
+    },
+    lag: () => Math.max(0, commitIndex() - (position ?? 0)),
+    positions: () => new Map([[partition, position ?? 0]]),
+    restoreBefore: ({ index }) => init.restores.before(index),
+    nextPollMs: 0,
+    get foundMs() {
+      return foundMs
+    },
+    async find(max) {
+      const from = position ?? 0
+      const released = await findReleased(parked, { max, suspects, passes, throughIndex: from })
+      if (released !== undefined) return released
+      const { released: suspected, last } = suspects ?? {}
+      const isSingly = last !== undefined && suspected === undefined && from < last.index
+      const found = await findAfter(from, isSingly ? 1 : max)
+      if (found.length === 0) return undefined
+      return isSingly
+        ? { rows: found.slice(0, 1), next: found[1], released: undefined }
+        : { rows: found, next: undefined, released: undefined }
+    },
+    suspect({ rows, released }) {
+      const last = rows.at(-1)
+      if (last !== undefined) suspects = { released, last }
+    },
+    done(rows, next) {
+      const last = rows.at(-1)
+      if (last === undefined) return
+      if (next?.index === last.index) {
+        doneInEntry = last
+        position = Math.max(position ?? 0, last.index - 1)
+      } else position = last.index
+    },
+    async keep(performed) {
+      checkpointer.note(key, position ?? 0, { performed, passed: 0 })
+      return await checkpointer.persist()
+    },
+  }
+}
+
+/** The events of an expired lease. They are delivered one by one, up to `last`. */
+export interface Suspects {
+  readonly released: StoredParkedEvent | undefined
+  readonly last: StoredEvent
+}
+
+/** Returns parked events that an operator has released. */
+export async function findReleased(
+  parked: ParkedEvents,
+  wanted: {
+    readonly max: number
+    readonly suspects: Suspects | undefined
+    readonly passes: (row: StoredEvent) => boolean
+    readonly throughIndex: number
+  },
+): Promise<ConsumerBatch | undefined> {
+  const { max, passes, throughIndex } = wanted
+  const { released: suspected, last } = wanted.suspects ?? {}
+  const released = await parked.released(throughIndex, {
+    limitOf: ({ aggregate, sequence }) =>
+      suspected !== undefined &&
+      isSameAggregateKey(suspected.aggregate, aggregate) &&
+      sequence <= (last?.sequence ?? 0)
+        ? 1
+        : max,
+    passes,
+  })
+  if (released === undefined) return undefined
+  const rows = firstEntries(released.rows, { rowsMax: max, charactersMax: pageCharactersMax })
+  return { rows, next: undefined, released: released.from }
+}
+
+/** Returns the position before the consumer's first event, from a position token or from event times. */
+export async function findStart(
+  { from, start }: Pick<StoredConsumer, 'from' | 'start'>,
+  environment: Parameters<typeof positionAtTime>[0],
+  { partition, commitIndex }: Readonly<Record<'partition' | 'commitIndex', number>>,
+): Promise<number> {
+  const sinceMs = timeOf(from)
+  if (sinceMs === null) return parseToken(start).get(partition) ?? 0
+  return await positionAtTime(environment, { partition, commitIndex, sinceMs })
+}

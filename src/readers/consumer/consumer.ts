@@ -1,0 +1,143 @@
+// A named consumer is a handler whose code runs in a client outside the cluster. The cluster stores its filter and
+// position, and one or more clients pull its events. This file defines the system aggregate that lists all consumers.
+// See `checkpoint-aggregate.ts` for their positions and `parked-events.ts` for their parked events.
+import { type AnyAggregate, reject } from '../../core/aggregate.ts'
+import type { AggregateKey, Command } from '../../core/command.ts'
+import type { DomainEvent } from '../../core/event.ts'
+import type { EventFilter } from '../../core/event-filter.ts'
+import { systemPrefix } from '../../core/system-types.ts'
+import { parseMoment } from '../../time/moment.ts'
+import type { Backfill } from '../reactions/missed-events.ts'
+
+/** The settings of a consumer, fixed when it is created. */
+export interface ConsumerDefinition {
+  readonly name: string
+  /** The starting point as requested: `start`, `now`, a position token or a time. */
+  readonly from: string
+  readonly filter: EventFilter
+  /**
+   * With `cluster`, one client at a time gets the events of all partitions in global order. If omitted, events are
+   * ordered per partition.
+   */
+  readonly order?: 'cluster'
+  /** An event is parked after this many failures. */
+  readonly maxAttempts: number
+  /** When the consumer was created, in ISO 8601. */
+  readonly created: string
+}
+
+/**
+ * A range that was delivered under this filter: from `after`, a position token or a time, up to the token `through`.
+ */
+export interface ConsumerReading {
+  readonly filter: EventFilter
+  readonly after: string
+  readonly through: string
+}
+
+export interface StoredConsumer extends ConsumerDefinition {
+  /** The ranges delivered under earlier filters, oldest first. */
+  readonly readings?: readonly ConsumerReading[]
+  /**
+   * If set, the consumer starts at the beginning. Up to the end of the last reading, it gets only these events, unless
+   * it already had them.
+   */
+  readonly backfill?: Backfill
+  /** Identifies the consumer's positions together with its name, so a reset or recreated consumer has none. */
+  readonly generation: number
+  /** The position token of `from`. It is empty for the start of the history and for a time. */
+  readonly start: string
+}
+
+/** Filters rarely change. Events of readings beyond this limit may be redelivered. */
+const readingsMax = 20
+
+/** Returns the delivered ranges of a consumer that continues from `position` under another filter. */
+export function readingsThrough(
+  { filter, from, start, readings = [], backfill }: Omit<StoredConsumer, 'name' | 'created' | 'maxAttempts'>,
+  position: string,
+): readonly ConsumerReading[] {
+  const last = readings.at(-1)
+  const begin = isTime(from) ? from : start
+  const filled =
+    backfill === undefined || last === undefined
+      ? []
+      : [
+          {
+            filter: backfill === true ? filter : { ...filter, eventTypes: backfill },
+            ...{ after: '', through: last.through },
+          },
+        ]
+  const own = { filter, after: last?.through ?? begin, through: position }
+  return [...readings, ...filled, own].slice(-readingsMax)
+}
+
+/**
+ * Returns the key of a consumer's position in checkpoints. Positions in other partitions append the partition number.
+ */
+export const consumerKey = ({ name, generation }: StoredConsumer): string => `consumer/${name}/${generation}`
+
+/** The limit exists because each consumer has a position in each partition. */
+export const consumersMax = 1000
+
+/** The key of the single, cluster-wide list. */
+export const consumersKey: AggregateKey = { type: `${systemPrefix}consumers`, id: 'all' }
+
+export interface Consumers {
+  /** The last generation assigned. */
+  readonly generation: number
+  readonly byName: Readonly<Record<string, StoredConsumer>>
+}
+
+export const noConsumers: Consumers = { generation: 0, byName: {} }
+
+/** Whether the key belongs to a removed or reset consumer. Generations newer than the list never count as outdated. */
+export function isOutdatedKey(key: string, { generation, byName }: Consumers): boolean {
+  const [kind, name = '', number] = key.split('/')
+  const own = Number(number)
+  return kind === 'consumer' && own <= generation && byName[name]?.generation !== own
+}
+
+type ListCommand =
+  /** An existing consumer with this name is replaced only if `replaces` is set. */
+  | Command<'Create', { readonly consumer: Omit<StoredConsumer, 'generation'>; readonly replaces: boolean }>
+  | Command<'Remove', { readonly name: string }>
+type ListEvent =
+  | { readonly type: 'Created'; readonly data: StoredConsumer }
+  | { readonly type: 'Removed'; readonly data: { readonly name: string } }
+
+const snapshotEvery = 100
+
+export const consumersAggregate: AnyAggregate = {
+  type: consumersKey.type,
+  emptyState: noConsumers,
+  snapshotEvery,
+  handle({ generation, byName }: Consumers, command: ListCommand) {
+    if (command.type === 'Remove')
+      return Object.hasOwn(byName, command.data.name) ? { type: 'Removed', data: command.data } : []
+    const { consumer, replaces } = command.data
+    if (!replaces && Object.hasOwn(byName, consumer.name)) return []
+    if (!Object.hasOwn(byName, consumer.name) && Object.keys(byName).length >= consumersMax)
+      return reject('too_many', `there are ${consumersMax} consumers already; remove some first`)
+    return { type: 'Created', data: { ...consumer, generation: generation + 1 } }
+  },
+  apply: (consumers: Consumers, event: DomainEvent): Consumers =>
+    applyToConsumers(consumers, event as ListEvent),
+}
+
+export function applyToConsumers({ generation, byName }: Consumers, { type, data }: ListEvent): Consumers {
+  if (type === 'Created') return { generation: data.generation, byName: { ...byName, [data.name]: data } }
+  const { [data.name]: _, ...rest } = byName
+  return { generation, byName: rest }
+}
+
+/** Whether a starting point is a time, rather than `start`, `now` or a position token. */
+export const isTime = (from: string): boolean => /^\d{4}-\d\d-\d\d/.test(from)
+
+/** Returns the starting point in milliseconds since 1970, or null if it is not a time. */
+export const timeOf = (from: string): number | null => {
+  if (!isTime(from)) return null
+  // Earlier releases stored nonexistent dates, and those consumers must keep their starting point.
+  const timeMs = [parseMoment(from), Date.parse(from)].find(found => !Number.isNaN(found))
+  return timeMs ?? null
+}

@@ -1,0 +1,69 @@
+// Each process manager has a list of refused commands. It is an aggregate, so it survives restarts and leader changes.
+// Operators inspect it, and resend or drop its commands.
+import { type AnyAggregate, reject } from '../../core/aggregate.ts'
+import type { AggregateKey, Command } from '../../core/command.ts'
+import type { DomainEvent } from '../../core/event.ts'
+import { systemPrefix } from '../../core/system-types.ts'
+
+/** A process manager's command that was rejected or could not be delivered, and is still unresolved. */
+export interface RefusedCommand {
+  /** The entry's id: `<step>.<number within the step>/<instance>`. */
+  readonly entry: string
+  readonly instance: string
+  /** The target of the command. */
+  readonly aggregate: AggregateKey
+  /** The command's type. Its data is stored with the step that decided it. */
+  readonly command: string
+  /** Set if the entry is an event at which the process failed. `command` and `aggregate` then describe that event. */
+  readonly event?: string
+  /** A domain rejection code, or an error code from docs/errors.md. */
+  readonly code: string
+  readonly message: string
+  /** The time of the last refusal, in ISO 8601. */
+  readonly time: string
+  /**
+   * The attempt number in the command's next id. A rejection is the permanent outcome of its id, so a retry needs a new
+   * one. A command without an outcome keeps its id, because it may have been accepted.
+   */
+  readonly attempt: number
+}
+
+export const refusedType = `${systemPrefix}refused`
+
+/** Each process has one list, in the partition that its name hashes to, so any node can find it. */
+export const refusedKey = (process: string): AggregateKey => ({ type: refusedType, id: process })
+
+/** Keyed by entry, in the order of first refusal. */
+export type RefusedCommands = Readonly<Record<string, RefusedCommand>>
+
+/** Without a limit, a process that ignores refusals but has no `rejected` would fill the log. */
+export const refusedMax = 1000
+export const listFullCode = 'list_full'
+
+type ListCommand = Command<'Refuse', RefusedCommand> | Command<'Settle', { readonly entry: string }>
+type ListEvent =
+  | { readonly type: 'Refused'; readonly data: RefusedCommand }
+  | { readonly type: 'Settled'; readonly data: { readonly entry: string } }
+
+/** The state can reach a few hundred kilobytes. */
+const snapshotEvery = 1000
+
+export const refusedAggregate: AnyAggregate = {
+  type: refusedType,
+  emptyState: {},
+  snapshotEvery,
+  handle(commands: RefusedCommands, command: ListCommand) {
+    const isListed = Object.hasOwn(commands, command.data.entry)
+    if (command.type === 'Settle') return isListed ? { type: 'Settled', data: command.data } : []
+    if (isListed || Object.keys(commands).length < refusedMax) return { type: 'Refused', data: command.data }
+    return reject(listFullCode, `${refusedMax} commands are listed already`)
+  },
+  apply: (commands: RefusedCommands, event: DomainEvent): RefusedCommands =>
+    applyRefused(commands, event as ListEvent),
+}
+
+export function applyRefused(commands: RefusedCommands, { type, data }: ListEvent): RefusedCommands {
+  if (type === 'Refused') return { ...commands, [data.entry]: data }
+  const { [data.entry]: _, ...rest } = commands
+  return rest
+}

@@ -1,0 +1,219 @@
+// Runs a handler file on its own thread, and identifies the responsible call when the thread is lost.
+import { blame } from '../../core/blame.ts'
+import type { Cancel, Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { createErrorMemory, type ErrorText, type LastError, toErrorText } from '../../plugin/error-text.ts'
+import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
+import { createPluginThread, type PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
+import { type StartThread, startThread } from '../../plugin/start-thread.ts'
+import { startTurns } from '../../plugin/start-turns.ts'
+import type { FromHandler, ToHandler } from './handler-messages.ts'
+import type { HandlerSettings } from './handler-reaction.ts'
+import type { HandlerCall } from './run-handler.ts'
+
+/** A timed-out call that still has not returned after this grace period blocks its thread, which is then terminated. */
+const graceMs = 2000
+/**
+ * The limit on threads that a call blocks permanently, as `execSync` can. It matches the attempts after which an event
+ * may be skipped.
+ */
+const leftBehindMax = 5
+
+export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | 'reload'> {
+  readonly file: string
+  /** Returns undefined until the file has loaded once. */
+  settings(): HandlerSettings | undefined
+  state(): PluginThread<ToHandler>['state']
+  lastError(): LastError | null
+  /** Rejects with the handler's error, with TIMEOUT, or if the thread exits. */
+  call(call: HandlerCall, signal: AbortSignal): Promise<void>
+  close(): Promise<void>
+}
+
+interface Call {
+  readonly message: Extract<ToHandler, { type: 'handle' }>
+  /** True once the call is posted to the thread, which starts its timeout. */
+  isDispatched: boolean
+  stopTimer: Cancel
+  readonly finish: (error?: Error) => void
+}
+
+export function createHandlerThread(init: {
+  readonly plugin: PluginFile
+  readonly clock: Clock
+  readonly log: Log
+  /** Defaults to a worker thread. */
+  readonly startThread?: StartThread | undefined
+  /** Throws if the name is taken, in which case the handler does not run. */
+  readonly onLoaded: (settings: HandlerSettings) => void
+  /** Called when the handler sends a command to an aggregate of this type. */
+  readonly onSent: (handler: string, aggregateType: string) => void
+}): HandlerThread {
+  const { plugin, clock, log } = init
+  const { file } = plugin
+  const calls = new Map<number, Call>()
+  /** The calls that were running together when the thread was lost. Each is retried alone, until all have finished. */
+  const suspects = new Set<Call>()
+  /** Interrupted calls that the thread has not answered yet. One of them may still block it. */
+  const interrupted = new Map<number, Cancel>()
+  const lastError = createErrorMemory(clock)
+  let settings: HandlerSettings | undefined
+  let lastId = 0
+  const name = (): string => settings?.name ?? stemOf(file)
+
+  const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker', plugin, data: {} } as const
+  const thread = createPluginThread<ToHandler, FromHandler>({
+    owner: { file, label: () => `handler ${name()}`, fields: () => ({ handler: name(), file }) },
+    failure: 'PLUGIN_FAILED',
+    start: events => (init.startThread ?? startThread)({ ...code, limits: threadLimits }, events),
+    turns: startTurns,
+    limits: threadLimits,
+    leftBehindMax,
+    lastError,
+    clock,
+    log,
+    onMessage: receive,
+    onCrash: lose,
+    // Unfinished calls wait for the next thread.
+    onDown() {
+      for (const id of interrupted.keys()) forgetInterrupted(id)
+      for (const call of calls.values()) {
+        call.stopTimer()
+        call.isDispatched = false
+      }
+    },
+  })
+
+  function receive(message: FromHandler): void {
+    switch (message.type) {
+      case 'loaded':
+        thread.endTurn()
+        try {
+          checkSameIdentity(message.facts)
+          init.onLoaded(message.facts)
+        } catch (error) {
+          thread.failToLoad(toErrorText(error))
+          return
+        }
+        settings = message.facts
+        thread.becomeOpen()
+        dispatchNext()
+        return
+      case 'load-failed':
+        thread.failToLoad(message.error)
+        return
+      case 'sent':
+        init.onSent(name(), message.aggregateType)
+        return
+      case 'done':
+        thread.forgetCrashes()
+        forgetInterrupted(message.id)
+        calls.get(message.id)?.finish()
+        return
+      case 'failed':
+        forgetInterrupted(message.id)
+        calls.get(message.id)?.finish(toError(message.error))
+    }
+  }
+
+  /** Each new thread rereads the file, and another name or version would need another checkpoint. */
+  function checkSameIdentity(loaded: HandlerSettings): void {
+    for (const field of ['name', 'formerly', 'version'] as const) {
+      if (settings === undefined || settings[field] === loaded[field]) continue
+      throw new GlynError(
+        'PLUGIN_FAILED',
+        `${file}: its ${field} is ${loaded[field]} now, and was ${settings[field]} when the node started; allowed: the same ${field} until the node starts again`,
+      )
+    }
+  }
+
+  function dispatchNext(): void {
+    if (thread.phase !== 'open') return
+    const [suspect] = suspects
+    for (const call of suspect === undefined ? calls.values() : [suspect])
+      if (!call.isDispatched) dispatch(call)
+  }
+
+  function dispatch(call: Call): void {
+    const timeoutMs = settings?.timeoutMs ?? 0
+    call.isDispatched = true
+    thread.post(call.message)
+    call.stopTimer = clock.after(timeoutMs + graceMs, () => {
+      const message = `a call did not return within ${timeoutMs} ms, and holds its thread`
+      lose({ message, stack: null })
+    })
+  }
+
+  function interrupt(id: number): void {
+    thread.post({ type: 'abort', id })
+    const message = 'a call that was interrupted did not return, and holds its thread'
+    interrupted.set(
+      id,
+      clock.after(graceMs, () => lose({ message, stack: null })),
+    )
+  }
+
+  function forgetInterrupted(id: number): void {
+    interrupted.get(id)?.()
+    interrupted.delete(id)
+  }
+
+  /** Handles a thread that has crashed or is blocked. */
+  function lose(error: ErrorText): void {
+    const dispatched = [...calls.values()].filter(({ isDispatched }) => isDispatched)
+    const isUnclear = blame(dispatched.length + interrupted.size).next === 'singly'
+    if (isUnclear) for (const call of dispatched) suspects.add(call)
+    lastError.remember(error)
+    thread.restart(error)
+    if (!isUnclear) dispatched[0]?.finish(toError(error))
+  }
+
+  return {
+    file,
+    settings: () => settings,
+    state: () => thread.state,
+    lastError: () => lastError.last,
+    call(handling, signal) {
+      lastId += 1
+      const id = lastId
+      return new Promise<void>((resolve, reject) => {
+        const onAbort = (): void => {
+          if (call.isDispatched) interrupt(id)
+          call.finish(new GlynError('UNAVAILABLE', `handler ${name()} was interrupted`))
+        }
+        const call: Call = {
+          message: { type: 'handle', id, ...handling },
+          isDispatched: false,
+          stopTimer: () => {},
+          finish(error) {
+            calls.delete(id)
+            suspects.delete(call)
+            call.stopTimer()
+            signal.removeEventListener('abort', onAbort)
+            if (error === undefined) resolve()
+            else reject(error)
+            dispatchNext()
+          },
+        }
+        calls.set(id, call)
+        signal.addEventListener('abort', onAbort)
+        dispatchNext()
+      })
+    },
+    start: () => thread.start(),
+    reload: () => thread.reload(),
+    async close() {
+      const reason = new GlynError('SHUTTING_DOWN', 'the node is stopping')
+      const closed = thread.stop(reason)
+      for (const { finish } of [...calls.values()]) finish(reason)
+      await closed
+    },
+  }
+}
+
+function toError({ message, stack }: ErrorText): Error {
+  const error = new Error(message)
+  error.stack = stack ?? message
+  return error
+}

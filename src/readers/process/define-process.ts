@@ -1,0 +1,184 @@
+// Defines and validates process managers, which keep state per correlation id, receive events and send commands.
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { EventOf } from '../../core/aggregate-types.ts'
+import { checkSynchronous } from '../../core/check-definition.ts'
+import type { AggregateKey, Command } from '../../core/command.ts'
+import { durationMs } from '../../core/delay.ts'
+import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
+import {
+  type AggregatesFilter,
+  type EitherFilter,
+  type FilteredEvents,
+  type FilteredType,
+  withNamedFilter,
+} from '../../core/event-filter.ts'
+import { keepForAllowed } from '../../core/retention.ts'
+import {
+  checkAttempts,
+  checkBackfill,
+  checkFilter,
+  checkFormerly,
+  checkReactionName,
+  checkStartFrom,
+  type EventFilter,
+  invalidField,
+} from '../reactions/check-options.ts'
+import type { ProcessAction } from './actions.ts'
+
+/** A command of the process that its aggregate refused. */
+export interface ProcessRejection {
+  readonly aggregate: AggregateKey
+  readonly command: Command
+  readonly code: string
+  readonly message: string
+  readonly details?: unknown
+}
+
+/**
+ * The next state and the actions to take. A plain list of actions keeps the state, and returning nothing changes
+ * nothing.
+ */
+export type ProcessReaction<State> =
+  | { readonly state?: State; readonly do?: readonly ProcessAction[] }
+  | readonly ProcessAction[]
+  | undefined
+  // biome-ignore lint/suspicious/noConfusingVoidType: a case of `react` may end without a return.
+  | void
+
+/** A process manager, which keeps state per correlation id, receives events and sends commands. */
+export interface ProcessDefinition<State, Event extends DomainEvent = DomainEvent> {
+  /**
+   * Identifies the process in stored data and command ids. A renamed process counts as a new one, unless it sets
+   * `formerly`.
+   */
+  readonly name: string
+  /**
+   * The original name of a renamed process, which keeps its instances, timers and refused commands. All data stays
+   * stored under this name, so never remove it.
+   */
+  readonly formerly?: string
+  readonly filter?: EventFilter
+  /**
+   * Returns the id of the event's instance, or null for none. It must be pure. Every correlated event adds a log entry.
+   */
+  correlate(event: EnvelopeOf<Event>): string | null
+  /** The initial state of an instance. It must be JSON. */
+  readonly emptyState: State
+  /**
+   * Decides how to react, and must be pure. Each event is delivered to its instance once, and once more for each timer
+   * set with `again()`, whose name is then passed as `timer`.
+   */
+  react(state: State, event: EnvelopeOf<Event>, timer?: string): ProcessReaction<State>
+  /**
+   * Whether this event restarts an ended instance with `emptyState`, for an entity that is recreated under its old id.
+   * It must be pure. If omitted, an ended instance receives nothing more.
+   */
+  restartOn?(event: EnvelopeOf<Event>): boolean
+  /**
+   * How long an instance's steps are retained after its end, such as `90d` or `forever`. Defaults to 30 days where old
+   * events are compressed, which frees their disk space, and otherwise to `forever`. It cannot be combined with
+   * `restartOn`.
+   */
+  readonly keepFor?: string
+  /**
+   * Reacts to the rejection of a command that this instance sent. It must be pure. If omitted, the command is listed by
+   * `glyn-node processes refused`.
+   */
+  rejected?(state: State, rejection: ProcessRejection): ProcessReaction<State>
+  /**
+   * What happens when `react` or `correlate` throws. `park` (default) parks the event after some attempts, until an
+   * operator retries it (`glyn-node processes`). Later inputs of its instance wait, or later events of its aggregate if
+   * `correlate` threw. `retry` retries indefinitely. Other instances continue.
+   */
+  readonly onError?: 'park' | 'retry'
+  /** The number of attempts before an event is parked. Defaults to 5. */
+  readonly attempts?: number
+  /** Where the process starts in a partition where it has never run. The default, `now`, skips earlier events. */
+  readonly startFrom?: 'now' | 'beginning'
+  /**
+   * Delivers missed events once and in order before new ones: all that match `filter` (`true`), or those of the listed
+   * types, which were added to the filter later. No instance receives an event twice, and ended instances stay ended.
+   */
+  readonly backfill?: true | readonly string[]
+}
+
+/** Any process manager. Every definition is assignable to this type. */
+export type AnyProcess = ProcessDefinition<unknown>
+
+/**
+ * Validates the definition and returns it, typed. With `filter: { aggregates: [copy], eventTypes: ['Lent'] }` the event
+ * types are inferred. With names in the filter, they come from the type arguments. Throws INVALID_ARGUMENT, which names
+ * the field.
+ */
+export function defineProcess<
+  State,
+  Definition extends AnyAggregate,
+  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+>(
+  definition: Omit<ProcessDefinition<State, FilteredEvents<Definition, Type>>, 'filter'> & {
+    readonly filter: AggregatesFilter<Definition, Type>
+  },
+): ProcessDefinition<State, FilteredEvents<Definition, NoInfer<Type>>>
+export function defineProcess<State, Event extends DomainEvent = DomainEvent>(
+  definition: ProcessDefinition<State, Event>,
+): ProcessDefinition<State, Event>
+// This overload allows nothing new. The compiler uses the last overload to explain a mistake.
+export function defineProcess<
+  State,
+  Definition extends AnyAggregate,
+  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+>(
+  definition: Omit<ProcessDefinition<State, FilteredEvents<Definition, Type>>, 'filter'> & {
+    readonly filter?: EitherFilter<Definition, Type>
+  },
+): ProcessDefinition<State, FilteredEvents<Definition, NoInfer<Type>>>
+export function defineProcess(input: object): AnyProcess {
+  const definition = withNamedFilter(input)
+  checkProcess(definition)
+  return definition
+}
+
+/** Throws INVALID_ARGUMENT unless `value` has the form of a process. */
+export function checkProcess(value: unknown): asserts value is AnyProcess {
+  const complain = (field: string, found: unknown, allowed: string): never => {
+    throw invalidField('process', field, found, allowed)
+  }
+  if (typeof value !== 'object' || value === null)
+    return complain('the definition', value, 'an object { name, correlate, emptyState, react, … }')
+  const {
+    name,
+    formerly,
+    filter,
+    correlate,
+    react,
+    restartOn,
+    keepFor,
+    rejected,
+    startFrom,
+    backfill,
+    onError,
+    attempts,
+  } = value as Record<string, unknown>
+  checkReactionName('process', name)
+  checkFormerly('process', formerly, name)
+  checkFilter('process', filter)
+  checkStartFrom('process', startFrom)
+  checkBackfill('process', backfill)
+  if (onError !== undefined && onError !== 'park' && onError !== 'retry')
+    complain('onError', onError, 'park, retry')
+  checkAttempts('process', attempts, onError === 'retry' ? "onError: 'park'" : null)
+  checkSynchronous({ correlate, react, restartOn, rejected }, complain)
+  if (typeof correlate !== 'function')
+    complain('correlate', correlate, 'a function (event) => string or null')
+  if (!('emptyState' in value)) complain('emptyState', undefined, 'the state before any event')
+  if (typeof react !== 'function') complain('react', react, 'a function (state, event) => { state?, do? }')
+  if (restartOn !== undefined && typeof restartOn !== 'function')
+    complain('restartOn', restartOn, 'a function (event) => true or false')
+  if (keepFor !== undefined && keepFor !== 'forever') {
+    if (Number.isNaN(durationMs(keepFor))) complain('keepFor', keepFor, `${keepForAllowed}, or "forever"`)
+    if (restartOn !== undefined)
+      complain('keepFor', keepFor, 'none together with restartOn: an instance that may start again stays')
+  }
+  if (rejected !== undefined && typeof rejected !== 'function')
+    complain('rejected', rejected, 'a function (state, rejection) => { state?, do? }')
+}

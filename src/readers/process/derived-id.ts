@@ -1,0 +1,66 @@
+// Derives command ids from their causes, so a command that is sent again always has the same id.
+import { createHash } from 'node:crypto'
+import { limits } from '../../core/limits.ts'
+import { ownIdPrefix } from '../../core/system-types.ts'
+
+/** The id that delivers an event to a process. See `restores.ts` for `restore`. */
+export const inputId = (process: string, eventId: string, restore?: number): string =>
+  derived(withRestoreNumber('in', restore), process, eventId)
+
+/** The id of command number `ordinal` in an instance's step `sequence`. */
+export const outputId = (process: string, instance: string, step: { sequence: number; ordinal: number }) =>
+  derived('out', process, outputEntry(instance, step))
+
+/** Identifies a command within its process. */
+export const outputEntry = (instance: string, step: { sequence: number; ordinal: number }): string =>
+  `${step.sequence}.${step.ordinal}/${instance}`
+
+/** The id of a refused command that an operator sends again. */
+export const outputAgainId = (entry: string, process: string, attempt: number): string =>
+  attempt === 1 ? derived('out', process, entry) : derived('again', process, `${attempt}/${entry}`)
+
+/** The id that adds a refused attempt to the list of refused commands. */
+export const refusedId = (entry: string, process: string, attempt: number, restore?: number): string =>
+  derived(withRestoreNumber('refused', restore), process, `${attempt}/${entry}`)
+
+/** The id that records that the list had no space for this entry in step `sequence`. */
+export const unlistedId = (entry: string, process: string, sequence: number): string =>
+  derived('unlisted', process, `${sequence}/${entry}`)
+
+/** The id that removes a parked event from the list once it is done. */
+export const settledId = (entry: string, process: string, attempts: number): string =>
+  derived('settled', process, `${attempts}/${entry}`)
+
+/** The id that delivers a command's rejection to its instance. */
+export const rejectionId = (process: string, instance: string, step: { sequence: number; ordinal: number }) =>
+  derived('no', process, `${step.sequence}.${step.ordinal}/${instance}`)
+
+/**
+ * The id that delivers an input parked in this step. `part` is set for all but the last part of an event that upcasting
+ * has since split.
+ */
+export const waitedId = (process: string, instance: string, step: number, part?: number): string =>
+  derived('waited', process, `${step}${part === undefined ? '' : `.${part}`}/${instance}`)
+
+/** The id that drops an input parked in this step. */
+export const passedOverId = (process: string, instance: string, step: number): string =>
+  derived('over', process, `${step}/${instance}`)
+
+/** The id that transfers an instance of another process to this one. */
+export const takenOverId = (process: string, from: string, instance: string): string =>
+  derived('taken-over', process, `${from}/${instance}`)
+
+/** The id that fires a timer set in step `setBy`. */
+export const dueId = (process: string, instance: string, timer: { setBy: number; name: string }): string =>
+  derived('due', process, `${timer.setBy}/${timer.name}/${instance}`)
+
+/** Adds the restore number, because the same id may have had another cause before the restore. */
+const withRestoreNumber = (kind: string, restore: number | undefined): string =>
+  restore === undefined ? kind : `${kind}@${restore}`
+
+/** Process and timer names contain no slash, so different causes get different ids. */
+function derived(kind: string, process: string, cause: string): string {
+  const id = `${ownIdPrefix}${kind}/${process}/${cause}`
+  if (Buffer.byteLength(id) <= limits.nameBytesMax) return id
+  return `${ownIdPrefix}${kind}/${process}/sha256-${createHash('sha256').update(cause).digest('hex')}`
+}

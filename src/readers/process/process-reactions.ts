@@ -1,0 +1,180 @@
+// A process manager consists of four reactions. `in` delivers events to instances, `timers` tracks the timers they set,
+// and `out` sends their commands. `unlisted` retries what did not fit on the list of refused commands, without blocking
+// the others. Every command has an id derived from its cause and a stored outcome, so repeating the work after a crash
+// or leader change has the same result.
+import { isPromise } from '../../core/check-definition.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { passesSinceRenamed } from '../../core/event-filter.ts'
+import { checkName } from '../../core/names.ts'
+import { eventIdOf, partIn, type StoredEvent } from '../../core/record.ts'
+import { removedEventType } from '../../core/system-types.ts'
+import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { timerKey } from '../reactions/checkpoint-aggregate.ts'
+import { processKeys } from '../reactions/names.ts'
+import type { LeadershipContext } from '../reactions/partition-reactions.ts'
+import { canPark, mayReactTo, type PerformContext, type Reaction } from '../reactions/reaction.ts'
+import type { AnyProcess } from './define-process.ts'
+import { inputId } from './derived-id.ts'
+import { instanceType, processOf, type Reacted, reactedType, unlistedType } from './process-aggregate.ts'
+import {
+  hasExhaustedAttempts,
+  isFailure,
+  type ProcessContext,
+  sendOne,
+  sendTimeoutMs,
+  stepsIn,
+} from './process-sends.ts'
+import {
+  followWaiting,
+  listUncorrelated,
+  metadataOf,
+  parkReasonOf,
+  tryUnlisted,
+  unlist,
+} from './process-waiting.ts'
+
+/** The number of instances per partition that receive inputs or send commands concurrently. */
+const lanesMax = 32
+
+export function processReactions(
+  /** `process` carries the original name. `name` is the current one, if it differs. */
+  init: Omit<ProcessContext, 'failures' | 'brokenSince' | 'isLast'> & { readonly name?: string },
+  { checkpointer, timers }: LeadershipContext,
+): readonly Reaction[] {
+  const { process, environment } = init
+  const processContext = {
+    ...{ ...init, failures: new Map<string, number>(), brokenSince: new Map<string, number>() },
+  }
+  const keys = processKeys(process.name)
+  const isOfInstance = (row: StoredEvent): boolean => processOf(row.aggregateType) === process.name
+  const isStep = (row: StoredEvent): boolean => isOfInstance(row) && row.type === reactedType
+  // Instances may have steps from before the reaction first ran on this partition.
+  const common = {
+    startFrom: 'beginning',
+    isRepeatable: true,
+    lanesMax,
+  } as const
+  const laneOfInput = (row: StoredEvent): string | null | undefined => {
+    if (!mayReactTo(row) || !passesSinceRenamed(process.filter ?? {}, row, environment.renamed)) return null
+    try {
+      return instanceOf(process, toEventEnvelope(row))
+    } catch {
+      // The error occurs again, and is reported, when the row is performed.
+      return undefined
+    }
+  }
+  const laneOfStep = (row: StoredEvent): string | null => (isStep(row) ? row.aggregateId : null)
+
+  return [
+    {
+      ...common,
+      key: keys.in,
+      names: { kind: 'process', name: init.name ?? process.name, stored: process.name },
+      startFrom: process.startFrom ?? 'now',
+      reads: { filter: process.filter ?? {}, backfill: process.backfill ?? [] },
+      laneOf: laneOfInput,
+      perform: (row, context) => deliver(processContext, row, context),
+      parkedBy: keys.in,
+      // If `correlate` throws, there is no instance that could wait, so the event's aggregate is parked.
+      afterFailure: (attempts, row, isParkRequested) =>
+        laneOfInput(row) === undefined && (isParkRequested || hasExhaustedAttempts(process, attempts))
+          ? 'park'
+          : 'again',
+      onPark: (row, failure, context) => listUncorrelated(processContext, row, failure, context),
+      async onReleased(row, attempts, { signal }) {
+        await environment.send(unlist(process.name, eventIdOf(row), attempts), {
+          timeoutMs: sendTimeoutMs,
+          signal,
+        })
+      },
+    },
+    {
+      ...common,
+      key: keys.timers,
+      lanesMax: 1,
+      laneOf: row => (isStep(row) ? '' : null),
+      perform(row) {
+        const { input, timers: setNow = [], cancelled = [], over = [] } = JSON.parse(row.data) as Reacted
+        const { aggregateId: instance, sequence: setBy, timeMs } = row
+        const names = input.type === 'timer' ? [input.name, ...cancelled] : cancelled
+        for (const name of names) {
+          const key = timerKey({ process: process.name, instance, name })
+          timers.gone(key)
+          checkpointer.gone(key)
+        }
+        if (over.length > 0) {
+          const text = `process/${process.name}: ${over.join(', ')} was over when ${instance} heard of it, and nothing is sent; late: '1h' would allow it`
+          environment.log.info({ process: process.name, instance }, text)
+        }
+        for (const { name, delayMs, dated } of setNow) {
+          const timer = { process: process.name, instance, name, setBy, dueMs: timeMs + delayMs, delayMs }
+          const pending = dated === undefined ? timer : { ...timer, dated }
+          timers.set(pending)
+          checkpointer.set(pending)
+        }
+        return undefined
+      },
+    },
+    {
+      ...common,
+      key: keys.out,
+      laneOf: laneOfStep,
+      async perform(row, context) {
+        const step = JSON.parse(row.data) as Reacted
+        const { sends = [] } = step
+        for (const [ordinal, one] of sends.entries()) {
+          await sendOne(processContext, { row, ordinal, one }, context)
+        }
+        await followWaiting(processContext, row, step, context)
+      },
+    },
+    {
+      ...common,
+      key: keys.unlisted,
+      follows: keys.out,
+      lanesMax: 1,
+      laneOf: row => (isOfInstance(row) && row.type === unlistedType ? '' : null),
+      perform: (row, context) => tryUnlisted({ ...processContext, isLast: true }, row, context),
+    },
+  ]
+}
+
+/** Returns the event's instance id, or null if it has none. Throws if `correlate` throws or returns an invalid id. */
+export function instanceOf(process: AnyProcess, event: EventEnvelope): string | null {
+  const instance: unknown = process.correlate(event)
+  if (instance === null || instance === undefined) return null
+  if (isPromise(instance)) throw new Error(`correlate returned a promise; allowed: an id, at once`)
+  checkName(`process ${process.name}: what correlate returned`, instance)
+  return instance
+}
+
+async function deliver(
+  context: ProcessContext,
+  row: StoredEvent,
+  { signal, restore, attempt, isParkRequested, isLate }: PerformContext,
+): Promise<void> {
+  const { process, environment, onPassedOver } = context
+  const event = toEventEnvelope(row)
+  const instance = instanceOf(process, event)
+  if (instance === null) return
+  const envelope = {
+    aggregate: { type: instanceType(process.name), id: instance },
+    command: { type: 'React', data: { event, ...partIn(row), ...(isLate === true ? { isLate } : {}) } },
+    commandId: inputId(process.name, event.id, restore),
+    metadata: metadataOf(event),
+  }
+  const options = { timeoutMs: sendTimeoutMs, signal }
+  const outcome = await environment.send(envelope, options).catch((error: unknown) => {
+    const isOver = isParkRequested === true || hasExhaustedAttempts(process, attempt)
+    if (!isFailure(error) || !isOver || !canPark(environment)) throw error
+    const { id, type, aggregate, sequence } = event
+    const data = {
+      event: { id, type, aggregate, sequence },
+      ...partIn(row),
+      why: parkReasonOf(context, error, row),
+    }
+    return environment.send({ ...envelope, command: { type: 'PutAside', data } }, options)
+  })
+  // Every input produces a step, unless the instance has ended.
+  if (stepsIn(outcome).length === 0 && row.type !== removedEventType) onPassedOver(instance, event)
+}

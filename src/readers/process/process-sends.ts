@@ -1,0 +1,255 @@
+// Sends a process manager's commands. Each has exactly one outcome, and a rejection is delivered to its instance.
+// Unhandled rejections go on the list of refused commands.
+import { blame } from '../../core/blame.ts'
+import type { ErrorCode } from '../../core/errors.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/outcome.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { answeredBeforeRestore } from '../../core/system-types.ts'
+import { plainReasons } from '../dead-letters/reasons.ts'
+import { type RefusedCommand, refusedKey, refusedMax } from '../dead-letters/refused-commands.ts'
+import { canPark, type PerformContext, type ReactionEnvironment } from '../reactions/reaction.ts'
+import { withRestore } from '../reactions/restores.ts'
+import type { Send } from './actions.ts'
+import type { AnyProcess, ProcessRejection } from './define-process.ts'
+import { outputEntry, outputId, refusedId, rejectionId, unlistedId, waitedId } from './derived-id.ts'
+import type { Reacted, Unlisted } from './process-aggregate.ts'
+
+/** The timeout of one attempt. Attempts are repeated indefinitely. */
+export const sendTimeoutMs = 10_000
+/** Rejections that indicate a bug. Either `rejected` must act on them, or an operator must. */
+const commandFaults: ReadonlySet<string> = new Set<ErrorCode>([
+  'UNKNOWN_COMMAND',
+  'INVALID_COMMAND',
+  'MESSAGE_TOO_LARGE',
+])
+/**
+ * Errors that persist until the target is fixed. The command is then listed, so that its instance's other commands can
+ * continue.
+ */
+export const targetFaults = [
+  'UNKNOWN_AGGREGATE_TYPE',
+  'AGGREGATE_FAILED',
+  'AGGREGATE_QUARANTINED',
+  'MESSAGE_TOO_LARGE',
+  'INVALID_ARGUMENT',
+] as const satisfies readonly ErrorCode[]
+/**
+ * A command is listed after this many attempts. They take almost a minute, which allows for a deployment in progress.
+ */
+const failuresMax = 10
+/** A command is listed at once if its target type has been failing for this long. */
+const brokenMs = 50_000
+/** The attempts at one event, which take a second or two. The code is pure, so more would rarely help. */
+const attemptsDefault = 5
+/** The maximum length of a reason in the list. */
+const messageCharactersMax = 500
+
+export interface ProcessContext {
+  readonly process: AnyProcess
+  readonly environment: ReactionEnvironment
+  /** Called when an event arrives for an ended instance. */
+  readonly onPassedOver: (instance: string, event: EventEnvelope) => void
+  /** The number of attempts that failed with one of `targetFaults`, by command id. */
+  readonly failures: Map<string, number>
+  /** Since when all commands to each aggregate type have failed with one of `targetFaults`. */
+  readonly brokenSince: Map<string, number>
+  /** Set if the item has already used up its attempts and only waits for space on the list. */
+  readonly isLast?: true
+}
+
+/** One command of a step. */
+export interface Sending {
+  /** The step that decided the command. */
+  readonly row: StoredEvent
+  readonly ordinal: number
+  readonly one: Pick<Send, 'aggregate' | 'command'>
+}
+
+/** An item for the list of refused commands. */
+export interface Listed
+  extends Pick<RefusedCommand, 'entry' | 'instance' | 'aggregate' | 'command' | 'event'> {
+  /** A description for the log. */
+  readonly what: string
+}
+
+/**
+ * Sends one command. `waited` is set if its rejection has been queued in the instance since that step and is delivered
+ * now.
+ */
+export async function sendOne(
+  context: ProcessContext,
+  sending: Sending,
+  { signal, restore, attempt }: Omit<PerformContext, 'partition'>,
+  waited?: number,
+): Promise<void> {
+  const { process, environment, failures, brokenSince } = context
+  const { clock } = environment
+  const { row, ordinal, one } = sending
+  const { aggregate, command } = one
+  const origin = { sequence: row.sequence, ordinal }
+  const metadata = JSON.parse(row.metadata) as Record<string, string>
+  const commandId = outputId(process.name, row.aggregateId, origin)
+  const options = { timeoutMs: sendTimeoutMs, signal }
+  const sent = withRestore(metadata, restore)
+  const envelope = { aggregate, command, commandId, metadata: sent, keepsOutcome: true }
+  let outcome: Outcome
+  try {
+    outcome = await environment.send(envelope, options)
+  } catch (error) {
+    if (!hasCode(error, ...targetFaults)) throw error
+    const count = (failures.get(commandId) ?? 0) + 1
+    failures.set(commandId, count)
+    const sinceMs = brokenSince.get(aggregate.type) ?? clock.now()
+    brokenSince.set(aggregate.type, sinceMs)
+    const isOver = context.isLast || count >= failuresMax || clock.now() - sinceMs >= brokenMs
+    if (!isOver) throw error
+    const reason = { code: error.code, message: error.message, attempt: 1 }
+    const cause = { row, step: row.sequence, ordinal }
+    await listOrRecord(context, listedCommand(sending), reason, { signal, restore, cause })
+    failures.delete(commandId)
+    return
+  }
+  failures.delete(commandId)
+  brokenSince.delete(aggregate.type)
+  if (outcome.type === 'accepted') return
+  const { code, message, details, position } = outcome as Rejected & Partial<RejectedAt>
+  // In the global order, the reaction to a rejection must follow the events that caused it.
+  if (position !== undefined) await environment.whenReached?.(position, signal)
+  signal.throwIfAborted()
+  if (code === answeredBeforeRestore) {
+    // The real outcome is unknown, so the instance is not notified.
+    await list(context, listedCommand(sending), { code, message, attempt: 2 }, { signal, restore })
+    return
+  }
+  const rejection: ProcessRejection = {
+    aggregate,
+    command,
+    code,
+    message,
+    ...(details === undefined ? {} : { details }),
+  }
+  const steps = await deliverRejection().catch(async (error: unknown) => {
+    // If `rejected` keeps failing, the command is listed for an operator and the instance continues.
+    if (!isFailure(error) || !(context.isLast || hasExhaustedAttempts(process, attempt))) throw error
+    return null
+  })
+  if (steps?.some(({ waits }) => waits !== undefined) === true) return
+  const isDealtWith =
+    steps !== null && process.rejected !== undefined && (!commandFaults.has(code) || steps.some(hasActed))
+  if (!isDealtWith)
+    await list(context, listedCommand(sending), { code, message, attempt: 2 }, { signal, restore })
+
+  async function deliverRejection(): Promise<readonly Reacted[]> {
+    const instance = row.aggregateId
+    const data = {
+      rejection,
+      commandId,
+      step: row.sequence,
+      ordinal,
+      ...(waited === undefined ? {} : { waited }),
+    }
+    const outcome = await environment.send(
+      {
+        aggregate: { type: row.aggregateType, id: instance },
+        command: { type: 'Rejected', data },
+        commandId:
+          waited === undefined
+            ? rejectionId(process.name, instance, origin)
+            : waitedId(process.name, instance, waited),
+        metadata,
+      },
+      options,
+    )
+    return stepsIn(outcome)
+  }
+}
+
+/** Returns the steps that an input produced. An instance never rejects an input. */
+export function stepsIn(outcome: Outcome): readonly Reacted[] {
+  if (outcome.type === 'accepted') return outcome.events.map(({ data }) => data as Reacted)
+  throw new GlynError('INTERNAL', `an instance refused an input: ${outcome.message}`)
+}
+
+/** Whether the process's code threw or returned something that cannot be stored, so that a retry would fail too. */
+export const isFailure = (error: unknown): error is GlynError =>
+  hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT')
+
+export const hasExhaustedAttempts = (
+  { onError = 'park', attempts = attemptsDefault }: AnyProcess,
+  attempt: number,
+): boolean => blame(1, { onError, attemptsMax: attempts, attempts: attempt - 1 }).next === 'park'
+
+const listedCommand = ({ row, ordinal, one: { aggregate, command } }: Sending): Listed => ({
+  entry: outputEntry(row.aggregateId, { sequence: row.sequence, ordinal }),
+  ...{ instance: row.aggregateId, aggregate, command: command.type },
+  what: `${command.type} of ${row.aggregateId} to ${aggregate.type}/${aggregate.id} was refused`,
+})
+
+/** Lists an item that must not be lost. If the list is full, the instance records it; see {@link Unlisted}. */
+export async function listOrRecord(
+  context: ProcessContext,
+  listed: Listed,
+  reason: Pick<RefusedCommand, 'code' | 'message' | 'attempt'>,
+  performing: Pick<PerformContext, 'signal' | 'restore'> & {
+    /** `row` is the event that led to the item. */
+    readonly cause: Unlisted & { readonly row: StoredEvent }
+  },
+): Promise<void> {
+  if (await list(context, listed, reason, performing)) return
+  const { process, environment, isLast } = context
+  if (isLast || !canPark(environment))
+    throw new Error(`${listed.what}: ${reason.message}; the list of refused commands has no room for it yet`)
+  const { row, ...data } = performing.cause
+  const envelope = {
+    aggregate: { type: row.aggregateType, id: row.aggregateId },
+    command: { type: 'Unlisted', data },
+    commandId: unlistedId(listed.entry, process.name, row.sequence),
+    metadata: {},
+  }
+  await environment.send(envelope, { timeoutMs: sendTimeoutMs, signal: performing.signal })
+}
+
+/** Adds an item to the process's list, logs the result and returns whether it is listed. */
+export async function list(
+  { process, environment }: Pick<ProcessContext, 'process' | 'environment'>,
+  { what, ...listed }: Listed,
+  { code, message, attempt }: Pick<RefusedCommand, 'code' | 'message' | 'attempt'>,
+  { signal, restore }: Pick<PerformContext, 'signal' | 'restore'>,
+): Promise<boolean> {
+  const { clock, log, reasons = plainReasons } = environment
+  const { name } = process
+  const { instance, entry, aggregate } = listed
+  const refused: RefusedCommand = {
+    ...listed,
+    ...{ code, time: new Date(clock.wallTime()).toISOString(), attempt },
+    message: reasons.isPersonal(aggregate.type) ? reasonNotKept : message.slice(0, messageCharactersMax),
+  }
+  const text = `process/${name}: ${what}: ${code}: ${message}`
+  const fields = { process: name, instance, code }
+  const envelope = {
+    aggregate: refusedKey(name),
+    command: { type: 'Refuse', data: refused },
+    commandId: refusedId(entry, name, attempt, restore),
+    metadata: {},
+  }
+  try {
+    const { type } = await environment.send(envelope, { timeoutMs: sendTimeoutMs, signal })
+    const isListed = type === 'accepted'
+    const note = isListed ? '' : `it is not listed, because ${refusedMax} commands are: `
+    log.warn(fields, `${text}; ${note}glyn-node processes refused ${name}`)
+    return isListed
+  } catch (error) {
+    // The list's leader runs an earlier release, which has no such list.
+    if (!hasCode(error, 'UNKNOWN_AGGREGATE_TYPE')) throw error
+    log.warn(
+      fields,
+      `${text}; it is not listed, because the node that keeps the list runs an earlier release`,
+    )
+    return false
+  }
+}
+
+const hasActed = ({ state, sends, timers, cancelled, ended }: Reacted): boolean =>
+  [state, sends, timers, cancelled, ended].some(each => each !== undefined)

@@ -1,0 +1,227 @@
+// An event at which a process manager's code fails is parked, and its instance waits. All later inputs queue behind it,
+// including rejections and timers; otherwise a timer could cancel an order that was paid. Other instances continue. The
+// instance stores the queue as references into the history. After an operator retries or drops the event, each step
+// triggers the next queued input, on whichever node leads.
+import type { CommandEnvelope } from '../../core/command.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { passesSinceRenamed } from '../../core/event-filter.ts'
+import { reasonNotKept } from '../../core/outcome.ts'
+import { eventIdOf, partIn, type StoredEvent } from '../../core/record.ts'
+import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { keyOf } from '../dead-letters/parked-events.ts'
+import { plainReasons } from '../dead-letters/reasons.ts'
+import { refusedKey } from '../dead-letters/refused-commands.ts'
+import { causedBy } from '../reactions/cause.ts'
+import type { PerformContext } from '../reactions/reaction.ts'
+import { withRestore } from '../reactions/restores.ts'
+import { outputEntry, passedOverId, settledId, waitedId } from './derived-id.ts'
+import {
+  instanceType,
+  type ParkReason,
+  type QueuedInput,
+  type Reacted,
+  type Unlisted,
+} from './process-aggregate.ts'
+import {
+  hasExhaustedAttempts,
+  isFailure,
+  list,
+  listOrRecord,
+  type ProcessContext,
+  sendOne,
+  sendTimeoutMs,
+} from './process-sends.ts'
+import { timerEventOf } from './timers.ts'
+
+/** The maximum length of a reason. */
+const messageCharactersMax = 500
+
+/** An input that an instance has parked, and the step that parked it. */
+export interface ParkedInput {
+  readonly process: string
+  readonly instance: string
+  readonly step: number
+}
+
+/**
+ * Returns the commands that redeliver a parked event, in order. `rows` is the event after upcasting. If that splits it,
+ * the parts are delivered one by one and the event stays parked until the last.
+ */
+export const tellAgain = (parked: ParkedInput, rows: readonly StoredEvent[]): readonly CommandEnvelope[] =>
+  rows.length === 0
+    ? [dropInputCommand(parked)]
+    : rows.map((row, at) => {
+        const { process, instance, step } = parked
+        const event = toEventEnvelope(row)
+        const more = at < rows.length - 1 ? { hasMore: true } : {}
+        return {
+          aggregate: { type: instanceType(process), id: instance },
+          command: { type: 'React', data: { event, ...partIn(row), waited: step, ...more } },
+          commandId: waitedId(process, instance, step, at < rows.length - 1 ? row.part : undefined),
+          metadata: metadataOf(event),
+        }
+      })
+
+/** Returns the command that drops a parked input, so that the next one can follow. */
+export const dropInputCommand = ({ process, instance, step }: ParkedInput) => ({
+  aggregate: { type: instanceType(process), id: instance },
+  command: { type: 'PassOver', data: { waited: step } },
+  commandId: passedOverId(process, instance, step),
+  metadata: {},
+})
+
+export const metadataOf = (event: EventEnvelope) => ({
+  ...withRestore(event.metadata, undefined),
+  ...causedBy(event),
+})
+
+/** Returns why an instance failed at this event, in a form that is safe to store. */
+export function parkReasonOf(
+  { environment: { reasons = plainReasons } }: Pick<ProcessContext, 'environment'>,
+  { code, message }: ParkReason,
+  row: StoredEvent,
+): ParkReason {
+  const isPersonal = reasons.isPersonal(row.aggregateType)
+  return { code, message: isPersonal ? reasonNotKept : message.slice(0, messageCharactersMax) }
+}
+
+/** Acts on a step's queue changes: it lists a parked event for operators, and delivers the next queued input. */
+export async function followWaiting(
+  context: ProcessContext,
+  row: StoredEvent,
+  { why, next }: Reacted,
+  performing: PerformContext,
+): Promise<void> {
+  if (why !== undefined) await listParked(context, { row, step: row }, why, performing)
+  if (next !== undefined && next !== null) await deliverOrList(context, row, next, performing)
+}
+
+/** Retries an item that did not fit on the list of refused commands. Its cause may be fixed; if not, it is listed. */
+export async function tryUnlisted(
+  context: ProcessContext,
+  row: StoredEvent,
+  performing: PerformContext,
+): Promise<void> {
+  const { step: sequence, ordinal } = JSON.parse(row.data) as Unlisted
+  const [step] = await readStep(context, row, sequence)
+  if (step === undefined) throw new Error(`instance ${row.aggregateId} has no step ${sequence}`)
+  const { sends, waits } = JSON.parse(step.data) as Reacted
+  const one = sends?.[ordinal]
+  if (one !== undefined) await sendOne(context, { row: step, ordinal, one }, performing)
+  else if (waits !== undefined) await deliverOrList(context, row, { ...waits, step: sequence }, performing)
+}
+
+async function deliverOrList(
+  context: ProcessContext,
+  row: StoredEvent,
+  next: QueuedInput,
+  performing: PerformContext,
+): Promise<void> {
+  try {
+    await deliver(context, row, next, performing)
+  } catch (error) {
+    if (!isFailure(error) || !(context.isLast || hasExhaustedAttempts(context.process, performing.attempt)))
+      throw error
+    const [step] = await readStep(context, row, next.step)
+    if (step === undefined || next.type !== 'event') throw error
+    await listParked(context, { row, step }, error, performing)
+  }
+}
+
+/** Lists a parked event. `step` parked it, and `row` is the event that now calls for an operator. */
+async function listParked(
+  context: ProcessContext,
+  { row, step }: Readonly<Record<'row' | 'step', StoredEvent>>,
+  { code, message }: ParkReason,
+  performing: PerformContext,
+): Promise<void> {
+  const { input, waits } = JSON.parse(step.data) as Reacted
+  if (waits?.type !== 'event' || input.type !== 'event') return
+  const instance = step.aggregateId
+  const entry = outputEntry(instance, { sequence: step.sequence, ordinal: 0 })
+  const what = `instance ${instance} failed at ${input.event} (${input.id}), and waits`
+  const { aggregate } = waits
+  await listOrRecord(
+    context,
+    { entry, instance, aggregate, command: input.event, event: input.id, what },
+    // The event may be listed again after it has left the list.
+    { code, message, attempt: row.sequence + 1 },
+    { ...performing, cause: { row, step: step.sequence, ordinal: 0 } },
+  )
+}
+
+/** Lists an event that has no instance because `correlate` threw. `attempts` counts all failed attempts. */
+export async function listUncorrelated(
+  context: ProcessContext,
+  row: StoredEvent,
+  { message, attempts }: { readonly message: string; readonly attempts: number },
+  performing: Pick<PerformContext, 'signal' | 'restore'>,
+): Promise<void> {
+  const listed = {
+    ...{
+      entry: eventIdOf(row),
+      instance: '',
+      aggregate: keyOf(row),
+      command: row.type,
+      event: eventIdOf(row),
+    },
+    what: `correlate failed at ${row.type} (${eventIdOf(row)}), and its aggregate waits`,
+  }
+  const reason = { code: 'AGGREGATE_FAILED', message, attempt: attempts + 1 }
+  // Without a list entry, no operator would find the parked event.
+  if (!(await list(context, listed, reason, performing)))
+    throw new Error(`${listed.what}, and the list of refused commands has no room for it`)
+}
+
+/** Returns the command that removes a resolved entry from the list. */
+export const unlist = (process: string, entry: string, attempts: number) => ({
+  aggregate: refusedKey(process),
+  command: { type: 'Settle', data: { entry } },
+  commandId: settledId(entry, process, attempts),
+  metadata: {},
+})
+
+async function deliver(
+  context: ProcessContext,
+  row: StoredEvent,
+  next: QueuedInput,
+  performing: PerformContext,
+): Promise<void> {
+  const { process, environment } = context
+  const options = { timeoutMs: sendTimeoutMs, signal: performing.signal }
+  const parked = { process: process.name, instance: row.aggregateId, step: next.step }
+  if (next.type === 'event') {
+    const found = await environment.readEvent(next, options)
+    // If its data was erased meanwhile, the event has another type.
+    const wanted = found.filter(row => passesSinceRenamed(process.filter ?? {}, row, environment.renamed))
+    for (const command of tellAgain(parked, wanted)) await environment.send(command, options)
+    return
+  }
+  const [step] = await readStep(context, row, next.type === 'timer' ? next.setBy : next.sentBy)
+  if (step !== undefined && next.type === 'timer') {
+    const asked = await timerEventOf(environment, step, { name: next.name, signal: performing.signal })
+    const data = { name: next.name, setBy: next.setBy, waited: next.step, ...asked }
+    const command = { type: 'Fire', data }
+    const metadata = JSON.parse(step.metadata) as Record<string, string>
+    await environment.send({ ...dropInputCommand(parked), command, metadata }, options)
+    return
+  }
+  if (step !== undefined && next.type === 'rejection') {
+    const one = (JSON.parse(step.data) as Reacted).sends?.[next.ordinal]
+    if (one !== undefined)
+      await sendOne(context, { row: step, ordinal: next.ordinal, one }, performing, next.step)
+  }
+  // The input leaves the queue even if it was not delivered.
+  await environment.send(dropInputCommand(parked), options)
+}
+
+/** Reads another step of the same instance, which is in this partition. */
+const readStep = async (
+  { environment }: ProcessContext,
+  { aggregateType: type, aggregateId: id, partition, index }: StoredEvent,
+  sequence: number,
+): Promise<readonly StoredEvent[]> =>
+  await environment.store.readAggregate(
+    { type, id },
+    { partition, fromSequence: sequence, throughIndex: index, limit: 1 },
+  )

@@ -1,0 +1,144 @@
+// Recurring schedules: at a fixed interval, or at a time of day in a time zone, including daylight saving changes.
+
+import { parseDelay } from '../../core/delay.ts'
+import { GlynError } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
+
+/** A day of the week, in lower-case English. */
+export type Weekday = 'sunday' | 'monday' | 'tuesday' | 'wednesday' | 'thursday' | 'friday' | 'saturday'
+const weekdays: readonly Weekday[] = [
+  'sunday',
+  'monday',
+  'tuesday',
+  'wednesday',
+  'thursday',
+  'friday',
+  'saturday',
+]
+
+/** A schedule as stored with its timer. `on` lists days of the week or month, and defaults to every day. */
+export type Schedule =
+  | { readonly everyMs: number }
+  | { readonly time: string; readonly timeZone: string; readonly on?: readonly (Weekday | number)[] }
+
+const dayMs = 86_400_000
+/** A shorter interval would amount to a busy loop. */
+const everyMsMin = 1000
+/** Every month has this day. */
+const dayOfMonthMax = 28
+/** Every schedule occurs within a month, with a margin for days that a time zone skips. */
+const daysAheadMax = 40
+
+const timePattern = /^([01]\d|2[0-3]):([0-5]\d)$/
+
+/** Throws INVALID_ARGUMENT, which names the invalid field. */
+export function parseSchedule(
+  when: unknown,
+  { timeZone, on }: { readonly timeZone?: string; readonly on?: readonly (Weekday | number)[] },
+): Schedule {
+  if (typeof when === 'string' && timePattern.test(when)) {
+    if (timeZone !== undefined) checkZone(timeZone)
+    if (on !== undefined && !(Array.isArray(on) && on.length > 0 && on.every(isDay)))
+      throw invalid(
+        'on',
+        on,
+        `a list of ${weekdays.join(', ')}, or of days of the month from 1 to ${dayOfMonthMax}`,
+      )
+    return { time: when, timeZone: timeZone ?? 'UTC', ...(on === undefined ? {} : { on }) }
+  }
+  if (typeof when !== 'string' || !/^\d+[a-z]+$/.test(when))
+    throw invalid(
+      'when',
+      when,
+      'a time of day such as "08:00", or a whole number with s, m, h or d, such as "15m"',
+    )
+  if (timeZone !== undefined || on !== undefined)
+    throw invalid('timeZone and on', { timeZone, on }, 'only with a time of day such as "08:00"')
+  const everyMs = parseDelay(when)
+  if (everyMs < everyMsMin) throw invalid('when', when, 'a second or more')
+  return { everyMs }
+}
+
+const isDay = (day: unknown): boolean =>
+  typeof day === 'number'
+    ? Number.isInteger(day) && day >= 1 && day <= dayOfMonthMax
+    : weekdays.includes(day as Weekday)
+
+function checkZone(timeZone: unknown): void {
+  try {
+    if (typeof timeZone === 'string') {
+      formatOf(timeZone)
+      return
+    }
+  } catch {
+    // The error below also lists what is allowed.
+  }
+  throw invalid('timeZone', timeZone, 'a name such as "Europe/Berlin"')
+}
+
+const invalid = (field: string, found: unknown, allowed: string): GlynError =>
+  new GlynError('INVALID_ARGUMENT', `every: ${field} is ${showValue(found)}; allowed: ${allowed}`)
+
+/**
+ * Returns the first occurrence after `afterMs`, skipping missed ones. Intervals count from `lastMs`, the previous
+ * occurrence. A time that daylight saving skips is shifted by the gap, and a repeated time counts the first time.
+ */
+export function nextOccurrence(schedule: Schedule, afterMs: number, lastMs: number): number {
+  if ('everyMs' in schedule) {
+    const { everyMs } = schedule
+    return lastMs + Math.max(1, Math.floor((afterMs - lastMs) / everyMs) + 1) * everyMs
+  }
+  const { time, timeZone, on } = schedule
+  const [hour = 0, minute = 0] = time.split(':').map(Number)
+  const today = Math.floor((afterMs + offsetMs(timeZone, afterMs)) / dayMs)
+  for (let day = today - 1; day <= today + daysAheadMax; day += 1) {
+    const date = new Date(day * dayMs)
+    const weekday = weekdays[date.getUTCDay()]
+    if (on !== undefined && !on.some(one => one === weekday || one === date.getUTCDate())) continue
+    const turnMs = toUtc(timeZone, day * dayMs + (hour * 60 + minute) * 60_000)
+    if (turnMs > afterMs) return turnMs
+  }
+  throw new GlynError(
+    'INTERNAL',
+    `no turn of ${JSON.stringify(schedule)} follows ${new Date(afterMs).toISOString()}`,
+  )
+}
+
+/** `localMs` is the local clock time, encoded as if it were UTC. */
+function toUtc(timeZone: string, localMs: number): number {
+  const before = offsetMs(timeZone, localMs - dayMs)
+  const after = offsetMs(timeZone, localMs + dayMs)
+  const fits = [before, after].find(offset => offsetMs(timeZone, localMs - offset) === offset)
+  return localMs - (fits ?? before)
+}
+
+const formats = new Map<string, Intl.DateTimeFormat>()
+
+/** Formats are cached, because creating one is slow. Throws RangeError for an unknown time zone. */
+function formatOf(timeZone: string): Intl.DateTimeFormat {
+  let format = formats.get(timeZone)
+  if (format === undefined) {
+    const digits = {
+      month: 'numeric',
+      day: 'numeric',
+      hour: 'numeric',
+      minute: 'numeric',
+      second: 'numeric',
+    } as const
+    format = new Intl.DateTimeFormat('en-US', { timeZone, hourCycle: 'h23', year: 'numeric', ...digits })
+    formats.set(timeZone, format)
+  }
+  return format
+}
+
+/** Returns how far the time zone is ahead of UTC. */
+function offsetMs(timeZone: string, timeMs: number): number {
+  const parts = new Map(
+    formatOf(timeZone)
+      .formatToParts(timeMs)
+      .map(({ type, value }) => [type, Number(value)]),
+  )
+  const of = (type: Intl.DateTimeFormatPartTypes): number => parts.get(type) ?? 0
+  const shownMs = Date.UTC(of('year'), of('month') - 1, of('day'), of('hour'), of('minute'), of('second'))
+  return shownMs - Math.floor(timeMs / 1000) * 1000
+}

@@ -1,0 +1,289 @@
+// Validates what a query file exports, and normalizes both forms of a query (projection) to one shape.
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { EventOf } from '../../core/aggregate-types.ts'
+import { describeValue, isAsync } from '../../core/check-definition.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { DomainEvent } from '../../core/event.ts'
+import {
+  type AggregatesFilter,
+  type EitherFilter,
+  type EventFilter,
+  type FilteredEvents,
+  type FilteredType,
+  withNamedFilter,
+} from '../../core/event-filter.ts'
+import type { AnswerWithSchema, AnyAnswers, QueryAnswers, QueryDefinition, QueryFunction } from './query.ts'
+
+/** Any query of the full form. Every query definition is assignable to this type. */
+export type AnyQuery = QueryDefinition
+/** Any query of the function form. */
+export type AnyQueryFunction = QueryFunction
+
+/**
+ * Infers the parameter types of an answer from its schema, and returns the answer unchanged: `top: defineAnswer({
+ * parameters: z.object({ … }), answer: (db, { limit }) => … })`.
+ */
+export const defineAnswer = <Schema extends StandardSchemaV1, Result>(
+  answer: AnswerWithSchema<Schema, Result>,
+): AnswerWithSchema<Schema, Result> => answer
+
+/**
+ * Validates a query definition and returns it with inferred types.
+ *
+ * Event types come from `filter: { aggregates: [bankAccount] }`, or from the second parameter of `handle` (`events:
+ * readonly EnvelopesOf<typeof bankAccount>[]`). The types of questions, parameters and answers come from `answer`. With
+ * the single type argument `<Event>`, the events are typed but the questions are not.
+ *
+ * Throws INVALID_ARGUMENT with the name of the invalid field.
+ */
+export function defineQuery<
+  Definition extends AnyAggregate,
+  Answers extends QueryAnswers,
+  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+>(
+  definition: Omit<QueryDefinition<FilteredEvents<Definition, Type>, Answers>, 'filter'> & {
+    readonly filter: AggregatesFilter<Definition, Type>
+  },
+): QueryDefinition<FilteredEvents<Definition, NoInfer<Type>>, KnownAnswers<Answers>>
+export function defineQuery<
+  Definition extends AnyAggregate,
+  Answers extends AnyAnswers,
+  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+>(
+  definition: Omit<QueryDefinition<FilteredEvents<Definition, Type>, Answers>, 'filter'> & {
+    readonly filter: AggregatesFilter<Definition, Type>
+  },
+): QueryDefinition<FilteredEvents<Definition, NoInfer<Type>>, KnownAnswers<Answers>>
+export function defineQuery<Event extends DomainEvent, Answers extends QueryAnswers>(
+  definition: QueryDefinition<Event, Answers>,
+): QueryDefinition<Event, KnownAnswers<Answers>>
+export function defineQuery<Event extends DomainEvent, Answers extends AnyAnswers>(
+  definition: QueryDefinition<Event, Answers>,
+): QueryDefinition<Event, KnownAnswers<Answers>>
+export function defineQuery<Event extends DomainEvent = DomainEvent>(
+  definition: QueryDefinition<Event, QueryAnswers>,
+): QueryDefinition<Event>
+export function defineQuery<Event extends DomainEvent = DomainEvent>(
+  definition: QueryDefinition<Event>,
+): QueryDefinition<Event>
+// This overload accepts nothing new. It exists because the compiler reports a mistake against the last overload.
+export function defineQuery<
+  Definition extends AnyAggregate,
+  Answers extends AnyAnswers,
+  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+>(
+  definition: Omit<QueryDefinition<FilteredEvents<Definition, Type>, Answers>, 'filter'> & {
+    readonly filter?: EitherFilter<Definition, Type>
+  },
+): QueryDefinition<FilteredEvents<Definition, NoInfer<Type>>, KnownAnswers<Answers>>
+export function defineQuery(input: object): AnyQuery {
+  const definition = withNamedFilter(input)
+  checkQuery(definition)
+  return definition
+}
+
+/** The inferred answers, or no answers if the compiler inferred no question names. */
+export type KnownAnswers<Answers extends AnyAnswers> = string extends keyof Answers ? NoAnswers : Answers
+
+/** The answers of a query that has no questions. */
+export type NoAnswers = Readonly<Record<never, never>>
+
+/** Throws INVALID_ARGUMENT unless `value` has the full form of a query. */
+export function checkQuery(value: unknown): asserts value is AnyQuery {
+  if (typeof value !== 'object' || value === null) {
+    throw invalid(
+      'the definition',
+      value,
+      'an object { name, handle, … } or a function (aggregateId, events) => …',
+    )
+  }
+  const { name, formerly, version, filter, order, needsEnded, init, handle, onMessage, answer } =
+    value as Record<string, unknown>
+  checkQueryName(name)
+  const isName = typeof formerly === 'string' && queryNamePattern.test(formerly)
+  if (formerly !== undefined && !(isName && formerly !== name))
+    throw invalid('formerly', formerly, 'the name that it had first, which is not its name of now')
+  if (version !== undefined && !(Number.isSafeInteger(version) && (version as number) > 0)) {
+    throw invalid('version', version, 'a positive integer')
+  }
+  if (order !== undefined && order !== 'cluster') throw invalid('order', order, "'cluster', or nothing")
+  if (needsEnded !== undefined && typeof needsEnded !== 'boolean')
+    throw invalid('needsEnded', needsEnded, 'true or false')
+  if (typeof handle !== 'function')
+    throw invalid('handle', handle, 'a function (aggregateId, events, { db })')
+  if (isAsync(handle)) {
+    throw invalid(
+      'handle',
+      handle,
+      'a synchronous one, because a transaction is open; the function form may be async',
+    )
+  }
+  if (init !== undefined && typeof init !== 'function')
+    throw invalid('init', init, 'a synchronous function (db)')
+  if (isAsync(init)) throw invalid('init', init, 'a synchronous function (db)')
+  if (onMessage !== undefined && (typeof onMessage !== 'function' || isAsync(onMessage)))
+    throw invalid('onMessage', onMessage, 'a synchronous function (message, { db })')
+  checkFilter(filter)
+  checkAnswers(answer)
+  checkErrorPolicy(value)
+}
+
+const attemptsDefault = 5
+/** With more attempts, a failure would go unreported for hours. */
+const attemptsMax = 100
+
+/** The form of a query, the events that it receives, and the questions that it answers. */
+export interface QueryReads {
+  readonly form: 'definition' | 'function'
+  readonly filter: EventFilter
+  /** See {@link QueryDefinition}. */
+  readonly order?: 'cluster' | undefined
+  readonly needsEnded?: boolean | undefined
+  readonly questions: readonly QueryQuestion[]
+}
+
+/** A question that a query answers. */
+export interface QueryQuestion {
+  readonly question: string
+  /** The JSON Schema of the parameters, or null if none is available. */
+  readonly parameters: object | null
+}
+
+/** The current and the original name of a query. The read model is always stored under the original name. */
+export interface QueryNames {
+  readonly name: string
+  /** The original name. It equals `name` if the query was never renamed. */
+  readonly formerly: string
+}
+
+/** A query of either form. The function form takes the name of its file, or the name of the function. */
+export interface NormalQuery extends QueryNames {
+  readonly version: number
+  readonly form: QueryReads['form']
+  readonly definition: AnyQuery | null
+  readonly call: AnyQueryFunction | null
+  readonly questions: readonly string[]
+  readonly onError: 'retry' | 'park' | 'stop'
+  /** The number of attempts before an entry is parked. */
+  readonly attempts: number
+  readonly afterParked: 'hold' | 'handle'
+}
+
+/** Throws INVALID_ARGUMENT if `value` is not a query. `name` applies only to the function form. */
+export function normalizeQuery(value: unknown, name?: string): NormalQuery {
+  if (typeof value === 'function') {
+    const own = name ?? value.name
+    checkQueryName(own)
+    const call = value as AnyQueryFunction
+    return {
+      name: own,
+      formerly: own,
+      version: 1,
+      form: 'function',
+      definition: null,
+      call,
+      questions: [],
+      onError: 'retry',
+      attempts: attemptsDefault,
+      afterParked: 'hold',
+    }
+  }
+  checkQuery(value)
+  return {
+    name: value.name,
+    formerly: value.formerly ?? value.name,
+    version: value.version ?? 1,
+    form: 'definition',
+    definition: value,
+    call: null,
+    questions: Object.keys(value.answer ?? {}),
+    onError: value.onError ?? 'retry',
+    attempts: value.attempts ?? attemptsDefault,
+    afterParked: value.afterParked ?? 'hold',
+  }
+}
+
+/** Valid query names. The name is also used as a file name. */
+export const queryNamePattern = /^[a-z0-9][a-z0-9_-]{0,63}$/
+
+function checkQueryName(name: unknown): asserts name is string {
+  if (typeof name === 'string' && queryNamePattern.test(name)) return
+  const allowed = 'lower-case letters, digits, - and _, starting with a letter or digit, at most 64'
+  throw invalid('name', name, allowed)
+}
+
+function checkFilter(filter: unknown): void {
+  if (filter === undefined) return
+  if (typeof filter !== 'object' || filter === null) {
+    throw invalid('filter', filter, '{ aggregateTypes?, eventTypes? }')
+  }
+  for (const [field, names] of Object.entries(filter)) {
+    if (field !== 'aggregateTypes' && field !== 'eventTypes') {
+      throw invalid(`filter.${field}`, names, 'aggregateTypes, eventTypes')
+    }
+    if (names !== undefined && !(Array.isArray(names) && names.every(name => typeof name === 'string'))) {
+      throw invalid(`filter.${field}`, names, 'a list of names')
+    }
+  }
+}
+
+function checkAnswers(answer: unknown): void {
+  if (answer === undefined) return
+  if (typeof answer !== 'object' || answer === null) throw invalid('answer', answer, 'functions by question')
+  for (const [question, reply] of Object.entries(answer)) {
+    if (reservedQuestions.includes(question)) {
+      throw invalid(
+        'answer',
+        question,
+        `any name but ${reservedQuestions.join(', ')}, which mean something else`,
+      )
+    }
+    if (typeof reply === 'function') continue
+    if (typeof reply !== 'object' || reply === null) {
+      throw invalid(
+        `answer.${question}`,
+        reply,
+        'a function (db, parameters), or { parameters: schema, answer }',
+      )
+    }
+    const { parameters, answer: own } = reply as Record<string, unknown>
+    if (!isStandardSchema(parameters)) {
+      throw invalid(
+        `answer.${question}.parameters`,
+        parameters,
+        'a Standard Schema (zod, valibot, arktype …)',
+      )
+    }
+    if (typeof own !== 'function')
+      throw invalid(`answer.${question}.answer`, own, 'a function (db, parameters)')
+  }
+}
+
+/** Questions with these names would collide with the HTTP routes that manage a query. */
+const reservedQuestions: readonly string[] = ['parked', 'sql', 'rebuild', 'pause', 'resume']
+
+const isStandardSchema = (value: unknown): boolean =>
+  (typeof value === 'object' || typeof value === 'function') &&
+  value !== null &&
+  typeof (value as { readonly '~standard'?: { readonly validate?: unknown } })['~standard']?.validate ===
+    'function'
+
+function checkErrorPolicy(definition: object): void {
+  const { onError, attempts, afterParked } = definition as Record<string, unknown>
+  const isOneOf = (value: unknown, allowed: readonly string[]): boolean =>
+    value === undefined || allowed.includes(value as string)
+  if (!isOneOf(onError, ['retry', 'park', 'stop'])) throw invalid('onError', onError, 'retry, park, stop')
+  const isCount = Number.isSafeInteger(attempts) && (attempts as number) > 0
+  if (attempts !== undefined && !(isCount && (attempts as number) <= attemptsMax)) {
+    throw invalid('attempts', attempts, `an integer from 1 to ${attemptsMax}`)
+  }
+  if (!isOneOf(afterParked, ['hold', 'handle'])) throw invalid('afterParked', afterParked, 'hold, handle')
+  for (const [field, value] of Object.entries({ attempts, afterParked })) {
+    if (value !== undefined && onError !== 'park') throw invalid(field, value, `only with onError: 'park'`)
+  }
+}
+
+function invalid(field: string, found: unknown, allowed: string): GlynError {
+  return new GlynError('INVALID_ARGUMENT', `query: ${field} is ${describeValue(found)}; allowed: ${allowed}`)
+}

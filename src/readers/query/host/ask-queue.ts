@@ -1,0 +1,241 @@
+// The queue of requests for one query: those that are waiting and those that were sent to its runner.
+import { closest } from 'fastest-levenshtein'
+import type { Cancel, Clock } from '../../../core/clock.ts'
+import { GlynError } from '../../../core/errors.ts'
+import type { Positions } from '../../../core/position.ts'
+import type { AskKind } from '../runner-messages.ts'
+
+export interface AskOptions {
+  /** Defaults to a question that the plugin answers. For other kinds, `question` is only a label for messages. */
+  readonly kind?: AskKind
+  readonly timeoutMs: number
+  readonly signal?: AbortSignal | undefined
+  /** The request is answered only after the query has reached these positions. */
+  readonly after?: Positions | undefined
+}
+
+export interface AskQueueInit {
+  readonly clock: Clock
+  readonly asksMax: number
+  /** Describes the state of the query, for error messages. */
+  describe(): string
+  send(ask: {
+    readonly id: number
+    readonly kind: AskKind
+    readonly question: string
+    readonly parameters: string
+  }): void
+  hasReached(partition: number, index: number): boolean
+}
+
+export interface AskQueue {
+  /**
+   * Returns the answer as UTF-8 JSON. Throws UNKNOWN_QUESTION, INVALID_ARGUMENT, OVERLOADED, QUERY_LAGGING, TIMEOUT,
+   * QUERY_FAILED, or the signal's reason.
+   */
+  ask(
+    question: string,
+    parameters: Readonly<Record<string, unknown>>,
+    options: AskOptions,
+  ): Promise<Uint8Array>
+  setQuestions(name: string, questions: readonly string[]): void
+  /** Marks the query as ready and sends the waiting requests. */
+  open(): void
+  /** Sends the requests whose positions the query has reached. Call it when positions advance. */
+  maybeSend(): void
+  /** Whether a request is waiting for the query to advance or to open. */
+  isWaitedFor(): boolean
+  /** Records that the query has started to work on this request. */
+  begin(id: number): void
+  /** Describes the work of this request, for timeout messages. */
+  workOf(id: number): string
+  settle(id: number, result: { readonly json: Uint8Array } | { readonly error: Error }): void
+  /** Handles a crash: started requests fail with `error`, and the others wait for the next runner. */
+  suspend(error: Error): void
+  /** Fails all requests with `error`. */
+  reject(error: Error): void
+  /** Moves the requests that were not sent yet to another queue. */
+  moveWaiting(to: AskQueue): void
+  accept(ask: Ask): void
+  /** Resolves when the query has answered every request that was sent to it. */
+  whenAnswered(): Promise<void>
+}
+
+/** A pending request. It may move from the queue of one query version to that of the next. */
+export interface Ask {
+  id: number
+  readonly kind: AskKind
+  /** The request map of the queue that currently owns this request. */
+  owner: Map<number, Ask>
+  /** Creates the error for a request that has timed out. */
+  timeoutError: (ask: Ask, timeoutMs: number) => GlynError
+  readonly question: string
+  readonly parameters: string
+  readonly after: Positions
+  phase: 'waiting' | 'sent' | 'begun'
+  settle(result: { readonly json: Uint8Array } | { readonly error: unknown }): void
+}
+
+export function createAskQueue(init: AskQueueInit): AskQueue {
+  const asks = new Map<number, Ask>()
+  const onAnswered = new Set<() => void>()
+  let lastId = 0
+  let isOpen = false
+  let name = ''
+  let questions: readonly string[] | undefined
+
+  const firstUnreached = (after: Positions): string | undefined => {
+    for (const [partition, index] of after) {
+      if (!init.hasReached(partition, index)) return `${partition}:${index}`
+    }
+    return undefined
+  }
+
+  const maybeSend = (): void => {
+    if (!isOpen) return
+    for (const ask of asks.values()) {
+      if (ask.phase !== 'waiting') continue
+      if (ask.kind === 'question' && questions?.includes(ask.question) === false) {
+        ask.settle({ error: unknownQuestion(name, ask.question, questions) })
+      } else if (firstUnreached(ask.after) === undefined) {
+        ask.phase = 'sent'
+        init.send(ask)
+      }
+    }
+  }
+
+  const timeoutError = (ask: Ask, timeoutMs: number): GlynError => {
+    const position = firstUnreached(ask.after)
+    if (position !== undefined && ask.phase === 'waiting') {
+      const text = `query ${name} has not seen ${position} within ${timeoutMs} ms; it is ${init.describe()}`
+      return new GlynError('QUERY_LAGGING', text, { details: { missing: position } })
+    }
+    const text = `query ${name} did not answer ${ask.question} within ${timeoutMs} ms; it is ${init.describe()}`
+    return new GlynError('TIMEOUT', text)
+  }
+
+  const maybeAnswered = (): void => {
+    if ([...asks.values()].some(ask => ask.phase !== 'waiting')) return
+    for (const resolve of onAnswered) resolve()
+    onAnswered.clear()
+  }
+
+  return {
+    ask(question, parameters, { timeoutMs, signal, after = new Map(), kind = 'question' }) {
+      return new Promise((resolve, reject) => {
+        signal?.throwIfAborted()
+        if (asks.size >= init.asksMax) {
+          throw new GlynError(
+            'OVERLOADED',
+            `query ${name} has ${asks.size} questions waiting, the most it takes`,
+          )
+        }
+        lastId += 1
+        const id = lastId
+        let cancel: Cancel = () => {}
+        const onAbort = (): void => ask.settle({ error: signal?.reason })
+        const ask: Ask = {
+          id,
+          kind,
+          owner: asks,
+          timeoutError,
+          question,
+          parameters: toJson(parameters),
+          after,
+          phase: 'waiting',
+          settle(result) {
+            if (!ask.owner.delete(ask.id)) return
+            maybeAnswered()
+            cancel()
+            signal?.removeEventListener('abort', onAbort)
+            if ('json' in result) resolve(result.json)
+            else reject(result.error)
+          },
+        }
+        asks.set(id, ask)
+        cancel = init.clock.after(timeoutMs, () => ask.settle({ error: ask.timeoutError(ask, timeoutMs) }))
+        signal?.addEventListener('abort', onAbort)
+        maybeSend()
+      })
+    },
+    setQuestions(newName, newQuestions) {
+      name = newName
+      questions = newQuestions
+    },
+    open() {
+      isOpen = true
+      maybeSend()
+    },
+    maybeSend,
+    isWaitedFor: () => [...asks.values()].some(({ phase }) => phase === 'waiting'),
+    begin(id) {
+      const ask = asks.get(id)
+      if (ask !== undefined) ask.phase = 'begun'
+    },
+    workOf(id) {
+      const ask = asks.get(id)
+      if (ask === undefined) return 'its answer to a question that nobody waits for any more'
+      return ask.kind === 'question' ? `its answer to ${ask.question}` : 'its handler'
+    },
+    settle: (id, result) => asks.get(id)?.settle(result),
+    suspend(error) {
+      isOpen = false
+      for (const ask of [...asks.values()]) {
+        if (ask.phase === 'begun') ask.settle({ error })
+        else ask.phase = 'waiting'
+      }
+      maybeAnswered()
+    },
+    reject(error) {
+      isOpen = false
+      for (const ask of [...asks.values()]) ask.settle({ error })
+    },
+    moveWaiting(to) {
+      isOpen = false
+      for (const ask of [...asks.values()]) {
+        if (ask.phase !== 'waiting') continue
+        asks.delete(ask.id)
+        to.accept(ask)
+      }
+    },
+    accept(ask) {
+      lastId += 1
+      ask.id = lastId
+      ask.owner = asks
+      ask.timeoutError = timeoutError
+      asks.set(lastId, ask)
+      maybeSend()
+    },
+    whenAnswered() {
+      return new Promise(resolve => {
+        onAnswered.add(resolve)
+        maybeAnswered()
+      })
+    },
+  }
+}
+
+/** Creates the `UNKNOWN_QUESTION` error, which lists the known questions with the closest match first. */
+function unknownQuestion(name: string, question: string, questions: readonly string[]): GlynError {
+  const allowed = nearestFirst(question, questions)
+  const text =
+    allowed.length === 0
+      ? `query ${name} answers no questions`
+      : `query ${name} has no question ${JSON.stringify(question)}; allowed: ${allowed.join(', ')}`
+  return new GlynError('UNKNOWN_QUESTION', text, { details: { allowed } })
+}
+
+export function nearestFirst(name: string, names: readonly string[]): readonly string[] {
+  if (names.length === 0) return []
+  const nearest = closest(name, names)
+  return [nearest, ...names.filter(other => other !== nearest)]
+}
+
+function toJson(parameters: Readonly<Record<string, unknown>>): string {
+  try {
+    return JSON.stringify(parameters)
+  } catch (cause) {
+    const why = cause instanceof Error ? cause.message : String(cause)
+    throw new GlynError('INVALID_ARGUMENT', `parameters are not JSON: ${why}`, { cause })
+  }
+}

@@ -1,0 +1,278 @@
+// Handles failures of a running query: its code throws, hangs, crashes the thread, or stalls. In response, a partition
+// is retried, an entry is parked, or the thread is restarted or stopped.
+import type { Cancel, Clock } from '../../../core/clock.ts'
+import { GlynError } from '../../../core/errors.ts'
+import type { Log } from '../../../core/log.ts'
+import type { ErrorMemory, ErrorText, LastError } from '../../../plugin/error-text.ts'
+import type { PluginThread } from '../../../plugin/plugin-thread.ts'
+import { throttledLog } from '../../../time/throttled-log.ts'
+import type { QueryLimits } from '../query-limits.ts'
+import type { BatchInProgress, FromRunner, ToRunner } from '../runner-messages.ts'
+import type { AskQueue } from './ask-queue.ts'
+import { createPartitionRetries, type PartitionRetries } from './partition-retries.ts'
+import type { QueryHolds } from './query-holds.ts'
+import type { QueryIdentity } from './query-identity.ts'
+import type { QueryProgress } from './query-progress.ts'
+
+export interface QueryFailuresInit {
+  readonly identity: QueryIdentity
+  readonly progress: QueryProgress
+  readonly lastError: ErrorMemory
+  readonly holds: Pick<QueryHolds, 'isHeld'>
+  /** Whether the runner has processed all heads that it knows. */
+  isIdle(): boolean
+  readonly asks: Pick<AskQueue, 'workOf'>
+  readonly thread: Pick<PluginThread<ToRunner>, 'phase' | 'post' | 'restart' | 'stop'>
+  readonly clock: Clock
+  readonly log: Log
+  readonly limits: QueryLimits
+  onChange(): void
+}
+
+type Policy = Pick<Extract<FromRunner, { type: 'loaded' }>, 'onError' | 'attempts'>
+type Partitions = ReturnType<PartitionRetries['partitions']>
+
+export interface QueryFailures {
+  /** Sets the error policy that the loaded query declares. */
+  setPolicy(policy: Policy): void
+  /** Starts the deadline for a call into the query's code. */
+  begin(work: Extract<FromRunner, { type: 'begin' }>): void
+  end(work: number): void
+  failed(failure: Extract<FromRunner, { type: 'failed' }>): void
+  /** Handles an unexpected exit of the thread. */
+  crashed(error: ErrorText): void
+  progressed(partition: number, index: number): void
+  /** Starts the stall watchdog. Call it when there may be new entries. */
+  watch(): void
+  /** The partitions that failed and are waiting for a retry. */
+  backingOff(): Partitions
+  failing(): ReturnType<PartitionRetries['failing']>
+  /** See {@link PartitionRetries.skipBackoff}. */
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean
+  /** The most recent failure among the failing partitions, or null if none is failing. */
+  last(): LastError | null
+  /** See {@link PartitionRetries.suspects}. */
+  suspects(): ReturnType<PartitionRetries['suspects']>
+  /** Resumes retries after the thread has opened. `before` holds the positions that the host knew until now. */
+  resume(before: ReadonlyMap<number, number>): void
+  /** Cancels all timers after the thread has exited. The failure counts are kept. */
+  pause(): void
+}
+
+export function createQueryFailures(init: QueryFailuresInit): QueryFailures {
+  return new Failures(init)
+}
+
+class Failures implements QueryFailures {
+  readonly #init: QueryFailuresInit
+  #policy: Policy = { onError: 'retry', attempts: 1 }
+  readonly #retries: PartitionRetries
+  readonly #watchdog: Watchdog
+  /** Calls into the plugin that have started and not returned. */
+  readonly #begun = new Map<number, { readonly cancel: Cancel; readonly batch: BatchInProgress | null }>()
+
+  constructor(init: QueryFailuresInit) {
+    this.#init = init
+    const { clock, progress, thread } = init
+    const { backoffMsMin, backoffMsMax, stallMsMax } = init.limits
+    this.#retries = createPartitionRetries({
+      clock,
+      backoffMsMin,
+      backoffMsMax,
+      attemptsMax: () => (this.#policy.onError === 'park' ? this.#policy.attempts : Number.POSITIVE_INFINITY),
+      retry: partition => thread.post({ type: 'retry', partition }),
+      park: (partition, { message, stack, time, attempts }) =>
+        thread.post({
+          type: 'park',
+          partition,
+          afterIndex: progress.indexOf(partition),
+          failure: { message, stack, time, attempts },
+        }),
+    })
+    this.#watchdog = createWatchdog({
+      clock,
+      stallMsMax,
+      isActive: () => thread.phase === 'open' && !init.holds.isHeld(),
+      isLagging: () => progress.lag() > 0 && !init.isIdle(),
+      isBusy: () => this.#begun.size > 0 || this.#isWaitingToRetry(),
+      onStall: () => {
+        const text = `it stood still for ${stallMsMax} ms, ${progress.lag()} entries behind, while the log moved`
+        this.crashed({ message: text, stack: null })
+      },
+    })
+  }
+
+  setPolicy({ onError, attempts }: Policy): void {
+    this.#policy = { onError, attempts }
+  }
+
+  begin({ work, ask, batch, isMessage = false }: Extract<FromRunner, { type: 'begin' }>): void {
+    const { asks, clock, limits } = this.#init
+    const cancel = clock.after(limits.batchMsMax, () => {
+      const handler = isMessage ? 'its onMessage' : 'its handler'
+      const what = ask === null ? handler : asks.workOf(ask)
+      this.#endThread(
+        { message: `${what} did not return within ${limits.batchMsMax} ms`, stack: null },
+        batch,
+      )
+    })
+    this.#begun.set(work, { cancel, batch })
+  }
+
+  end(work: number): void {
+    this.#begun.get(work)?.cancel()
+    this.#begun.delete(work)
+  }
+
+  failed({ partition, by, error }: Extract<FromRunner, { type: 'failed' }>): void {
+    const { identity, lastError, clock, log } = this.#init
+    const { time } = lastError.remember(error)
+    if (by === 'handler' && this.#policy.onError === 'stop') {
+      this.#stop(error)
+      return
+    }
+    const { attempt, delayMs, isGivenUp } = this.#retries.add(partition, {
+      ...error,
+      time,
+      isAlone: by === 'handler',
+      throughIndex: null,
+    })
+    this.#init.onChange()
+    // A parked entry is logged when the runner reports it as parked.
+    if (isGivenUp) return
+    const text = `${identity.label()}: ${error.message}; tried again in ${delayMs} ms`
+    const fields = { ...identity.fields(), partition, attempt, stack: error.stack }
+    throttledLog(log, clock, `${identity.label()}: ${error.message}`).warn(fields, text)
+  }
+
+  crashed(error: ErrorText): void {
+    this.#endThread(error, [...this.#begun.values()].find(work => work.batch !== null)?.batch ?? null)
+  }
+
+  /** `batch` is the batch to blame. It is null if, for example, an async answer timed out while events were handled. */
+  #endThread(error: ErrorText, batch: BatchInProgress | null): void {
+    const { lastError, thread, limits } = this.#init
+    const { time } = lastError.remember(error)
+    if (batch !== null && this.#policy.onError === 'stop') {
+      this.#stop(error)
+      return
+    }
+    if (batch !== null) {
+      const { isAlone, throughIndex } = batch
+      this.#retries.add(batch.partition, { ...error, time, isAlone, throughIndex })
+    }
+    const partition = batch?.partition ?? null
+    // If a partition is to blame, it backs off alone and the thread restarts quickly, so that the others continue.
+    // Otherwise the restart itself backs off.
+    const delay = partition === null ? {} : { delayMs: limits.backoffMsMin }
+    thread.restart(error, { ...delay, fields: { partition } })
+  }
+
+  #stop(error: ErrorText): void {
+    const { identity, thread, log } = this.#init
+    const text = `${identity.label()} is stopped, as its onError says: ${error.message}`
+    log.error({ ...identity.fields(), stack: error.stack }, text)
+    void thread.stop(new GlynError('QUERY_FAILED', text))
+  }
+
+  progressed(partition: number, index: number): void {
+    this.#watchdog.moved()
+    this.#retries.forget(partition, index)
+  }
+
+  watch(): void {
+    this.#watchdog.watch()
+  }
+
+  backingOff(): Partitions {
+    return this.#retries.partitions()
+  }
+
+  failing(): ReturnType<PartitionRetries['failing']> {
+    return this.#retries.failing()
+  }
+
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean {
+    return this.#init.thread.phase === 'open' && this.#retries.skipBackoff(partition, action)
+  }
+
+  last(): LastError | null {
+    return this.#retries.last()
+  }
+
+  suspects(): ReturnType<PartitionRetries['suspects']> {
+    return this.#retries.suspects()
+  }
+
+  resume(before: ReadonlyMap<number, number>): void {
+    for (const partition of this.backingOff()) {
+      // The thread may have exited between a commit and its progress message.
+      const hasMoved = this.#init.progress.indexOf(partition) !== (before.get(partition) ?? 0)
+      if (hasMoved) this.#retries.moved(partition)
+    }
+    this.#retries.resume()
+  }
+
+  pause(): void {
+    this.#watchdog.stop()
+    this.#retries.pause()
+    for (const { cancel } of this.#begun.values()) cancel()
+    this.#begun.clear()
+  }
+
+  /** Whether every lagging partition has failed and is backing off. */
+  #isWaitingToRetry(): boolean {
+    const backingOff = this.backingOff()
+    return this.#init.progress.partitionsBehind().every(partition => backingOff.includes(partition))
+  }
+}
+
+// Detects a query that lags and makes no progress for no known reason. A thread can hang outside any call that the host
+// made, for example in a timer callback of the plugin that loops.
+
+interface WatchdogInit {
+  readonly clock: Clock
+  readonly stallMsMax: number
+  /** Whether the query is able to process events. */
+  isActive(): boolean
+  /** Whether there are unprocessed entries. */
+  isLagging(): boolean
+  /** Whether work with its own deadline is pending: a handler call or a retry. */
+  isBusy(): boolean
+  onStall(): void
+}
+
+interface Watchdog {
+  /** Starts the timer, unless it is already running. */
+  watch(): void
+  /** Records that the query has made progress. */
+  moved(): void
+  stop(): void
+}
+
+function createWatchdog(init: WatchdogInit): Watchdog {
+  let cancel: Cancel | undefined
+  let hasMoved = false
+
+  const watch = (): void => {
+    if (cancel !== undefined || !init.isActive()) return
+    hasMoved = false
+    cancel = init.clock.after(init.stallMsMax, () => {
+      cancel = undefined
+      if (!init.isActive() || !init.isLagging()) return
+      if (hasMoved || init.isBusy()) watch()
+      else init.onStall()
+    })
+  }
+
+  return {
+    watch,
+    moved() {
+      hasMoved = true
+    },
+    stop() {
+      cancel?.()
+      cancel = undefined
+    },
+  }
+}

@@ -1,0 +1,159 @@
+// The identity of one query version: its name, its code, and whether it is the serving version.
+import { hashBytes, hashLinked, hashParts } from '../../../plugin/plugin-parts.ts'
+import type { KeptCode } from '../../../plugin/resolve-hook.ts'
+import type { QueryNames, QueryReads } from '../define-query.ts'
+
+export interface QueryIdentityInit {
+  /** A provisional name, used until the file is loaded. */
+  readonly name: string
+  readonly file: string | null
+  /**
+   * The hash of a definition passed in code. The hash of a file covers its imports, so it is known only after loading.
+   */
+  readonly contentHash: string
+  readonly isServing: boolean
+}
+
+/** Source files and the hex SHA-256 hashes of their contents. */
+export type CodeParts = readonly { readonly file: string; readonly hash: string }[]
+
+export interface LoadedQuery extends QueryNames {
+  readonly version: number
+  readonly reads: QueryReads
+  readonly code: KeptCode | null
+}
+
+export interface QueryIdentity extends QueryNames {
+  readonly file: string | null
+  readonly version: number
+  /** The hex SHA-256 hash of the code that was loaded last. */
+  readonly contentHash: string
+  /** The hash of the linked parts of the code. Empty if there are none. */
+  readonly linkedHash: string
+  /** The files that were loaded, up to the failure if loading failed. Empty if unknown. */
+  readonly parts: CodeParts
+  /** A copy of the loaded code. A crashed thread restarts with this copy, even if the files have changed. */
+  readonly kept: KeptCode | null
+  /** False while this version is being built alongside the serving version. */
+  readonly isServing: boolean
+  /** Null until the query is loaded. */
+  readonly reads: QueryReads | null
+  /** Records what a thread has loaded. `code` is null for a definition passed in code. */
+  learn(loaded: LoadedQuery): void
+  /** Adopts the names and files of another version that has the same code. */
+  follow(other: QueryIdentity): void
+  learnParts(parts: CodeParts): void
+  /** Records that the code has opened its read model, so that `forgetUntrusted` keeps it. */
+  trustCode(): void
+  /** Discards the copy of the code, so that the next thread reads the files again. */
+  forgetCode(): void
+  /** Discards the copy of the code, unless that code has opened its read model before. */
+  forgetUntrusted(): void
+  serve(): void
+  /** Names this version in messages. */
+  label(): string
+  /** The log fields of this version. */
+  fields(): { readonly query: string; readonly file: string | null }
+}
+
+export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
+  const { file } = init
+  let { name, contentHash, isServing } = init
+  let formerly = name
+  let version = 1
+  let parts: CodeParts = []
+  let kept: KeptCode | null = null
+  let isTrusted = false
+  let linkedHash = ''
+  let reads: QueryReads | null = null
+
+  const learnParts = (learned: CodeParts): void => {
+    parts = learned.map(part => ({ file: part.file, hash: part.hash }))
+  }
+
+  const forgetCode = (): void => {
+    kept = null
+    isTrusted = false
+  }
+
+  return {
+    file,
+    get name() {
+      return name
+    },
+    get formerly() {
+      return formerly
+    },
+    get version() {
+      return version
+    },
+    get contentHash() {
+      return contentHash
+    },
+    get linkedHash() {
+      return linkedHash
+    },
+    get parts() {
+      return parts
+    },
+    get kept() {
+      return kept
+    },
+    get isServing() {
+      return isServing
+    },
+    get reads() {
+      return reads
+    },
+    learn(loaded) {
+      name = loaded.name
+      formerly = loaded.formerly
+      version = loaded.version
+      reads = loaded.reads
+      kept = loaded.code
+      if (loaded.code === null) return
+      learnParts(loaded.code.parts)
+      contentHash = hashParts(underFirstName(loaded.code, loaded))
+      linkedHash = hashLinked(loaded.code.parts)
+    },
+    follow(other) {
+      name = other.name
+      formerly = other.formerly
+      if (other.kept !== null) kept = other.kept
+      learnParts(other.parts)
+    },
+    learnParts,
+    trustCode() {
+      isTrusted = true
+    },
+    forgetCode,
+    forgetUntrusted() {
+      if (!isTrusted) forgetCode()
+    },
+    serve() {
+      isServing = true
+    },
+    label: () => `${isServing ? '' : 'the new version of '}query ${name}`,
+    fields: () => ({ query: name, file }),
+  }
+}
+
+/**
+ * Returns the parts of the code as they were before the query was renamed. If only `name` and `formerly` changed, the
+ * hash stays the same and the read model is not rebuilt.
+ */
+export function underFirstName(
+  { parts }: Pick<KeptCode, 'parts'>,
+  { name, formerly }: QueryNames,
+): KeptCode['parts'] {
+  const [own, ...others] = parts
+  if (own === undefined || name === formerly) return parts
+  const text = Buffer.from(own.source).toString('utf8')
+  const quoted = (value: string): string => `(['"\`])${value}\\1`
+  const source = Buffer.from(
+    text
+      .replace(new RegExp(`\\s*\\bformerly\\s*:\\s*${quoted(formerly)}\\s*,?`), '')
+      .replace(new RegExp(`(?<=\\bname\\s*:\\s*)${quoted(name)}`), `$1${formerly}$1`),
+  )
+  return [{ ...own, source, hash: hashBytes(source) }, ...others]
+}

@@ -1,0 +1,438 @@
+// The lifecycle of one query across its versions. The next version is built alongside the serving one, and replaces it
+// after catching up. A failure of the next version never affects the serving one.
+import { basename } from 'node:path'
+import type { Clock } from '../../../core/clock.ts'
+import { GlynError } from '../../../core/errors.ts'
+import type { Log } from '../../../core/log.ts'
+import type { QueryMessage } from '../../../core/query-message.ts'
+import { within } from '../../../time/waiting.ts'
+import type { QueryNames, QueryReads } from '../define-query.ts'
+import type { QueryPlugin } from '../load-queries.ts'
+import type { QueryStatus } from '../query.ts'
+import type { QueryLimits } from '../query-limits.ts'
+import type { AskOptions } from './ask-queue.ts'
+import type { QuerySupervisor } from './query-supervisor.ts'
+import { buildStatus, type Disk, isOnDisk, isSame, type QueryVersion } from './query-version.ts'
+import { createVersionSwap } from './version-swap.ts'
+
+export interface QueryLifecycleInit {
+  /** A provisional name for messages, used until a version is loaded. */
+  readonly name: string
+  readonly file: string | null
+  readonly plugin: QueryPlugin | null
+  createVersion(
+    plugin: QueryPlugin | null,
+    options: {
+      readonly isServing: boolean
+      claim(names: QueryNames): ClaimedPaths
+      onChange(): void
+    },
+  ): QuerySupervisor
+  /** Returns the paths of the read model. Throws if another query has one of the names. */
+  claim(names: QueryNames): { readonly path: string; readonly nextPath: string | null }
+  /** Releases names that the query no longer has. */
+  retire(names: QueryNames): void
+  isPaused(names: QueryNames): boolean
+  /** Deletes the read model that was being built for these names. */
+  removeNext(names: QueryNames): void
+  readonly clock: Clock
+  readonly log: Log
+  readonly limits: QueryLimits
+}
+
+export interface ClaimedPaths {
+  readonly path: string
+  readonly nextPath: string | null
+}
+
+/** A partition in which a query is failing and retrying. */
+export type FailingPartition = ReturnType<QuerySupervisor['failing']>[number] & {
+  /** The failing entry comes after this index. */
+  readonly afterIndex: number
+}
+
+export interface QueryLifecycle extends QueryNames {
+  readonly file: string | null
+  /** Resolves when the first load of the query has succeeded or failed. */
+  start(): Promise<void>
+  /** Returns the answer as UTF-8 JSON. */
+  ask(
+    question: string,
+    parameters: Readonly<Record<string, unknown>>,
+    options: AskOptions,
+  ): Promise<Uint8Array>
+  status(): QueryStatus
+  /** What the serving version reads. Null until it is loaded. */
+  reads(): QueryReads | null
+  /** What the version that is being built reads. */
+  nextReads(): QueryReads | null
+  /** The partitions in which the serving version is failing, with its checkpoint in each. */
+  failing(): readonly FailingPartition[]
+  /** Retries or parks the failing entry now. Returns false if nothing is failing, or if the entry is not known yet. */
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean
+  advance(): void
+  /** Reports that the store lost the entries of a partition after this index. */
+  truncated(partition: number, keptIndex: number): void
+  /** Delivers a message to the `onMessage` of both versions. */
+  deliver(message: QueryMessage): void
+  /** Reports the current state of the query's files. */
+  update(plugin: QueryPlugin, disk: Disk): void
+  /** The files that the versions were loaded from. */
+  parts(): readonly string[]
+  rebuild(): void
+  /** Resolves when the query has stopped processing events. */
+  pause(): Promise<void>
+  resume(): void
+  /** Whether the query has a name and a read model. */
+  isEstablished(): boolean
+  /** Fails the query for a reason outside its code. It is retried later, or by `retryNow`. */
+  fail(message: string): void
+  retryNow(): void
+  /** See `close` of {@link QuerySupervisor}. */
+  close(why?: string): Promise<void>
+}
+
+export function createQueryLifecycle(init: QueryLifecycleInit): QueryLifecycle {
+  return new Lifecycle(init)
+}
+
+class Lifecycle implements QueryLifecycle {
+  readonly #init: QueryLifecycleInit
+  #serving: QueryVersion
+  #building: QueryVersion | null = null
+  /** Invariant: while this is true, only the swap may replace either version. */
+  #isSwapping = false
+  #isClosed = false
+  #latest: { readonly plugin: QueryPlugin; readonly disk: Disk } | undefined
+  #hasResumed = false
+  /** Serializes slow operations, so that one version has closed before the next one opens the same file. */
+  #work: Promise<void> = Promise.resolve()
+  readonly #versionSwap
+
+  constructor(init: QueryLifecycleInit) {
+    this.#init = init
+    const { clock, limits } = init
+    this.#versionSwap = createVersionSwap({ clock, limits, isClosed: () => this.#isClosed })
+    this.#serving = this.#create(init.plugin, { isServing: true, isRebuild: false })
+  }
+
+  get file(): string | null {
+    return this.#init.file
+  }
+
+  get name(): string {
+    return this.#serving.supervisor.name
+  }
+
+  get formerly(): string {
+    return this.#serving.supervisor.formerly
+  }
+
+  start(): Promise<void> {
+    return this.#serving.supervisor.start()
+  }
+
+  ask(
+    question: string,
+    parameters: Readonly<Record<string, unknown>>,
+    options: AskOptions,
+  ): Promise<Uint8Array> {
+    return this.#serving.supervisor.ask(question, parameters, options)
+  }
+
+  status(): QueryStatus {
+    const building = this.#building === null ? null : buildStatus(this.#building, this.#init.file)
+    return { ...this.#serving.supervisor.status(), building }
+  }
+
+  reads(): QueryReads | null {
+    return this.#serving.supervisor.reads
+  }
+
+  nextReads(): QueryReads | null {
+    return this.#building?.supervisor.reads ?? null
+  }
+
+  failing(): readonly FailingPartition[] {
+    const { supervisor } = this.#serving
+    return supervisor
+      .failing()
+      .map(one => ({ ...one, afterIndex: supervisor.positions().get(one.partition) ?? 0 }))
+  }
+
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean {
+    return this.#serving.supervisor.skipBackoff(partition, action)
+  }
+
+  advance(): void {
+    this.#serving.supervisor.advance()
+    this.#building?.supervisor.advance()
+  }
+
+  truncated(partition: number, keptIndex: number): void {
+    this.#serving.supervisor.truncated(partition, keptIndex)
+    this.#building?.supervisor.truncated(partition, keptIndex)
+  }
+
+  deliver(message: QueryMessage): void {
+    this.#serving.supervisor.deliver(message)
+    // The new version has its own read model, which will soon replace the serving one.
+    this.#building?.supervisor.deliver(message)
+  }
+
+  parts(): readonly string[] {
+    return [this.#serving, this.#building].flatMap(
+      version => version?.supervisor.parts().map(({ file }) => file) ?? [],
+    )
+  }
+
+  isEstablished(): boolean {
+    return this.#serving.supervisor.isLoaded() || this.#serving.supervisor.status().state === 'stopped'
+  }
+
+  fail(message: string): void {
+    this.#serving.supervisor.fail(message)
+  }
+
+  retryNow(): void {
+    this.#serving.supervisor.retryNow()
+    this.#building?.supervisor.retryNow()
+  }
+
+  update(plugin: QueryPlugin, disk: Disk): void {
+    this.#latest = { plugin, disk }
+    this.#reconcile()
+  }
+
+  rebuild(): void {
+    const { supervisor, plugin } = this.#serving
+    const { name } = supervisor
+    if (this.#building !== null) return
+    const { state, reason } = supervisor.status()
+    if (state === 'failed') {
+      const why = reason === undefined ? '' : `: ${reason}`
+      throw new GlynError('QUERY_FAILED', `query ${name} does not load, so it cannot be built again${why}`)
+    }
+    if (state === 'loading')
+      throw new GlynError('UNAVAILABLE', `query ${name} is loading; try again when it has`)
+    if (this.#init.isPaused(this)) {
+      throw new GlynError('INVALID_ARGUMENT', `query ${name} is paused; resume it, then build it again`)
+    }
+    this.#init.log.info(
+      this.#fields(),
+      `query ${name}: it is built again beside its read model, which answers until then`,
+    )
+    this.#build(plugin, { isRebuild: true })
+  }
+
+  async pause(): Promise<void> {
+    const held = Promise.all(
+      [this.#serving, this.#building].map(version => version?.supervisor.hold('pause')),
+    )
+    await within(this.#init.clock, this.#init.limits.swapMsMax, held)
+  }
+
+  resume(): void {
+    this.#serving.supervisor.release('pause')
+    this.#building?.supervisor.release('pause')
+  }
+
+  async close(why?: string): Promise<void> {
+    this.#isClosed = true
+    this.#versionSwap.recheck()
+    await Promise.all([this.#serving.supervisor.close(why), this.#building?.supervisor.close(why)])
+    await this.#work
+  }
+
+  /** Ensures that the code on disk is either running or being built. */
+  #reconcile(): void {
+    const latest = this.#latest
+    if (latest === undefined || this.#isSwapping || this.#isClosed) return
+    const { plugin } = latest
+    if (this.#building !== null) {
+      if (isOnDisk(this.#building, latest)) return
+      if (isOnDisk(this.#serving, latest)) {
+        this.#init.log.info(
+          this.#fields(),
+          `query ${this.name}: its code is again that of the version that answers`,
+        )
+        this.#cancelBuild()
+      } else {
+        this.#logChanged('the new version is built anew')
+        this.#cancelBuild()
+        this.#build(plugin, { isRebuild: false })
+      }
+      return
+    }
+    if (isOnDisk(this.#serving, latest)) return
+    if (this.#serving.supervisor.isLoaded()) {
+      this.#logChanged('the new version is built beside the old one, which answers until then')
+      this.#build(plugin, { isRebuild: false })
+    } else {
+      this.#logChanged('it is loaded again')
+      const old = this.#serving
+      const next = this.#create(plugin, { isServing: true, isRebuild: false })
+      this.#serving = next
+      this.#enqueue(async () => {
+        await old.supervisor.close('its file has changed; ask again')
+        if (!this.#isClosed) void next.supervisor.start()
+      })
+    }
+  }
+
+  #logChanged(what: string): void {
+    const { file } = this.#init
+    this.#init.log.info(
+      this.#fields(),
+      `query ${this.name}: ${file === null ? 'its code' : basename(file)} has changed: ${what}`,
+    )
+  }
+
+  #build(plugin: QueryPlugin | null, { isRebuild }: { readonly isRebuild: boolean }): void {
+    const next = this.#create(plugin, { isServing: false, isRebuild })
+    this.#building = next
+    this.#enqueue(() => {
+      if (this.#building === next && !this.#isClosed) void next.supervisor.start()
+    })
+  }
+
+  #cancelBuild(): void {
+    const old = this.#building
+    this.#building = null
+    if (old === null) return
+    this.#enqueue(async () => {
+      await old.supervisor.close()
+      this.#init.removeNext(this)
+    })
+  }
+
+  #create(
+    plugin: QueryPlugin | null,
+    { isServing, isRebuild }: { readonly isServing: boolean; readonly isRebuild: boolean },
+  ): QueryVersion {
+    const supervisor = this.#init.createVersion(plugin, {
+      isServing,
+      claim: names => this.#claim(version, names),
+      onChange: () => this.#onChange(version),
+    })
+    const startedAtMs = this.#init.clock.now()
+    const version: QueryVersion = {
+      supervisor,
+      plugin,
+      helpersHash: undefined,
+      hasNextPath: false,
+      isRebuild,
+      startedAtMs,
+    }
+    return version
+  }
+
+  /** Claims the names that a version reported after loading, and returns the paths of its read model. */
+  #claim(version: QueryVersion, names: QueryNames): ClaimedPaths {
+    if (version === this.#building && names.formerly === this.formerly) {
+      const { path, nextPath } = this.#init.claim(names)
+      this.#maybePause(version, names)
+      version.hasNextPath = true
+      return { path: nextPath ?? path, nextPath: null }
+    }
+    const paths = this.#init.claim(names)
+    this.#maybePause(version, names)
+    if (version === this.#building) this.#becomeAnother(version)
+    // The file at `nextPath` is either left over from an earlier process, or in use by another version.
+    const isAlone = version === this.#serving && this.#building?.hasNextPath !== true
+    return isAlone ? paths : { ...paths, nextPath: null }
+  }
+
+  #maybePause(version: QueryVersion, names: QueryNames): void {
+    if (this.#init.isPaused(names)) void version.supervisor.hold('pause')
+  }
+
+  /** Replaces the old query, because its file now defines a query with another name. */
+  #becomeAnother(version: QueryVersion): void {
+    const old = this.#serving
+    const { name, formerly } = old.supervisor
+    this.#serving = version
+    this.#building = null
+    version.supervisor.serve()
+    this.#init.log.info(this.#fields(), `query ${name}: its file defines ${version.supervisor.name} now`)
+    this.#enqueue(async () => {
+      await old.supervisor.close('its file defines another query now')
+      this.#init.retire({ name, formerly })
+    })
+  }
+
+  #onChange(version: QueryVersion): void {
+    if (this.#isClosed) return
+    this.#versionSwap.recheck()
+    this.#maybeReplaceTruncated(version)
+    if (
+      version === this.#serving &&
+      version.supervisor.hasNext &&
+      !this.#hasResumed &&
+      this.#building === null
+    ) {
+      this.#hasResumed = true
+      this.#init.log.info(this.#fields(), `query ${this.name}: the rebuild that was under way goes on`)
+      this.#build(version.plugin, { isRebuild: true })
+      return
+    }
+    if (version !== this.#building || this.#isSwapping) return
+    const { supervisor } = version
+    if (!version.isRebuild && supervisor.isLoaded() && isSame(supervisor, this.#serving.supervisor)) {
+      // The code is the same: its files moved, it was renamed, or an irrelevant file changed.
+      this.#serving.plugin = version.plugin
+      this.#serving.supervisor.follow(supervisor)
+      this.#cancelBuild()
+    } else if (supervisor.isCaughtUp()) {
+      this.#isSwapping = true
+      this.#enqueue(() => this.#swap(version))
+    }
+  }
+
+  /**
+   * Rebuilds a version that has processed events which the store lost. The serving version keeps answering meanwhile. A
+   * paused query is not rebuilt.
+   */
+  #maybeReplaceTruncated(version: QueryVersion): void {
+    if (!version.supervisor.isTruncated || this.#isSwapping || this.#init.isPaused(this)) return
+    if (version === this.#building) this.#cancelBuild()
+    else if (version !== this.#serving || this.#building !== null) return
+    this.#build(version.plugin, { isRebuild: true })
+  }
+
+  async #swap(next: QueryVersion): Promise<void> {
+    const old = this.#serving.supervisor
+    try {
+      const isDone = await this.#versionSwap.swap(
+        { old, next: next.supervisor },
+        {
+          isWanted: () => this.#building === next,
+          exchange: () => {
+            this.#serving = next
+            this.#building = null
+          },
+        },
+      )
+      if (!isDone) return
+      const seconds = ((this.#init.clock.now() - next.startedAtMs) / 1000).toFixed(1)
+      const what = next.isRebuild ? 'the read model was built again' : 'the new version answers'
+      this.#init.log.info(this.#fields(), `query ${this.name}: ${what}, after ${seconds} s`)
+    } finally {
+      this.#isSwapping = false
+      this.#reconcile()
+      this.#maybeReplaceTruncated(this.#serving)
+    }
+  }
+
+  #enqueue(action: () => Promise<void> | void): void {
+    const done = this.#work.then(action)
+    this.#work = done.catch(error => {
+      const why = error instanceof Error ? error.message : String(error)
+      this.#init.log.error(this.#fields(), `query ${this.name}: ${why}`)
+    })
+  }
+
+  #fields() {
+    return { query: this.name, file: this.#init.file }
+  }
+}

@@ -1,0 +1,99 @@
+// Persistent state about queries outside their read models: which are paused, and when the files of some were removed.
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { GlynError } from '../../../core/errors.ts'
+
+export interface QueryNotes {
+  isPaused(name: string): boolean
+  setPaused(name: string, isPaused: boolean): void
+  /** The wall time in milliseconds at which each query's file was found missing, by query name. */
+  retired(): ReadonlyMap<string, number>
+  retire(name: string, timeMs: number): void
+  /** Call this when the file is back or the read model was deleted. */
+  unretire(name: string): void
+}
+
+/** Query names contain no dots, so this name cannot collide with a read model. */
+const fileName = 'notes.json'
+
+interface Content {
+  readonly paused: readonly string[]
+  readonly retired: Readonly<Record<string, string>>
+}
+
+/**
+ * Opens `<folder>/notes.json`, or keeps the notes in memory if `folder` is null. Throws EVENT_STORE_ERROR if the file
+ * is damaged.
+ */
+export function openQueryNotes(folder: string | null): QueryNotes {
+  const path = folder === null ? null : join(folder, fileName)
+  const { paused: pausedNames, retired: retiredTimes } = read(path)
+  const paused = new Set(pausedNames)
+  const retired = new Map(Object.entries(retiredTimes).map(([name, time]) => [name, Date.parse(time)]))
+
+  const write = (): void => {
+    if (folder === null || path === null) return
+    mkdirSync(folder, { recursive: true })
+    const content: Content = {
+      paused: [...paused].sort(),
+      retired: Object.fromEntries(
+        [...retired].map(([name, timeMs]) => [name, new Date(timeMs).toISOString()]),
+      ),
+    }
+    writeFileSync(`${path}.new`, `${JSON.stringify(content, null, 2)}\n`, { flush: true })
+    renameSync(`${path}.new`, path)
+  }
+
+  return {
+    isPaused: name => paused.has(name),
+    setPaused(name, isPaused) {
+      if (paused.has(name) === isPaused) return
+      const set = (value: boolean): void => void (value ? paused.add(name) : paused.delete(name))
+      set(isPaused)
+      try {
+        write()
+      } catch (error) {
+        // Roll back, so that a repeated call does not report success without writing.
+        set(!isPaused)
+        throw error
+      }
+    },
+    retired: () => retired,
+    retire(name, timeMs) {
+      retired.set(name, timeMs)
+      write()
+    },
+    unretire(name) {
+      if (retired.delete(name)) write()
+    },
+  }
+}
+
+function read(path: string | null): Content {
+  const nothing: Content = { paused: [], retired: {} }
+  if (path === null) return nothing
+  let text: string
+  try {
+    text = readFileSync(path, 'utf8')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return nothing
+    throw error
+  }
+  try {
+    const { paused, retired } = JSON.parse(text) as Partial<Content>
+    if (!Array.isArray(paused) || typeof retired !== 'object' || retired === null) {
+      throw new Error('it has no paused and retired')
+    }
+    return { paused, retired }
+  } catch (cause) {
+    const why = cause instanceof Error ? cause.message : String(cause)
+    const what = 'which queries are paused, and which have no file any more'
+    throw new GlynError(
+      'EVENT_STORE_ERROR',
+      `${path} is damaged (${why}). It says ${what}: correct or remove it`,
+      {
+        cause,
+      },
+    )
+  }
+}

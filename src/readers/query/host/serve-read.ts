@@ -1,0 +1,50 @@
+// Serves reads from the event source, within a deadline, for a runner that cannot read the log file directly.
+import type { Clock } from '../../../core/clock.ts'
+import { GlynError, hasCode } from '../../../core/errors.ts'
+import { noOrder } from '../../../core/event-order.ts'
+import { withHardDeadline } from '../../../time/waiting.ts'
+import type { EventSource } from '../query.ts'
+import type { FromRunner, ToRunner } from '../runner-messages.ts'
+
+export type ReadRequest = Extract<FromRunner, { type: 'read' | 'read-cuts' }>
+
+export interface ServeReadInit {
+  readonly source: EventSource
+  readonly clock: Clock
+  readonly readMsMax: number
+  /** Aborted when the requesting runner has exited. */
+  readonly ended: AbortSignal
+  /** Called if the store has lost the entry that the runner read last. */
+  readonly onTruncated?: () => void
+}
+
+/** Returns null if the runner has exited. Never throws: a failure is returned as a `read-failed` message. */
+export async function serveRead(init: ServeReadInit, request: ReadRequest): Promise<ToRunner | null> {
+  const { id } = request
+  const { source, clock, readMsMax, ended } = init
+  try {
+    const page = await withHardDeadline(clock, readMsMax, signal => readFrom(source, request, signal), {
+      late: () => new GlynError('TIMEOUT', `no answer within ${readMsMax} ms`),
+      outer: ended,
+    })
+    return { type: 'events', id, ...page }
+  } catch (error) {
+    if (ended.aborted) return null
+    if (hasCode(error, 'HISTORY_TRUNCATED')) init.onTruncated?.()
+    const message = error instanceof Error ? error.message : String(error)
+    return { type: 'read-failed', id, error: { message, stack: null } }
+  }
+}
+
+function readFrom(
+  source: EventSource,
+  request: ReadRequest,
+  signal: AbortSignal,
+): ReturnType<EventSource['read']> {
+  if (request.type === 'read') {
+    const { partition, afterIndex, limit, last, filter } = request
+    return source.read(partition, { afterIndex, limit, last, filter }, { signal })
+  }
+  if (source.readCuts === undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
+  return source.readCuts(request.afterIndex, { signal })
+}

@@ -1,0 +1,80 @@
+// Starts a query runner, either in a worker thread or on the current thread.
+
+import type { Clock } from '../../../core/clock.ts'
+import type { PluginFile } from '../../../plugin/plugin-files.ts'
+import type { ThreadLimits } from '../../../plugin/plugin-thread.ts'
+import type { KeptCode } from '../../../plugin/resolve-hook.ts'
+import type { StartThread, ThreadEvents, ThreadHandle } from '../../../plugin/start-thread.ts'
+import { nativeMicrotask } from '../../../time/native-timers.ts'
+import type { NormalQuery } from '../define-query.ts'
+import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { startQueryRunner } from '../thread/query-runner.ts'
+import type { QueryThreadData } from '../thread/query-worker.ts'
+import type { ConnectReadModel } from '../thread/read-model.ts'
+
+/** Starts a runner that immediately loads its query: from `kept`, or from disk if that is null. */
+export type SpawnRunner = (events: ThreadEvents<FromRunner>, kept: KeptCode | null) => ThreadHandle<ToRunner>
+
+/**
+ * Runs the query in its own thread, which isolates a plugin that loops, leaks or exits. `dataDirectory` becomes
+ * `GLYN_DATA_DIR` in the thread's environment.
+ */
+export function spawnInThread(
+  plugin: PluginFile,
+  init: {
+    readonly dataDirectory: string | null
+    readonly limits: ThreadLimits
+    readonly startThread: StartThread
+  },
+): SpawnRunner {
+  const { dataDirectory, limits, startThread } = init
+  return (events, kept) => {
+    const { GLYN_DATA_DIR: _, ...inherited } = process.env as Readonly<Record<string, string | undefined>>
+    const env = dataDirectory === null ? inherited : { ...inherited, GLYN_DATA_DIR: dataDirectory }
+    const data: QueryThreadData = { kept }
+    return startThread(
+      { name: 'glyn-query', entry: 'readers/query/thread/query-worker', plugin, data, env, limits },
+      events,
+    )
+  }
+}
+
+/**
+ * Runs a definition that was passed as an object on the current thread, because functions cannot be sent to another
+ * one. There is no isolation: a handler that loops blocks the whole node, and only an async handler (function form)
+ * that never settles is detected. The runner code is the same as in a thread.
+ */
+export function spawnInline(query: NormalQuery, clock: Clock, connect?: ConnectReadModel): SpawnRunner {
+  return events => {
+    let receive: ((message: ToRunner) => void) | undefined
+    let hasExited = false
+    const end = (): void => {
+      if (hasExited) return
+      hasExited = true
+      nativeMicrotask(() => events.onExit(null))
+    }
+    startQueryRunner({
+      port: {
+        post: message => nativeMicrotask(() => hasExited || events.onMessage(message)),
+        onMessage: listener => {
+          receive = listener
+        },
+        close: end,
+      },
+      load: () => Promise.resolve(query),
+      soon: action => void clock.soon(action),
+      now: () => clock.now(),
+      wallTime: () => clock.wallTime(),
+      connect,
+      // The host already has a connection on this thread, so it reads for inline queries.
+      openReader: () => Promise.reject(new Error('a query on the main thread reads through the host')),
+    })
+    return {
+      post: message => nativeMicrotask(() => hasExited || receive?.(message)),
+      terminate() {
+        receive?.({ type: 'close', isUrgent: true })
+        end()
+      },
+    }
+  }
+}

@@ -1,0 +1,117 @@
+// Derives the status of a query and the reason why it is stalled. Status, problems, `explain`, `forget` and the errors
+// of waiting requests all use this file. README.md lists the states.
+import { archiveWaitAdvice, isArchiveWait } from '../../../core/history-offloaded.ts'
+import type { ErrorMemory, LastError } from '../../../plugin/error-text.ts'
+import type { PluginThread } from '../../../plugin/plugin-thread.ts'
+import type { QueryState, QueryStatus } from '../query.ts'
+import type { ParkedCounts } from '../thread/parked-entries.ts'
+import type { MessageQueue } from './message-queue.ts'
+import type { QueryFailures } from './query-failures.ts'
+import type { QueryHolds } from './query-holds.ts'
+import type { QueryIdentity } from './query-identity.ts'
+import type { QueryProgress } from './query-progress.ts'
+
+/** The status of one version. The lifecycle adds `building`. */
+export type VersionStatus = Omit<QueryStatus, 'building'>
+
+export interface VersionAspects {
+  readonly identity: QueryIdentity
+  readonly progress: QueryProgress
+  readonly thread: Pick<PluginThread<never>, 'phase' | 'state'>
+  readonly holds: Pick<QueryHolds, 'has'>
+  readonly failures: Pick<QueryFailures, 'last'>
+  readonly lastError: ErrorMemory
+}
+
+export function versionStatus(
+  version: VersionAspects,
+  more: { readonly parked: ParkedCounts; readonly messages: Pick<MessageQueue, 'counts'> },
+): VersionStatus {
+  const { identity, progress, thread, lastError } = version
+  const messages = more.messages.counts()
+  const lag = progress.lag()
+  const mayRun = thread.phase !== 'failed' && thread.phase !== 'stopped'
+  return {
+    name: identity.name,
+    ...(identity.formerly === identity.name ? {} : { formerly: identity.formerly }),
+    version: identity.version,
+    ...stateOf(version),
+    lag,
+    lagSeconds: progress.lagSeconds(),
+    ratePerSecond: progress.ratePerSecond(),
+    parked: more.parked.failed,
+    held: more.parked.held,
+    progress: !progress.hasCaughtUp && lag > 0 && mayRun ? progress.done() : null,
+    positions: Object.fromEntries([...progress.positions].sort(([a], [b]) => a - b)),
+    file: identity.file,
+    lastError: lastError.last,
+    ...(messages === null ? {} : { messages }),
+  }
+}
+
+type StateAndReason = Pick<QueryStatus, 'state' | 'reason'>
+
+/** Returns the state, which is determined by the first condition that blocks the query. */
+function stateOf({
+  progress,
+  thread,
+  holds,
+  failures,
+  lastError,
+}: Omit<VersionAspects, 'identity'>): StateAndReason {
+  const { state } = thread
+  if (state === 'loading') return { state }
+  if (state !== 'running') return { state, ...reasonOf(lastError.last) }
+  if (holds.has('pause')) return { state: 'paused' }
+  const failure = failures.last()
+  if (failure !== null) return { state: 'retrying', ...reasonOf(failure) }
+  return { state: progress.isUpToDate() ? 'running' : 'catching-up' }
+}
+
+const reasonOf = (error: LastError | null): Pick<StateAndReason, 'reason'> =>
+  error === null ? {} : { reason: error.message }
+
+/** Describes the state and its reason, for the errors of waiting requests. */
+export function describeQueryState(version: Omit<VersionAspects, 'identity'>): string {
+  const { state, reason } = stateOf(version)
+  return reason === undefined ? state : `${state}: ${reason}`
+}
+
+const stalledStates: ReadonlySet<QueryState> = new Set(['stopped', 'failed', 'retrying', 'paused'])
+
+/** Whether the query is not processing events, in at least one partition. */
+export const isQueryStalled = ({ state }: Pick<QueryStatus, 'state'>): boolean => stalledStates.has(state)
+
+/** Describes a stalled query and what to do about it. Returns null if the query is running or soon will be. */
+export function describeQueryStall({ name, state, reason, lag, building }: QueryStatus): {
+  readonly what: string
+  readonly because: string | undefined
+  readonly todo: string
+} | null {
+  if (isArchiveWait(building?.reason))
+    return {
+      what: `query ${name}: its new version is waiting for the archive`,
+      because: building?.reason,
+      todo: archiveWaitAdvice,
+    }
+  if (building?.reason !== undefined)
+    return {
+      what: `query ${name}: its new version does not get further`,
+      because: building.reason,
+      todo: 'the old one goes on; correct the file',
+    }
+  const is = (what: string, todo: string) => ({ what: `query ${name} ${what}`, because: reason, todo })
+  switch (state) {
+    case 'stopped':
+      return is('is stopped', 'correct its file; it starts again when that changes')
+    case 'failed':
+      return is('does not load', 'correct its file; it is tried again by itself')
+    case 'retrying':
+      if (isArchiveWait(reason)) return is('is waiting for the archive', archiveWaitAdvice)
+      return is('is retrying', 'correct its code or what it needs; it goes on where it was')
+    case 'paused':
+      return is(`is paused, ${lag} entries behind`, `glyn-node queries resume ${name}`)
+    default:
+      return null
+  }
+}

@@ -1,0 +1,39 @@
+// Gives a query's worker thread read-only access to the events on this node's disk.
+import { dirname } from 'node:path'
+import { isForReaders } from '../../core/system-types.ts'
+import { openRow } from '../../store/event-cipher.ts'
+import { hasKeyFiles } from '../../store/sqlite/key-files.ts'
+import { openSqliteKeyReader, type SqliteKeyReader } from '../../store/sqlite/sqlite-key-reader.ts'
+import { openSqliteLogReader } from '../../store/sqlite/sqlite-log-reader.ts'
+import type { LogFileReader } from './query.ts'
+
+export function openLogReader(path: string): LogFileReader {
+  const reader = openSqliteLogReader(path)
+  const directory = dirname(path)
+  let keys: SqliteKeyReader | undefined
+  /** Opens the key files lazily, because they are created with the first key. */
+  const lookUp = {
+    find(id: string) {
+      if (keys === undefined && hasKeyFiles(directory)) keys = openSqliteKeyReader(directory)
+      return keys?.find(id)
+    },
+  }
+  return {
+    readPartition(partition, range) {
+      let { afterIndex } = range
+      for (;;) {
+        const page = reader.readPartition(partition, { ...range, afterIndex })
+        const { throughIndex } = page
+        const events = page.events.filter(isForReaders).map(row => openRow(lookUp, row))
+        // Skip pages that contain only internal events.
+        if (events.length > 0 || throughIndex >= range.throughIndex || throughIndex <= afterIndex)
+          return { events, throughIndex }
+        afterIndex = throughIndex
+      }
+    },
+    close() {
+      reader.close()
+      keys?.close()
+    },
+  }
+}

@@ -1,0 +1,494 @@
+// Hosts all queries (projections) of a node. Each runs independently, is addressed by name, and can be replaced while
+// the node runs.
+
+import { createHash } from 'node:crypto'
+import { basename, join, resolve } from 'node:path'
+import { InvariantError } from '../../core/assert.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import { decodeJson } from '../../core/json.ts'
+import type { Log } from '../../core/log.ts'
+import type { QueryMessage } from '../../core/query-message.ts'
+import { type StartThread, startThread } from '../../plugin/start-thread.ts'
+import { type StartTurns, startTurns } from '../../plugin/start-turns.ts'
+import { createHeadHistory } from '../../time/head-history.ts'
+import { within } from '../../time/waiting.ts'
+import {
+  type AnyQuery,
+  type AnyQueryFunction,
+  type NormalQuery,
+  normalizeQuery,
+  type QueryNames,
+  type QueryReads,
+} from './define-query.ts'
+import { type AskOptions, nearestFirst } from './host/ask-queue.ts'
+import {
+  type ClaimedPaths,
+  createQueryLifecycle,
+  type FailingPartition,
+  type QueryLifecycle,
+} from './host/query-lifecycle.ts'
+import { openQueryNotes } from './host/query-notes.ts'
+import { type BatchTracing, createQuerySupervisor } from './host/query-supervisor.ts'
+import type { Disk } from './host/query-version.ts'
+import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runner.ts'
+import type { QueryPlugin } from './load-queries.ts'
+import type { EventSource, QueryStatus } from './query.ts'
+import { type QueryLimits, queryLimits } from './query-limits.ts'
+import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
+import { listReadModels, readModelPaths, removeReadModels } from './thread/read-model-files.ts'
+
+/**
+ * A query file, or a definition passed as an object or function. The latter runs on the main thread, without isolation.
+ */
+export type HostedQuery = QueryPlugin | AnyQuery | AnyQueryFunction
+
+export interface QueryHostInit {
+  readonly queries: readonly HostedQuery[]
+  /** Read models are stored as `<dataDirectory>/queries/<name>.db`. Null keeps them in memory. */
+  readonly dataDirectory: string | null
+  readonly source: EventSource
+  readonly clock: Clock
+  readonly log: Log
+  /** Identifies the event history (the cluster id). A read model from another history is rebuilt. */
+  readonly history?: string
+  readonly limits?: Partial<QueryLimits>
+  /** Limits how many threads start at once. Defaults to the limiter that the whole process shares. */
+  readonly turns?: StartTurns
+  /** Starts the thread of a query file. Defaults to a worker thread. */
+  readonly startThread?: StartThread
+  /** Opens the read models of definitions passed in code. Defaults to files. The simulator overrides it. */
+  readonly connect?: ConnectReadModel
+  readonly tracing?: BatchTracing
+}
+
+export interface QueryHost {
+  /**
+   * Resolves when every query has loaded or failed to load, or after `startMsMax`. Throws INVALID_ARGUMENT for an
+   * invalid definition.
+   */
+  start(): Promise<void>
+  /**
+   * Throws UNKNOWN_QUERY, UNKNOWN_QUESTION, INVALID_ARGUMENT, QUERY_LAGGING (`after` was not reached in time), TIMEOUT,
+   * QUERY_FAILED (the answer threw, or the query is stopped), OVERLOADED, SHUTTING_DOWN, or the signal's reason.
+   */
+  ask(
+    name: string,
+    question: string,
+    parameters: Readonly<Record<string, unknown>>,
+    options: AskOptions,
+  ): Promise<unknown>
+  /** Like `ask`, but returns UTF-8 JSON, so that a caller that only forwards a large answer need not parse it. */
+  askJson: (...question: Parameters<QueryHost['ask']>) => Promise<Uint8Array>
+  /** Delivers the message to every query that has an `onMessage`. */
+  deliver(message: QueryMessage): void
+  /** Sorted by name. */
+  status(): readonly QueryStatus[]
+  /** What each loaded query reads, sorted by name. `next` describes a version that is being built. */
+  reads(): readonly ({ readonly name: string; readonly next?: QueryReads } & QueryReads)[]
+  /** The failing partitions of all queries. */
+  failing(): readonly ({ readonly name: string } & FailingPartition)[]
+  /** See {@link QueryLifecycle.skipBackoff}. Throws UNKNOWN_QUERY. */
+  skipBackoff(name: string, partition: number, action: 'retry' | 'park'): boolean
+  /** Read model files that belong to no running query. They are deleted after the grace period. */
+  unclaimedReadModels(): readonly string[]
+  /** Throws UNKNOWN_QUERY and the errors that {@link QueriesApi} documents. */
+  rebuild(name: string): QueryStatus
+  pause(name: string): Promise<QueryStatus>
+  resume(name: string): QueryStatus
+  /**
+   * Applies the current set of files. New queries start, changed ones are built alongside their old versions, and
+   * removed ones stop. Queries passed in code are not affected. Resolves when the removed queries have stopped.
+   */
+  setFiles(files: readonly QueryPlugin[], disk: Disk): Promise<void>
+  /** The files that queries were loaded from. */
+  parts(): readonly string[]
+  /** Calls the listener when `parts` may have changed. There is at most one listener. */
+  onLoaded(listener: () => void): void
+  /** Returns the database file of the serving read model, or null if it is in memory. Throws UNKNOWN_QUERY. */
+  readModelOf(name: string): string | null
+  /** Finishes the batches in progress. Idempotent. */
+  close(): Promise<void>
+}
+
+export function createQueryHost(init: QueryHostInit): QueryHost {
+  const { source, clock, log, history = '' } = init
+  const dataDirectory = init.dataDirectory === null ? null : resolve(init.dataDirectory)
+  const folder = dataDirectory === null ? null : join(dataDirectory, 'queries')
+  /** Simulated read models have no files. */
+  const realFolder = init.connect === undefined ? folder : null
+  const limits: QueryLimits = { ...queryLimits, ...init.limits }
+  const notes = openQueryNotes(realFolder)
+  const headHistory = createHeadHistory({ clock, heads: () => source.heads() })
+  const lifecycles = new Set<QueryLifecycle>()
+  /** The names that each query claimed last. */
+  const names = new Map<QueryLifecycle, QueryNames>()
+  /** The queries that are waiting for a name which another query has. */
+  const wanted = new Map<QueryLifecycle, QueryNames>()
+  /** The queries that the host started with. Null once all of them have loaded or failed to load. */
+  let starting: ReadonlySet<QueryLifecycle> | null = new Set()
+  let notifyLoaded = (): void => {}
+  let changes: Promise<void> = Promise.resolve()
+  const unsubscribes: (() => void)[] = []
+  let cancelSweep: () => void = () => {}
+  let closing: Promise<void> | undefined
+
+  /** Files always keep the original name of the query. */
+  const pathsOf = ({ formerly }: QueryNames): ClaimedPaths => {
+    if (folder === null) return { path: ':memory:', nextPath: null }
+    const { path, nextPath } = readModelPaths(folder, formerly)
+    return { path, nextPath: realFolder === null ? null : nextPath }
+  }
+
+  /**
+   * Resolves name conflicts. If both queries were present at startup, both fail. Otherwise the running query continues
+   * and the newcomer fails.
+   */
+  const claim = (lifecycle: QueryLifecycle, { name, formerly }: QueryNames): ClaimedPaths => {
+    const own = { name, formerly }
+    // During startup, the listener is notified only once at the end, because it scans all files.
+    if (starting === null) notifyLoaded()
+    const conflicts = [...names].filter(
+      ([other, theirs]) => other !== lifecycle && haveCommonName(own, theirs),
+    )
+    const shared = conflicts.some(([, theirs]) => haveCommonName({ name, formerly: name }, theirs))
+      ? name
+      : formerly
+    const isInitial = (one: QueryLifecycle): boolean => starting?.has(one) === true
+    const incumbent = conflicts.find(
+      ([rival]) => rival.isEstablished() && !(isInitial(lifecycle) && isInitial(rival)),
+    )?.[0]
+    if (incumbent !== undefined) {
+      wanted.set(lifecycle, own)
+      throw new Error(
+        `query ${shared} is also defined by ${originOf(incumbent)}, which was there first and goes on; this one does not run`,
+      )
+    }
+    const before = names.get(lifecycle)
+    names.set(lifecycle, own)
+    if (before !== undefined && !haveCommonName(before, own)) retryWaitingFor(before)
+    if (conflicts.length > 0) {
+      const files = conflicts.map(([rival]) => originOf(rival)).join(', ')
+      for (const [rival] of conflicts)
+        rival.fail(`query ${shared} is also defined by ${originOf(lifecycle)}; none of them runs`)
+      throw new Error(`query ${shared} is also defined by ${files}; none of them runs`)
+    }
+    wanted.delete(lifecycle)
+    tryCleanup(() => notes.unretire(formerly))
+    // Run the sweep that was postponed while this query's name was unknown.
+    if (starting === null) scheduleSweep(0)
+    return pathsOf(own)
+  }
+
+  /** Retries the queries that failed because these names were taken. */
+  const retryWaitingFor = (free: QueryNames): void => {
+    for (const [lifecycle, theirs] of [...names, ...wanted])
+      if (haveCommonName(theirs, free)) lifecycle.retryNow()
+  }
+
+  const retire = (old: QueryNames): void => {
+    retryWaitingFor(old)
+    if ([...names.values()].some(({ formerly }) => formerly === old.formerly)) return
+    tryCleanup(() => notes.retire(old.formerly, clock.wallTime()))
+    scheduleSweep()
+  }
+
+  /**
+   * Logs a failed cleanup instead of throwing. A full or read-only disk must not stop anything, and a later sweep
+   * retries.
+   */
+  const tryCleanup = (action: () => void): void => {
+    try {
+      action()
+    } catch (error) {
+      const why = error instanceof Error ? error.message : String(error)
+      log.warn({}, `read models without a file cannot be tidied away: ${why}; tried again later`)
+    }
+  }
+
+  const storedNames = (): ReadonlySet<string> => new Set([...names.values()].map(({ formerly }) => formerly))
+
+  /**
+   * Deletes unclaimed read models after the grace period. Nothing is deleted while a file fails to load, because any
+   * read model could belong to it.
+   */
+  const sweep = (): void => {
+    if (realFolder === null) return
+    const claimed = storedNames()
+    const isEveryNameKnown = [...lifecycles].every(lifecycle => names.has(lifecycle))
+    for (const name of listReadModels(realFolder)) {
+      if (!claimed.has(name) && isEveryNameKnown && !notes.retired().has(name))
+        tryCleanup(() => notes.retire(name, clock.wallTime()))
+    }
+    for (const [name, timeMs] of [...notes.retired()]) {
+      if (claimed.has(name) || clock.wallTime() - timeMs < limits.graceMs || !isEveryNameKnown) continue
+      tryCleanup(() => {
+        removeReadModels(readModelPaths(realFolder, name))
+        log.info({ query: name }, `query ${name}: its file is gone for long; its read model is removed`)
+        notes.unretire(name)
+        notes.setPaused(name, false)
+      })
+    }
+  }
+
+  const scheduleSweep = (overdueMs = sweepRetryMs): void => {
+    cancelSweep()
+    if (realFolder === null || closing !== undefined) return
+    const remainingMs = [...notes.retired().values()].map(
+      timeMs => timeMs + limits.graceMs - clock.wallTime(),
+    )
+    if (remainingMs.length === 0) return
+    const nextMs = Math.min(...remainingMs)
+    // An overdue read model either could not be deleted yet, or may belong to a file that has not loaded.
+    const waitMs = nextMs > 0 ? nextMs : overdueMs
+    cancelSweep = clock.after(waitMs, () => {
+      sweep()
+      scheduleSweep()
+    })
+  }
+
+  const begin = (hosted: HostedQuery): QueryLifecycle => {
+    const plugin = typeof hosted === 'object' && 'file' in hosted ? hosted : null
+    const inline = plugin === null ? inlinePlan(hosted as AnyQuery | AnyQueryFunction) : null
+    const name = inline?.name ?? plugin?.name ?? ''
+    const lifecycle: QueryLifecycle = createQueryLifecycle({
+      name,
+      file: plugin?.file ?? null,
+      plugin,
+      createVersion: (version, options) =>
+        createQuerySupervisor({
+          ...(version === null ? (inline ?? missingPlan()) : planOf(version)),
+          ...options,
+          history,
+          count: () => lifecycles.size,
+          // An inline query reads through the host, which already has a connection on this thread.
+          mayReadLog: plugin !== null,
+          turns: plugin === null ? null : (init.turns ?? startTurns),
+          source,
+          headHistory,
+          tracing: init.tracing,
+          clock,
+          log,
+          limits,
+        }),
+      claim: requested => claim(lifecycle, requested),
+      retire(old) {
+        if (names.get(lifecycle)?.formerly === old.formerly) names.delete(lifecycle)
+        retire(old)
+      },
+      isPaused: ({ formerly }) => notes.isPaused(formerly),
+      removeNext(old) {
+        const { nextPath } = pathsOf(old)
+        if (nextPath !== null) removeFiles(nextPath)
+      },
+      clock,
+      log,
+      limits,
+    })
+    lifecycles.add(lifecycle)
+    return lifecycle
+  }
+
+  const planOf = (plugin: QueryPlugin): Plan => {
+    const { name, file, contentHash } = plugin
+    return {
+      name,
+      file,
+      contentHash,
+      spawn: spawnInThread(plugin, { dataDirectory, limits, startThread: init.startThread ?? startThread }),
+    }
+  }
+
+  const inlinePlan = (hosted: AnyQuery | AnyQueryFunction): Plan => {
+    const query = normalizeQuery(hosted)
+    const spawn = spawnInline(query, clock, init.connect)
+    return { name: query.name, file: null, contentHash: codeHash(query), spawn }
+  }
+
+  const end = async (lifecycle: QueryLifecycle): Promise<void> => {
+    const own = names.get(lifecycle)
+    const { name } = own ?? lifecycle
+    lifecycles.delete(lifecycle)
+    wanted.delete(lifecycle)
+    await lifecycle.close('its file is gone')
+    names.delete(lifecycle)
+    const file = lifecycle.file === null ? '' : basename(lifecycle.file)
+    const kept =
+      own === undefined ? '' : `; its read model is kept for ${Math.round(limits.graceMs / 3_600_000)} h`
+    log.info({ query: name, file: lifecycle.file }, `query ${name}: ${file} is gone, it stops${kept}`)
+    if (own !== undefined) retire(own)
+  }
+
+  const applyFiles = async (files: readonly QueryPlugin[], disk: Disk): Promise<void> => {
+    const byFile = new Map(files.map(plugin => [plugin.file, plugin]))
+    const gone = [...lifecycles].filter(
+      ({ file }) => file !== null && !byFile.has(file) && !disk.unreadable.has(file),
+    )
+    await Promise.all(gone.map(end))
+    if (closing !== undefined) return
+    for (const plugin of files) {
+      const lifecycle = [...lifecycles].find(({ file }) => file === plugin.file)
+      if (lifecycle !== undefined) {
+        lifecycle.update(plugin, disk)
+        continue
+      }
+      log.info(
+        { query: plugin.name, file: plugin.file },
+        `query ${plugin.name}: ${basename(plugin.file)} is new, it starts`,
+      )
+      void begin(plugin).start()
+    }
+  }
+
+  /** Also matches the original name, which clients may still use, and a new name whose version is still being built. */
+  const find = (name: string): QueryLifecycle => {
+    const own = [...lifecycles].filter(lifecycle => lifecycle.name === name)
+    const found =
+      own.length > 0
+        ? own
+        : [...lifecycles].filter(lifecycle =>
+            haveCommonName({ name, formerly: name }, names.get(lifecycle) ?? lifecycle),
+          )
+    const [first] = found
+    if (first !== undefined) return found.find(lifecycle => lifecycle.isEstablished()) ?? first
+    const allowed = nearestFirst(name, [...new Set([...lifecycles].map(lifecycle => lifecycle.name))])
+    const text = allowed.length === 0 ? 'no query is loaded' : `allowed: ${allowed.join(', ')}`
+    throw new GlynError('UNKNOWN_QUERY', `there is no query ${JSON.stringify(name)}; ${text}`, {
+      details: { allowed },
+    })
+  }
+
+  const askJson: QueryHost['askJson'] = async (name, question, parameters, options) => {
+    if (closing !== undefined) throw new GlynError('SHUTTING_DOWN', 'the node is stopping')
+    return await find(name).ask(question, parameters, options)
+  }
+
+  return {
+    async start() {
+      const begun = init.queries.map(begin)
+      starting = new Set(begun)
+      const onAdvance = (): void => {
+        headHistory.advance()
+        for (const lifecycle of lifecycles) lifecycle.advance()
+      }
+      unsubscribes.push(source.onAdvance(onAdvance))
+      const stop = source.onTruncated?.(({ partition, keptIndex }) => {
+        for (const lifecycle of lifecycles) lifecycle.truncated(partition, keptIndex)
+      })
+      if (stop !== undefined) unsubscribes.push(stop)
+      const loaded = Promise.all(begun.map(lifecycle => lifecycle.start())).then(() => {
+        starting = null
+        notifyLoaded()
+        if (closing !== undefined) return
+        sweep()
+        scheduleSweep()
+      })
+      await within(clock, limits.startMsMax, loaded)
+    },
+    ask: async (...question) => decodeJson(await askJson(...question)),
+    askJson,
+    deliver(message) {
+      for (const lifecycle of lifecycles) lifecycle.deliver(message)
+    },
+    status: () =>
+      [...lifecycles].map(lifecycle => lifecycle.status()).sort((a, b) => (a.name < b.name ? -1 : 1)),
+    reads: () =>
+      [...lifecycles]
+        .flatMap(lifecycle => {
+          const reads = lifecycle.reads()
+          const next = lifecycle.nextReads()
+          return reads === null
+            ? []
+            : [{ name: lifecycle.name, ...reads, ...(next === null ? {} : { next }) }]
+        })
+        .sort((a, b) => (a.name < b.name ? -1 : 1)),
+    failing: () =>
+      [...lifecycles].flatMap(lifecycle =>
+        lifecycle.failing().map(one => ({ ...one, name: lifecycle.name })),
+      ),
+    skipBackoff: (name, partition, action) => find(name).skipBackoff(partition, action),
+    unclaimedReadModels() {
+      if (realFolder === null) return []
+      // A closing query still has its entry in `names`, but no longer appears in `status`.
+      const claimed = new Set([...lifecycles].map(lifecycle => names.get(lifecycle)?.formerly))
+      const unclaimed = listReadModels(realFolder).filter(name => !claimed.has(name))
+      return unclaimed.map(name => readModelPaths(realFolder, name).path)
+    },
+    readModelOf: name => (folder === null ? null : pathsOf(find(name)).path),
+    rebuild(name) {
+      const lifecycle = find(name)
+      if (init.connect !== undefined) {
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `query ${name} has a simulated read model: it is not built again`,
+        )
+      }
+      lifecycle.rebuild()
+      return lifecycle.status()
+    },
+    async pause(name) {
+      const lifecycle = find(name)
+      notes.setPaused(lifecycle.formerly, true)
+      await lifecycle.pause()
+      return lifecycle.status()
+    },
+    resume(name) {
+      const lifecycle = find(name)
+      notes.setPaused(lifecycle.formerly, false)
+      lifecycle.resume()
+      return lifecycle.status()
+    },
+    setFiles(files, disk) {
+      if (closing !== undefined) return closing
+      const applied = changes.then(() => (closing === undefined ? applyFiles(files, disk) : undefined))
+      changes = applied.catch(() => undefined)
+      return applied
+    },
+    onLoaded(listener) {
+      notifyLoaded = listener
+    },
+    parts: () => [...new Set([...lifecycles].flatMap(lifecycle => lifecycle.parts()))],
+    close() {
+      closing ??= (async () => {
+        for (const stop of unsubscribes) stop()
+        cancelSweep()
+        await changes
+        await Promise.all([...lifecycles].map(lifecycle => lifecycle.close()))
+      })()
+      return closing
+    },
+  }
+}
+
+/** The interval between sweeps while a read model is overdue, for example because some file has not loaded. */
+const sweepRetryMs = 60_000
+
+const haveCommonName = (own: QueryNames, theirs: QueryNames): boolean =>
+  [own.name, own.formerly].some(name => name === theirs.name || name === theirs.formerly)
+
+const originOf = (lifecycle: QueryLifecycle): string => lifecycle.file ?? 'a definition given in code'
+
+function missingPlan(): never {
+  throw new InvariantError('a query has a file or a definition')
+}
+
+interface Plan {
+  readonly name: string
+  readonly file: string | null
+  readonly contentHash: string
+  readonly spawn: SpawnRunner
+}
+
+/**
+ * Hashes the code of a query that was passed as an object and so has no file. The result is the hex SHA-256 of the
+ * source text of everything that fills the read model. Captured variables are not covered, so authors must raise
+ * `version` when those change.
+ */
+function codeHash({ formerly, definition, call }: NormalQuery): string {
+  const { filter = null, init, handle, onMessage, order } = definition ?? {}
+  // These fields were added in a later release. A query without them must keep its hash.
+  const later = [onMessage, order].filter(part => part !== undefined)
+  const parts = [formerly, filter, init, handle, call, ...later]
+  const texts = parts.map(part => (typeof part === 'function' ? String(part) : JSON.stringify(part ?? null)))
+  return createHash('sha256').update(JSON.stringify(texts)).digest('hex')
+}

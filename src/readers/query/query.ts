@@ -1,0 +1,290 @@
+// The public types of queries (projections), and the port through which the host reads events.
+
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { Database } from 'better-sqlite3'
+import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
+import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
+import type { QueryMessage } from '../../core/query-message.ts'
+import type { EntryRef, StoredEvent } from '../../core/record.ts'
+import type { EventPage } from '../../store/event-page.ts'
+
+/**
+ * The read model of a query: a SQLite database. It is a named interface so that inferred types can be emitted in
+ * declaration files.
+ */
+export interface QueryDatabase extends Database {}
+
+/**
+ * The function form of a query, as in the original Glyn. It is called with consecutive events of one aggregate at a
+ * time, in partition order, and awaited.
+ *
+ * It has a checkpoint but no read model. The checkpoint is written after each slow call, and every few milliseconds if
+ * calls are fast. Side effects therefore happen at least once: after a crash, the calls since the last checkpoint are
+ * repeated. Only the writes of a full query to its `db` happen exactly once.
+ */
+export type QueryFunction<Event extends DomainEvent = DomainEvent> = {
+  // Method parameters are bivariant, so a function for specific events is assignable to one for any events.
+  /** The next events are delivered only after this call has settled. */
+  call(aggregateId: string, events: readonly EnvelopeOf<Event>[]): void | Promise<void>
+}['call']
+
+/**
+ * The full form of a query (projection), which owns a read model. `Answers` describes its questions, and gives
+ * `node.query(balance, 'get', …)` its parameter and result types.
+ */
+export interface QueryDefinition<
+  Event extends DomainEvent = DomainEvent,
+  Answers extends AnyAnswers = AnyAnswers,
+> {
+  /** Consists of lower-case letters, digits, `-` and `_`. It also names the database file. */
+  readonly name: string
+  /**
+   * The original name of a renamed query. The query keeps its read model, checkpoint and dead letters, and answers to
+   * both names. Keep this field permanently.
+   */
+  readonly formerly?: string
+  /** The author's version of the read model. Defaults to 1. */
+  readonly version?: number
+  readonly filter?: { readonly aggregateTypes?: readonly string[]; readonly eventTypes?: readonly string[] }
+  /**
+   * `cluster` delivers the events of all aggregates in one global order, which is the same on every node and in every
+   * rebuild. It adds about 100 ms of latency, and is not available on a shared store. If omitted, events are ordered
+   * only within a partition.
+   */
+  readonly order?: 'cluster'
+  /**
+   * `false` means that the query can be rebuilt without the events that an aggregate's `ends` and `carry` remove
+   * (retention), and that it deletes its data from them when it receives `glyn.Removed`. If omitted, no events of the
+   * types that the query reads are removed.
+   */
+  readonly needsEnded?: boolean
+  /** Creates tables. Runs at every start, before any event. */
+  init?(db: QueryDatabase): void
+  /**
+   * Handles consecutive events of one aggregate, in partition order. Its writes commit atomically with the checkpoint,
+   * so it must be synchronous. If it throws, it is called again with the same events. If it runs longer than
+   * `batchMsMax` (10 s), its thread is terminated and it is called again.
+   */
+  handle(
+    aggregateId: string,
+    events: readonly EnvelopeOf<Event>[],
+    context: { readonly db: QueryDatabase },
+  ): void
+  /**
+   * Handles a published message (see `NodeApi.publish`) in a separate transaction between event batches. Like `handle`,
+   * it must be synchronous.
+   *
+   * Delivery is at most once. If it throws, the transaction is rolled back and the message is not redelivered. Messages
+   * are dropped while the query is not running or its queue is full. Use an event for anything that must not be lost.
+   */
+  onMessage?(message: QueryMessage, context: { readonly db: QueryDatabase }): void
+  /**
+   * Read-only functions, by question name. The return value is the answer, serialized as JSON, and undefined becomes
+   * null. Without a schema, parameters arrive as the client sent them: as strings or as any JSON.
+   */
+  readonly answer?: Answers
+  /**
+   * What to do when `handle` fails:
+   * - `retry` (the default) retries indefinitely, with backoff.
+   * - `park` makes `attempts` attempts with backoff. It then stores the entry (the events of one command) in the read
+   *   model as a dead letter, in the same transaction as the checkpoint that skips it.
+   * - `stop` stops the query.
+   *
+   * A full disk or a damaged file does not count as a failure of `handle`, and is always retried.
+   */
+  readonly onError?: 'retry' | 'park' | 'stop'
+  /** With `park`: how many times the handler is called with an entry before the entry is parked. Defaults to 5. */
+  readonly attempts?: number
+  /**
+   * With `park`: what happens to later events of an aggregate that has a parked entry. `hold` (the default) queues them
+   * in order behind that entry, and `handle` processes them. Other aggregates continue in both cases.
+   */
+  readonly afterParked?: 'hold' | 'handle'
+}
+
+/** Untyped parameters: strings from a command line, or any JSON. */
+export type QueryParameters = Readonly<Record<string, unknown>>
+
+/** Answers a question. The return value is serialized as JSON. */
+export type Answer<Parameters, Result = unknown> = {
+  // Method parameters are bivariant, so an answer with typed parameters is assignable to one for any parameters.
+  /** May be synchronous or async, and must not write. */
+  call(db: QueryDatabase, parameters: Parameters): Result
+}['call']
+
+/** Answers by question name. Untyped parameters default to `QueryParameters`. */
+export interface QueryAnswers {
+  readonly [question: string]: Answer<QueryParameters> | AnswerWithSchema<StandardSchemaV1>
+}
+
+/** Answers by question name, with parameters of any type. */
+export interface AnyAnswers {
+  readonly [question: string]:
+    | ((db: QueryDatabase, parameters: never) => unknown)
+    | AnswerWithSchema<StandardSchemaV1>
+}
+
+/** An answer with validated parameters. Parameters that do not match the schema are rejected with INVALID_ARGUMENT. */
+export interface AnswerWithSchema<Schema extends StandardSchemaV1, Result = unknown> {
+  /** Any Standard Schema (zod, valibot, arktype …). The answer receives the schema's output. */
+  readonly parameters: Schema
+  /** May be synchronous or async, and must not write. */
+  answer(db: QueryDatabase, parameters: StandardSchemaV1.InferOutput<Schema>): Result
+}
+
+/**
+ * The state of a query:
+ * - `loading`: its file is being imported and its read model opened.
+ * - `catching-up`, `running`: it is healthy.
+ * - `retrying`: something failed and will be retried soon (see `lastError`). Partitions that did not fail continue.
+ * - `failed`: it does not load, and will be retried later.
+ * - `paused`: an operator paused it. It still answers questions.
+ * - `stopped`: it stopped permanently, because of its `onError` or because the node is stopping.
+ */
+export type QueryState = 'loading' | 'running' | 'catching-up' | 'retrying' | 'paused' | 'stopped' | 'failed'
+
+/** The progress of a build, counted in entries across all partitions. */
+export interface BuildProgress {
+  readonly done: number
+  readonly total: number
+}
+
+/** The next version of a query, while it is being built alongside the serving version. */
+export interface QueryBuild {
+  readonly version: number
+  /** The hex SHA-256 hash of its code. Null until it is loaded. */
+  readonly contentHash: string | null
+  readonly state: QueryState
+  /** Why the build is stalled. The old version keeps serving until the build completes or the file changes again. */
+  readonly reason?: string
+  readonly ratePerSecond: number
+  readonly progress: BuildProgress
+  readonly lastError: QueryStatus['lastError']
+}
+
+/** Counts of `onMessage` deliveries since the node started. */
+export interface MessageCounts {
+  readonly handled: number
+  readonly failed: number
+  /** Messages that were not delivered, because the query was not running or its queue was full. */
+  readonly dropped: number
+}
+
+/** The state and progress of a query on the node that was asked. */
+export interface QueryStatus {
+  readonly name: string
+  /** The original name, if the query was renamed. */
+  readonly formerly?: string
+  readonly version: number
+  readonly state: QueryState
+  /** The error that blocks the query in the states `retrying`, `failed` and `stopped`. Omitted otherwise. */
+  readonly reason?: string
+  /** The number of committed entries that the query has not processed yet, across all partitions. */
+  readonly lag: number
+  /** The approximate age of the oldest unprocessed event, or 0 if there is none. */
+  readonly lagSeconds: number
+  /** Events handled per second, over the last few seconds. */
+  readonly ratePerSecond: number
+  /** The number of entries (one per command) that are parked as dead letters because the handler failed on them. */
+  readonly parked: number
+  /** The number of entries that are queued behind a parked entry of the same aggregate. */
+  readonly held: number
+  /** The progress of the first catch-up since the query started. Null at other times. */
+  readonly progress: BuildProgress | null
+  readonly building: QueryBuild | null
+  readonly positions: Readonly<Record<string, number>>
+  readonly file: string | null
+  readonly lastError: {
+    readonly message: string
+    readonly stack: string | null
+    readonly time: string
+  } | null
+  /** Omitted for a query without `onMessage`. */
+  readonly messages?: MessageCounts
+}
+
+/** The source of events for queries. The node implements it on top of its feed. */
+export interface EventSource {
+  /** The highest index known to be committed, by partition. */
+  heads(): ReadonlyMap<number, number>
+  /**
+   * Calls the listener after heads have advanced, at most once per event loop turn. Returns an unsubscribe function.
+   */
+  onAdvance(listener: () => void): () => void
+  /**
+   * Returns committed events with index > `afterIndex`, in order, as whole entries, up to about `limit` events. Waits
+   * for a remote replica if necessary.
+   *
+   * `throughIndex` is the last index that the result covers. It may be beyond the last event, because entries without
+   * events (no-ops, membership changes) are skipped. It is greater than `afterIndex` unless nothing later is committed.
+   */
+  read(
+    partition: number,
+    range: {
+      readonly afterIndex: number
+      readonly limit: number
+      readonly last?: EntryRef | undefined
+      /** The source may omit events that this filter excludes. */
+      readonly filter?: EventFilter | undefined
+    },
+    options: { readonly signal: AbortSignal },
+  ): Promise<{
+    readonly events: readonly StoredEvent[]
+    readonly throughIndex: number
+    /** The current names of event types that the filter lists under a former name. */
+    readonly renamed?: RenamedTypes
+    /**
+     * The entry at `throughIndex`. The next read verifies it, and throws HISTORY_TRUNCATED if the store has lost it.
+     */
+    readonly last?: EntryRef
+  }>
+  /** Returns false only if it is known, without reading the log, that the filter excludes everything in this range. */
+  mayHold?(
+    filter: EventFilter,
+    partition: number,
+    range: { readonly afterIndex: number; readonly throughIndex: number },
+  ): boolean
+  /**
+   * For queries with `order: 'cluster'`: returns the cuts (ordering barriers) after this index of partition 1, and the
+   * index up to which the log was scanned. See `core/event-order.ts`. Absent if the source has no global order.
+   */
+  readCuts?(afterIndex: number, options: { readonly signal: AbortSignal }): Promise<EventPage>
+  /**
+   * Reports that the entries after `keptIndex` were lost. Present only if the store can lose entries. Returns an
+   * unsubscribe function.
+   */
+  onTruncated?(
+    listener: (loss: { readonly partition: number; readonly keptIndex: number }) => void,
+  ): () => void
+  /** The SQLite log that worker threads may read directly, read-only. Null if the store is in memory. */
+  readonly localLog: LocalLog | null
+}
+
+export interface LocalLog {
+  readonly path: string
+  /** The URL of a module that exports `openLogReader: (path: string) => LogFileReader`. */
+  readonly readerModule: string
+  /**
+   * The index up to which the local log of a partition is durable and known to be committed. It may be lower than
+   * `heads()`, and is 0 for a partition that this node does not store.
+   */
+  readableThrough(partition: number): number
+}
+
+/** The reader that `readerModule` opens. */
+export interface LogFileReader {
+  /**
+   * Returns events with `afterIndex` < index <= `throughIndex`, ordered by index and offset, as whole entries, up to
+   * about `limit` events. If the partition has moved away and the range is missing, the page ends at `afterIndex`.
+   */
+  readPartition(
+    partition: number,
+    range: {
+      readonly afterIndex: number
+      readonly throughIndex: number
+      readonly limit: number
+      readonly filter?: EventFilter | undefined
+    },
+  ): EventPage
+  close(): void
+}

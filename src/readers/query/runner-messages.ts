@@ -1,0 +1,195 @@
+// The messages between the host and the runner of one query, across threads or within one.
+import type { ErrorBody } from '../../core/errors.ts'
+import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
+import type { EntryRef, StoredEvent } from '../../core/record.ts'
+import type { ErrorText } from '../../plugin/error-text.ts'
+import type { KeptCode } from '../../plugin/resolve-hook.ts'
+import type { QueryReads } from './define-query.ts'
+import type { ParkedCounts, ParkedFailure } from './thread/parked-entries.ts'
+
+/** The head of a partition. `index` is committed, and the runner may read the log file directly up to `readable`. */
+export interface Head {
+  readonly partition: number
+  readonly index: number
+  readonly readable: number
+}
+
+/** The kind of a request: a question for the plugin, a wait for a position, or an operation on dead letters. */
+export type AskKind = 'question' | 'seen' | 'parked' | 'parked-aggregates' | 'retry' | 'drop'
+
+export type ToRunner =
+  | {
+      readonly type: 'open'
+      /** A path, or `:memory:`. */
+      readonly path: string
+      /** Where another version would be built. Null if this version is itself being built, or is in memory. */
+      readonly nextPath: string | null
+      readonly contentHash: string
+      /** The hash of the linked parts of the code. */
+      readonly linkedHash: string
+      readonly history: string
+      readonly localLog: { readonly path: string; readonly readerModule: string } | null
+      readonly batchEventsMax: number
+      /** Whether to report the traces that the events of each batch belong to. */
+      readonly isTracing: boolean
+      /** Partitions that failed earlier. They wait for `retry`, and then start with batches of one entry. */
+      readonly resting: readonly number[]
+      /** Entries up to these indexes are handled one at a time, because one of them crashed the thread. */
+      readonly suspects: readonly (readonly [partition: number, throughIndex: number])[]
+      readonly batchMs: number
+      readonly parkedMax: number
+      readonly answerBytesMax: number
+      /** The size of the read model's page cache. */
+      readonly cacheBytes: number
+    }
+  /** The heads that changed. Sent when the runner is idle. */
+  | { readonly type: 'heads'; readonly heads: readonly Head[] }
+  | {
+      readonly type: 'events'
+      readonly id: number
+      readonly events: readonly StoredEvent[]
+      readonly throughIndex: number
+      readonly renamed?: RenamedTypes
+      readonly last?: EntryRef
+    }
+  | { readonly type: 'read-failed'; readonly id: number; readonly error: ErrorText }
+  /** Retries a partition that was reported as failed. */
+  | { readonly type: 'retry'; readonly partition: number }
+  /** Parks the entry after this index, on which the handler failed, as a dead letter. */
+  | {
+      readonly type: 'park'
+      readonly partition: number
+      readonly afterIndex: number
+      readonly failure: ParkedFailure
+    }
+  | {
+      readonly type: 'ask'
+      readonly id: number
+      readonly kind: AskKind
+      readonly question: string
+      /** JSON text of an object. */
+      readonly parameters: string
+    }
+  /** A published message for `onMessage`. */
+  | {
+      readonly type: 'message'
+      readonly id: number
+      /** JSON text of a QueryMessage. */
+      readonly message: string
+    }
+  /** The runner finishes its current batch, replies `held`, and starts no other until `release`. It keeps answering. */
+  | { readonly type: 'hold' }
+  | { readonly type: 'release' }
+  /** The runner moves its read model to this path, replacing any file there, and sends `opened` again. */
+  | { readonly type: 'adopt'; readonly path: string }
+  /** The runner finishes its current batch first, unless `isUrgent` is set. */
+  | { readonly type: 'close'; readonly isUrgent: boolean }
+
+export interface BatchTraces {
+  readonly tookMs: number
+  /** The first few distinct trace parents of the batch's events. */
+  readonly traceparents: readonly string[]
+}
+
+export interface BatchInProgress {
+  readonly partition: number
+  readonly throughIndex: number
+  /** Whether the batch consists of exactly one entry. */
+  readonly isAlone: boolean
+}
+
+export type FromRunner =
+  | {
+      readonly type: 'loaded'
+      readonly name: string
+      readonly formerly: string
+      readonly version: number
+      readonly questions: readonly string[]
+      readonly onError: 'retry' | 'park' | 'stop'
+      readonly takesMessages: boolean
+      readonly reads: QueryReads
+      /** The number of attempts before an entry is parked. */
+      readonly attempts: number
+      /** Null for a definition passed in code. */
+      readonly code: KeptCode | null
+    }
+  /** `code` holds what was loaded before the failure, and is empty if that is unknown. */
+  | { readonly type: 'load-failed'; readonly error: ErrorText; readonly code?: KeptCode }
+  /** Sent whenever the read model is opened or reopened. `note` explains why it starts empty. */
+  | {
+      readonly type: 'opened'
+      readonly positions: readonly (readonly [partition: number, index: number])[]
+      readonly note: string | null
+      /** Whether a rebuild of the same version was in progress when the node exited, and should be resumed. */
+      readonly hasNext: boolean
+      readonly parked: ParkedCounts
+    }
+  /** The runner is about to call the plugin's code, so the host starts a deadline. */
+  | {
+      readonly type: 'begin'
+      readonly work: number
+      /** The batch, if the call handles events. */
+      readonly batch: BatchInProgress | null
+      /** The request id, if the call serves a request. */
+      readonly ask: number | null
+      /** True if the call handles a published message. */
+      readonly isMessage?: boolean
+    }
+  | { readonly type: 'end'; readonly work: number }
+  | {
+      readonly type: 'read'
+      readonly id: number
+      readonly partition: number
+      readonly afterIndex: number
+      readonly limit: number
+      readonly last?: EntryRef | undefined
+      readonly filter?: EventFilter | undefined
+    }
+  /** Requests the cuts after this index. The host replies as it does to `read`. */
+  | { readonly type: 'read-cuts'; readonly id: number; readonly afterIndex: number }
+  | {
+      readonly type: 'progress'
+      readonly partition: number
+      readonly index: number
+      /** The number of handled events. `timeMs` is the wall time of the last one, or null if there was none. */
+      readonly events: number
+      readonly timeMs: number | null
+      /** Present if tracing is on and an event belongs to a trace. */
+      readonly traces?: BatchTraces
+    }
+  /** No batch is in progress, and none starts until `release`. */
+  | { readonly type: 'held' }
+  /** The parked counts have changed. `note` describes the newly parked entry, for the log. */
+  | { readonly type: 'parked'; readonly counts: ParkedCounts; readonly note: string | null }
+  /** The partition waits for `retry` or `park`, while the others continue. */
+  | {
+      readonly type: 'failed'
+      readonly partition: number
+      /** `handler` means that one entry failed. `read-model` means a full disk or too many dead letters. */
+      readonly by: 'handler' | 'source' | 'read-model'
+      readonly error: ErrorText
+    }
+  /**
+   * The runner has processed all known heads and wants new ones. `isEarly` means that it is waiting in the middle of a
+   * cut, or for the first cut.
+   */
+  | { readonly type: 'idle'; readonly isEarly?: boolean }
+  | {
+      readonly type: 'message-done'
+      readonly id: number
+      /** Whether the message was already delivered before a restart. */
+      readonly isRepeated: boolean
+      readonly error: ErrorText | null
+    }
+  /** The answer as UTF-8 JSON. The main thread forwards it unparsed, so its size costs nothing there. */
+  | { readonly type: 'answer'; readonly id: number; readonly json: Uint8Array<ArrayBuffer> }
+  | { readonly type: 'answer-failed'; readonly id: number; readonly error: ErrorBody }
+
+/** The runner's end of the message channel. */
+export interface RunnerPort {
+  post(message: FromRunner): void
+  /** Must be called once, before any message arrives. */
+  onMessage(listener: (message: ToRunner) => void): void
+  /** Called by the runner when it has closed. */
+  close(): void
+}

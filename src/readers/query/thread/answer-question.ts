@@ -1,0 +1,44 @@
+// Validates the parameters of a question and runs the plugin's answer function read-only.
+import { GlynError } from '../../../core/errors.ts'
+import { toJsonSchema } from '../../../core/json-schema.ts'
+import { schemaIssues } from '../../../core/schema-issues.ts'
+import type { NormalQuery, QueryQuestion } from '../define-query.ts'
+import type { ReadModel } from './read-model.ts'
+
+/**
+ * Returns the answer as JSON. Throws INVALID_ARGUMENT with `details.issues` if the parameters do not match the schema,
+ * and rethrows errors of the answer function. The read-only guard covers only the synchronous part of that function,
+ * since SQLite calls need no awaiting.
+ */
+export async function answerQuestion(
+  { query, model }: { readonly query: NormalQuery; model(): ReadModel | undefined },
+  { question, parameters }: { readonly question: string; readonly parameters: unknown },
+): Promise<string> {
+  const found = query.definition?.answer?.[question]
+  if (found === undefined) throw new Error('there is no such question')
+  let checked = parameters
+  if (typeof found !== 'function') {
+    const result = await found.parameters['~standard'].validate(parameters)
+    if (result.issues !== undefined) {
+      const { issues, text } = schemaIssues(result.issues)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `query ${query.name}: ${question} got parameters that do not fit: ${text}`,
+        { details: { issues } },
+      )
+    }
+    checked = result.value
+  }
+  // Get the read model only now, because it may have been reopened during validation.
+  const open = model()
+  if (open === undefined) throw new Error('the read model is closed')
+  const answer = typeof found === 'function' ? found : found.answer.bind(found)
+  return JSON.stringify(await open.readOnly(() => answer(open.db, checked as never))) ?? 'null'
+}
+
+/** Describes the questions of a query as plain data that can be sent to another thread. */
+export const describeQuestions = ({ definition }: NormalQuery): readonly QueryQuestion[] =>
+  Object.entries(definition?.answer ?? {}).map(([question, found]) => {
+    const schema = typeof found === 'function' ? undefined : toJsonSchema(found.parameters)
+    return { question, parameters: schema === undefined ? null : JSON.parse(JSON.stringify(schema)) }
+  })

@@ -1,0 +1,307 @@
+// Applies a batch from one partition to a query: groups the events by aggregate, handles them in order, and writes the
+// checkpoint.
+import { InvariantError } from '../../../core/assert.ts'
+import { passesFilter } from '../../../core/event-filter.ts'
+import { type Forgotten, forgottenEventType } from '../../../core/system-types.ts'
+import type { AnyQuery, AnyQueryFunction, NormalQuery } from '../define-query.ts'
+import { type Applied, type Batch, type BatchFailure, type Budget, entryOf, failureOf } from './batch.ts'
+import { type EventGroup, entriesOf, groupByAggregate, positionOfEntry } from './event-groups.ts'
+import type { ParkedFailure } from './parked-entries.ts'
+import type { ReadModel } from './read-model.ts'
+
+export interface Run {
+  readonly query: NormalQuery
+  readonly model: ReadModel
+  readonly budget: Budget
+  /** The maximum number of parked and held entries. */
+  readonly parkedMax: number
+  /** ISO 8601. */
+  time(): string
+}
+
+/**
+ * Applies a batch, and returns the plugin's errors instead of throwing them.
+ *
+ * For the full form, everything before the first failure or the end of the time budget commits in one transaction with
+ * the checkpoint. A failed entry is rolled back. Entries behind a parked entry are held in the same transaction. For
+ * the function form, see {@link applyCalls}.
+ */
+export async function applyBatch(run: Run, batch: Batch): Promise<Applied> {
+  const { definition, call } = run.query
+  if (definition !== null) return applyInTransaction({ ...run, definition }, batch)
+  if (call === null) throw new InvariantError('a query is a definition or a function')
+  return await applyCalls({ model: run.model, budget: run.budget, call }, batch)
+}
+
+export interface FullRun extends Run {
+  readonly definition: AnyQuery
+}
+
+function applyInTransaction(run: FullRun, batch: Batch): Applied {
+  const start = run.model.positions.get(batch.partition) ?? 0
+  const { reached, failure } = applyInTurn(run, [batch])
+  return { index: reached.get(batch.partition) ?? start, failure }
+}
+
+export interface AppliedInTurn {
+  /** The new checkpoints of the partitions that advanced. */
+  readonly reached: ReadonlyMap<number, number>
+  readonly failure: BatchFailure | null
+  /** The partition of the last batch that was attempted. */
+  readonly lastPartition: number
+}
+
+/**
+ * Applies batches from several partitions in sequence, in one transaction. The guarantees of {@link applyBatch} hold
+ * for the whole sequence.
+ */
+export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInTurn {
+  const { model, budget } = run
+  const { db, transaction } = model
+  const reached = new Map<number, number>()
+  let lastPartition = 0
+  let failure: BatchFailure | null = null
+  try {
+    transaction.begin()
+    const untilMs = budget.now() + budget.batchMs
+    for (const batch of batches) {
+      const { partition, throughIndex } = batch
+      lastPartition = partition
+      const start = reached.get(partition) ?? model.positions.get(partition) ?? 0
+      const met = applyGroups(run, batch, { start, untilMs })
+      failure = met.failure
+      // Some SQLite errors roll back the whole transaction automatically.
+      if (!db.open || !db.inTransaction) {
+        if (db.open) model.parked.refresh()
+        return { reached: new Map(), failure: failure ?? lostTransaction(), lastPartition }
+      }
+      if (met.index > start) {
+        model.writeCheckpoint(partition, met.index, entryOf(batch, met.index))
+        reached.set(partition, met.index)
+      }
+      if (met.index < throughIndex || budget.now() > untilMs) break
+    }
+    transaction.commit()
+  } catch (error) {
+    if (db.open && db.inTransaction) transaction.rollback()
+    return { reached: new Map(), failure: failureOf(error), lastPartition }
+  }
+  for (const [partition, index] of reached) model.positions.set(partition, index)
+  return { reached, failure, lastPartition }
+}
+
+/** Runs in the caller's transaction. The caller must check afterwards that the transaction is still open. */
+function applyGroups(
+  run: FullRun,
+  batch: Batch,
+  { start, untilMs }: { readonly start: number; readonly untilMs: number },
+): Applied {
+  const { model, definition, budget } = run
+  const groups = groupsFor(definition, batch)
+  let index = start
+  let failure: Applied['failure'] = null
+  for (const group of groups) {
+    const met = applyGroup(run, group)
+    failure = met.failure
+    if (!model.db.open || !model.db.inTransaction) return { index: start, failure }
+    index = met.lastIndex
+    if (failure !== null || budget.now() > untilMs) break
+  }
+  // Erase last, to cover entries that this batch has held: a node whose log is ahead of its keys could still decrypt
+  // them.
+  forgetParked(model, batch)
+  const isWhole = failure === null && (groups.length === 0 || index === groups.at(-1)?.lastIndex)
+  return { index: isWhole ? batch.throughIndex : index, failure }
+}
+
+/** Parked entries are copies of events, so they are erased with the originals, regardless of the query's filter. */
+function forgetParked({ parked }: ReadModel, { events }: Batch): void {
+  const { failed, held } = parked.counts()
+  if (failed + held === 0) return
+  for (const { type, aggregate, data } of events) {
+    if (type === forgottenEventType) parked.forget(aggregate, (data as Forgotten).key)
+  }
+}
+
+/**
+ * `lastIndex` is the index up to which the query is done. After a failure it is the index just before the failed entry,
+ * even if the filter excludes the entry there. The next entry is then the failed one, so only that entry can be parked.
+ */
+interface GroupResult {
+  readonly lastIndex: number
+  readonly failure: BatchFailure | null
+}
+
+const failedAt = ({ lastIndex }: EventGroup, failure: BatchFailure): GroupResult => ({
+  lastIndex: lastIndex - 1,
+  failure,
+})
+
+/** If a group fails, it is applied again entry by entry. This isolates the failing entry and keeps those before it. */
+function applyGroup(run: FullRun, group: EventGroup): GroupResult {
+  const { parked, db } = run.model
+  if (run.query.afterParked === 'hold' && parked.isHeld(group.aggregate)) return hold(run, group)
+  const failure = handleInSavepoint(run, group)
+  if (failure === null) return { lastIndex: group.lastIndex, failure: null }
+  const entries = entriesOf(group)
+  if (entries.length === 1 || !db.open || !db.inTransaction) return failedAt(group, failure)
+  return inOrder(entries, entry => handleInSavepoint(run, entry))
+}
+
+function handleInSavepoint(run: FullRun, group: EventGroup): BatchFailure | null {
+  const { transaction, db } = run.model
+  transaction.beginGroup()
+  try {
+    callHandle(run, group)
+  } catch (error) {
+    if (db.open && db.inTransaction) transaction.rollbackGroup()
+    return failureOf(error)
+  }
+  transaction.releaseGroup()
+  return null
+}
+
+const hold = (run: FullRun, group: EventGroup): GroupResult =>
+  inOrder(entriesOf(group), entry => {
+    if (isFull(run)) return parkedLimitFailure(run)
+    run.model.parked.add(positionOfEntry(entry), { events: entry.events, time: run.time() })
+    return null
+  })
+
+function inOrder(
+  entries: readonly EventGroup[],
+  each: (entry: EventGroup) => BatchFailure | null,
+): GroupResult {
+  let lastIndex = 0
+  for (const entry of entries) {
+    const failure = each(entry)
+    if (failure !== null) return failedAt(entry, failure)
+    lastIndex = entry.lastIndex
+  }
+  return { lastIndex, failure: null }
+}
+
+/**
+ * Parks a batch that consists of one failed entry, and advances the checkpoint past it in the same transaction. Returns
+ * null on success. Must not be called for the function form.
+ */
+export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFailure | null {
+  const { model, query } = run
+  const { db, transaction, parked } = model
+  const { definition } = query
+  if (definition === null) throw new InvariantError('a function has no dead letters')
+  try {
+    transaction.begin()
+    for (const group of groupsFor(definition, batch)) {
+      for (const entry of entriesOf(group)) {
+        if (isFull(run)) throw parkedLimitFailure(run).error
+        parked.add(positionOfEntry(entry), { events: entry.events, time: why.time }, why)
+      }
+    }
+    model.writeCheckpoint(batch.partition, batch.throughIndex, entryOf(batch, batch.throughIndex))
+    transaction.commit()
+  } catch (error) {
+    if (db.open && db.inTransaction) transaction.rollback()
+    return { error, by: 'read-model' }
+  }
+  model.positions.set(batch.partition, batch.throughIndex)
+  return null
+}
+
+const isFull = ({ model, parkedMax }: Run): boolean => {
+  const { failed, held } = model.parked.counts()
+  return failed + held >= parkedMax
+}
+
+function parkedLimitFailure({ query, parkedMax }: Run): BatchFailure {
+  const text =
+    `${parkedMax} entries are parked, the most that is kept, and the next one waits; ` +
+    `see \`glyn-node queries parked ${query.name}\`, then retry or drop them`
+  return { error: new Error(text), by: 'read-model' }
+}
+
+const lostTransaction = (): BatchFailure => ({
+  error: new Error('the transaction was lost'),
+  by: 'read-model',
+})
+
+/**
+ * Calls the handler with the events of one aggregate. Rethrows its errors, and throws if it returns a promise or ends
+ * the transaction.
+ */
+export function callHandle(
+  run: Pick<Run, 'query' | 'model'>,
+  group: Pick<EventGroup, 'aggregate' | 'events'>,
+): void {
+  const { model, query } = run
+  const result: unknown = query.definition?.handle(group.aggregate.id, group.events, { db: model.db })
+  if (typeof result === 'object' && result !== null && 'then' in result) {
+    // Prevent an unhandled rejection. The query fails anyway for returning a promise.
+    Promise.resolve(result).catch(() => undefined)
+    throw new Error(`query ${query.name}: handle returned a promise; it must be synchronous`)
+  }
+  if (!model.db.inTransaction) {
+    throw new Error(`query ${query.name}: handle ended the transaction, which is not its own`)
+  }
+}
+
+/** Returns the events that pass the query's filter, grouped by aggregate. */
+const groupsFor = ({ filter }: AnyQuery, { events, renamed }: Batch): readonly EventGroup[] =>
+  groupByAggregate(
+    filter === undefined ? events : events.filter(event => passesFilter(filter, event, renamed)),
+  )
+
+// The following code applies a batch to the function form: sequential awaited calls, followed by checkpoints.
+
+/** The work since the last checkpoint is limited to this time, or to one call. */
+const checkpointMs = 10
+
+/**
+ * Writes the checkpoint after each slow call, and every few milliseconds if calls are fast. Returns the function's
+ * errors instead of throwing them.
+ */
+async function applyCalls(
+  run: { readonly call: AnyQueryFunction; readonly model: ReadModel; readonly budget: Budget },
+  batch: Batch,
+): Promise<Applied> {
+  const { call, model, budget } = run
+  const { partition } = batch
+  let saved = model.positions.get(partition) ?? 0
+  let index = saved
+  const save = (): void => {
+    if (index === saved) return
+    model.writeCheckpoint(partition, index, entryOf(batch, index))
+    model.positions.set(partition, index)
+    saved = index
+  }
+  let failure: Applied['failure'] = null
+  try {
+    const groups = groupByAggregate(batch.events)
+    let nowMs = budget.now()
+    let savedAtMs = nowMs
+    const untilMs = nowMs + budget.batchMs
+    let done = 0
+    for (const { aggregate, events, lastIndex } of groups) {
+      const result = call(aggregate.id, events)
+      // A needless await costs as much as a fast call.
+      if (result !== undefined) await result
+      done += 1
+      index = lastIndex
+      nowMs = budget.now()
+      if (nowMs > untilMs) break
+      if (nowMs - savedAtMs > checkpointMs) {
+        save()
+        savedAtMs = nowMs
+      }
+    }
+    if (done === groups.length) index = batch.throughIndex
+  } catch (error) {
+    failure = failureOf(error)
+  }
+  try {
+    save()
+  } catch (error) {
+    return { index: saved, failure: failureOf(error) }
+  }
+  return { index, failure }
+}

@@ -1,0 +1,42 @@
+// Groups the events of a batch as a handler receives them: consecutive events of one aggregate together.
+import type { AggregateKey } from '../../../core/command.ts'
+import type { EventEnvelope } from '../../../core/event.ts'
+import type { Position } from '../../../core/position.ts'
+
+export interface EventGroup {
+  readonly aggregate: AggregateKey
+  readonly events: readonly EventEnvelope[]
+  /** An entry never spans groups, because all its events belong to one aggregate. */
+  readonly lastIndex: number
+}
+
+/** Preserves the partition order. */
+export function groupByAggregate(events: readonly EventEnvelope[]): readonly EventGroup[] {
+  const groups: EventGroup[] = []
+  let last: { aggregate: AggregateKey; events: EventEnvelope[]; lastIndex: number } | undefined
+  for (const event of events) {
+    const { aggregate, position } = event
+    if (last !== undefined && last.aggregate.id === aggregate.id && last.aggregate.type === aggregate.type) {
+      last.events.push(event)
+      last.lastIndex = position.index
+    } else {
+      last = { aggregate, events: [event], lastIndex: position.index }
+      groups.push(last)
+    }
+  }
+  return groups
+}
+
+/** Splits a group into one group per entry. */
+export const entriesOf = ({ aggregate, events }: EventGroup): readonly EventGroup[] =>
+  [...Map.groupBy(events, event => event.position.index)].map(([lastIndex, own]) => ({
+    aggregate,
+    events: own,
+    lastIndex,
+  }))
+
+/** Returns the position of a group that consists of one entry. */
+export const positionOfEntry = ({ events, lastIndex }: EventGroup): Position => ({
+  partition: events[0]?.position.partition ?? 0,
+  index: lastIndex,
+})

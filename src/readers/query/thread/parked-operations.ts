@@ -1,0 +1,272 @@
+// Operations on dead letters: list, retry and drop. A retried entry is deleted in the same transaction as the handler's
+// writes, and the entries held behind it follow in order.
+import type { AggregateKey } from '../../../core/command.ts'
+import { GlynError } from '../../../core/errors.ts'
+import type { Position } from '../../../core/position.ts'
+import { toErrorText } from '../../../plugin/error-text.ts'
+import type { NormalQuery } from '../define-query.ts'
+import { callHandle } from './apply-batch.ts'
+import { failureOf } from './batch.ts'
+import type { ParkedCounts, ParkedEntry, ParkedFailure } from './parked-entries.ts'
+import type { ReadModel } from './read-model.ts'
+
+/**
+ * Selects all dead letters, one entry (`3:17`), or one aggregate (`acc-1`, or `bank_account/acc-1` if several types
+ * have that id).
+ */
+export type ParkedSelection = { readonly all: true } | { readonly of: string }
+
+/** A parked entry as lists show it, with only the ids and types of its events. */
+export interface ParkedSummary extends Omit<ParkedEntry, 'partition' | 'index' | 'events'> {
+  /** `<partition>:<index>`. */
+  readonly entry: string
+  readonly events: readonly { readonly id: string; readonly type: string }[]
+}
+
+/** The parked entries (dead letters) of a query, oldest first. */
+export interface ParkedList {
+  readonly counts: ParkedCounts
+  /** Failed entries come before held ones. The list is cut at the requested limit. */
+  readonly entries: readonly ParkedSummary[]
+}
+
+/** The result of retrying or dropping parked entries. */
+export interface ParkedOutcome {
+  /** The number of discarded entries. */
+  readonly dropped: number
+  /** The number of entries that were handled and are no longer parked. */
+  readonly handled: number
+  /** The first 100 entries on which the handler failed again. */
+  readonly failed: readonly Pick<ParkedSummary, 'entry' | 'aggregate' | 'message' | 'stack'>[]
+  /** The counts after the operation. */
+  readonly counts: ParkedCounts
+}
+
+const failuresMax = 100
+
+export interface ParkedOperationsInit {
+  readonly query: NormalQuery
+  /** Returns undefined if the read model is closed. */
+  model(): ReadModel | undefined
+  /** Wraps each handler call in a deadline. */
+  guard<Result>(action: () => Result): Result
+  /** Yields to the event loop. */
+  pause(): Promise<void>
+  /** ISO 8601. */
+  time(): string
+  /** Called when the counts may have changed. */
+  changed(): void
+}
+
+export interface ParkedOperations {
+  list(limit: number): ParkedList
+  /** The aggregates that have parked entries, optionally only those `among` a list. Loads no events. */
+  aggregates(among?: readonly AggregateKey[]): readonly AggregateKey[]
+  /**
+   * Throws ENTITY_NOT_FOUND if the selection is not parked, and INVALID_ARGUMENT for an entry that is held behind
+   * another.
+   */
+  retry(selection: ParkedSelection): Promise<ParkedOutcome>
+  /** Discards the selection. If it is a single entry, the entries held behind it are handled. Throws like `retry`. */
+  drop(selection: ParkedSelection): Promise<ParkedOutcome>
+  /** Handles the entries that were released but not yet handled when the query stopped. */
+  resume(): Promise<void>
+}
+
+interface Tally {
+  dropped: number
+  handled: number
+  readonly failed: ParkedOutcome['failed'][number][]
+}
+
+export function createParkedOperations(init: ParkedOperationsInit): ParkedOperations {
+  const { query } = init
+  const isHolding = query.afterParked === 'hold'
+  const opened = (): ReadModel => {
+    const model = init.model()
+    if (model === undefined || !model.db.open)
+      throw new GlynError('SHUTTING_DOWN', `query ${query.name} is closed`)
+    return model
+  }
+  const outcome = ({ dropped, handled, failed }: Tally): ParkedOutcome => ({
+    dropped,
+    handled,
+    failed,
+    counts: opened().parked.counts(),
+  })
+
+  /** Runs the action atomically. */
+  const inTransaction = (model: ReadModel, action: () => void): void => {
+    const { transaction, db, parked } = model
+    transaction.begin()
+    try {
+      action()
+      transaction.commit()
+    } catch (error) {
+      if (db.open && db.inTransaction) transaction.rollback()
+      else if (db.open) parked.refresh()
+      throw error
+    }
+  }
+
+  /** Returns whether the handler succeeded. Throws if the database itself fails. */
+  const retryEntry = (entry: ParkedEntry, tally: Tally): boolean => {
+    const model = opened()
+    const { aggregate, events } = entry
+    const fail = (failure: Pick<ParkedFailure, 'message' | 'stack'>): void =>
+      model.parked.fail(entry, { ...failure, attempts: entry.attempts + 1, time: init.time() })
+    // Record a failure first, so that a handler that crashes the thread is not called again automatically.
+    inTransaction(model, () => fail({ message: 'the thread ended while it was handled again', stack: null }))
+    try {
+      init.guard(() =>
+        inTransaction(model, () => {
+          callHandle({ query, model }, { aggregate, events })
+          model.parked.remove(entry)
+        }),
+      )
+    } catch (error) {
+      if (!model.db.open || failureOf(error).by === 'read-model') throw error
+      const { message, stack } = toErrorText(error)
+      inTransaction(model, () => fail({ message, stack }))
+      if (tally.failed.length < failuresMax)
+        tally.failed.push({ entry: nameOf(entry), aggregate, message, stack })
+      return false
+    } finally {
+      init.changed()
+    }
+    tally.handled += 1
+    return true
+  }
+
+  /**
+   * Retries the aggregate's entries in order. With `hold`, it stops at the first failure. New entries may be appended
+   * meanwhile.
+   */
+  const retryAggregate = async (aggregate: AggregateKey, tally: Tally, afterIndex = 0): Promise<void> => {
+    let index = afterIndex
+    for (;;) {
+      const entry = opened().parked.next(aggregate, index)
+      if (entry === undefined) return
+      const isDone = retryEntry(entry, tally)
+      if (!isDone && isHolding) return
+      index = entry.index
+      await init.pause()
+    }
+  }
+
+  const find = (text: string): { readonly entry: ParkedEntry } | { readonly aggregate: AggregateKey } => {
+    const { parked } = opened()
+    const position = parsePosition(text)
+    const entry = position === null ? undefined : parked.find(position)
+    if (entry !== undefined) return { entry }
+    const slash = text.indexOf('/')
+    const aggregates = [
+      ...parked.aggregatesWithId(text),
+      ...parked.aggregatesWithId(text.slice(slash + 1)).filter(({ type }) => type === text.slice(0, slash)),
+    ]
+    const [aggregate, ...more] = aggregates
+    if (aggregate === undefined) {
+      const what = JSON.stringify(text)
+      throw new GlynError(
+        'ENTITY_NOT_FOUND',
+        `query ${query.name} has nothing parked under ${what}; allowed: an entry or an aggregate of \`glyn-node queries parked ${query.name}\``,
+      )
+    }
+    if (more.length === 0) return { aggregate }
+    const names = aggregates.map(({ type, id }) => `${type}/${id}`)
+    throw new GlynError('INVALID_ARGUMENT', `${text} may be any of ${names.join(', ')}; name its type too`, {
+      details: { allowed: names },
+    })
+  }
+
+  const first = (aggregate: AggregateKey): ParkedEntry | undefined => opened().parked.next(aggregate, 0)
+
+  return {
+    list(limit) {
+      const { parked } = opened()
+      return { counts: parked.counts(), entries: parked.list(limit).map(summaryOf) }
+    },
+    aggregates(among) {
+      const { parked } = opened()
+      return among?.filter(parked.isHeld) ?? parked.aggregates()
+    },
+    async retry(selection) {
+      const tally: Tally = { dropped: 0, handled: 0, failed: [] }
+      if ('all' in selection) {
+        for (const aggregate of opened().parked.aggregates()) await retryAggregate(aggregate, tally)
+        return outcome(tally)
+      }
+      const found = find(selection.of)
+      if ('aggregate' in found) {
+        await retryAggregate(found.aggregate, tally)
+        return outcome(tally)
+      }
+      const { entry } = found
+      const head = first(entry.aggregate)
+      if (isHolding && head !== undefined && head.index !== entry.index) {
+        const text = `${nameOf(entry)} is held behind ${nameOf(head)} of the same aggregate; retry that one`
+        throw new GlynError('INVALID_ARGUMENT', text, { details: { allowed: [nameOf(head)] } })
+      }
+      const isDone = retryEntry(entry, tally)
+      if (isDone && isHolding) await retryAggregate(entry.aggregate, tally)
+      return outcome(tally)
+    },
+    async drop(selection) {
+      const tally: Tally = { dropped: 0, handled: 0, failed: [] }
+      const model = opened()
+      const discard = (entries: Iterable<ParkedEntry>): void => {
+        inTransaction(model, () => {
+          for (const entry of entries) {
+            model.parked.remove(entry)
+            tally.dropped += 1
+          }
+        })
+        init.changed()
+      }
+      if ('all' in selection) {
+        discard(allEntriesOf(model, model.parked.aggregates()))
+        return outcome(tally)
+      }
+      const found = find(selection.of)
+      if ('aggregate' in found) {
+        discard(allEntriesOf(model, [found.aggregate]))
+        return outcome(tally)
+      }
+      const wasFirst = first(found.entry.aggregate)?.index === found.entry.index
+      discard([found.entry])
+      if (wasFirst && isHolding) await retryAggregate(found.entry.aggregate, tally)
+      return outcome(tally)
+    },
+    async resume() {
+      if (!isHolding) return
+      const tally: Tally = { dropped: 0, handled: 0, failed: [] }
+      for (const aggregate of opened().parked.released()) await retryAggregate(aggregate, tally)
+    },
+  }
+}
+
+/** Iterates lazily, so each step sees the current state of the table. */
+function* allEntriesOf({ parked }: ReadModel, aggregates: readonly AggregateKey[]): Iterable<ParkedEntry> {
+  for (const aggregate of aggregates) {
+    let entry = parked.next(aggregate, 0)
+    while (entry !== undefined) {
+      yield entry
+      entry = parked.next(aggregate, entry.index)
+    }
+  }
+}
+
+export const nameOf = ({ partition, index }: Position): string => `${partition}:${index}`
+
+function parsePosition(text: string): Position | null {
+  const match = /^(\d{1,6}):(\d{1,15})$/.exec(text)
+  return match === null ? null : { partition: Number(match[1]), index: Number(match[2]) }
+}
+
+function summaryOf({ partition, index, events, ...rest }: ParkedEntry): ParkedSummary {
+  return {
+    entry: nameOf({ partition, index }),
+    ...rest,
+    events: events.map(({ id, type }) => ({ id, type })),
+  }
+}

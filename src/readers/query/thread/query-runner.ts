@@ -1,0 +1,439 @@
+// Runs one query: pulls batches, applies them, and answers questions. The same code runs in a worker thread and on the
+// main thread.
+
+import { cutsPartition, type Reach } from '../../../core/event-order.ts'
+import type { QueryMessage } from '../../../core/query-message.ts'
+import { toErrorText } from '../../../plugin/error-text.ts'
+import type { KeptCode } from '../../../plugin/resolve-hook.ts'
+import type { NormalQuery } from '../define-query.ts'
+import type { LogFileReader } from '../query.ts'
+import type { BatchInProgress, FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
+import { describeQuestions } from './answer-question.ts'
+import { applyBatch, applyInTurn, type FullRun, parkBatch } from './apply-batch.ts'
+import { applyMessage } from './apply-message.ts'
+import { type Batch, type BatchFailure, handledOf, traceparentsOf } from './batch.ts'
+import { type ClusterOrder, createClusterOrder, turnsMax } from './cluster-order.ts'
+import type { ParkedFailure } from './parked-entries.ts'
+import { nameOf } from './parked-operations.ts'
+import type { ConnectReadModel, ReadModel } from './read-model.ts'
+import { type AskMessage, createRunnerAsks, type RunnerAsks } from './runner-asks.ts'
+import { createRunnerModel, type RunnerModel } from './runner-model.ts'
+import { createRunnerPartitions, type RunnerPartitions } from './runner-partitions.ts'
+import { createRunnerReads, type RunnerReads } from './runner-reads.ts'
+
+export interface RunnerInit {
+  readonly port: RunnerPort
+  /** Imports the query's file, or returns a definition that was passed in code. */
+  load(): Promise<NormalQuery>
+  /** Returns the source files that `load` has loaded. */
+  code?(): KeptCode
+  /** Runs the action after pending messages and I/O have been processed. */
+  soon(action: () => void): void
+  now(): number
+  /** Milliseconds since 1970. */
+  wallTime(): number
+  openReader(localLog: { readonly path: string; readonly readerModule: string }): Promise<LogFileReader>
+  /** Defaults to opening files. */
+  readonly connect?: ConnectReadModel | undefined
+}
+
+type Open = Extract<ToRunner, { type: 'open' }>
+
+/**
+ * The purpose of a call into the plugin: a batch, a request or a message. None is set when released dead letters are
+ * handled automatically.
+ */
+interface Work {
+  readonly batch: BatchInProgress | null
+  readonly ask: number | null
+  readonly isMessage?: boolean
+}
+
+/** Loads the query and sends `loaded` or `load-failed`. It then waits for `open`, and runs until `close`. */
+export function startQueryRunner(init: RunnerInit): void {
+  const { port } = init
+  let runner: Runner | undefined
+  let query: NormalQuery | undefined
+  port.onMessage(message => {
+    if (runner !== undefined) runner.receive(message)
+    else if (message.type === 'close') port.close()
+    else if (message.type === 'open' && query !== undefined) {
+      const opening = new Runner(init, query, message)
+      runner = opening
+      void opening.open()
+    }
+  })
+  init.load().then(
+    loaded => {
+      query = loaded
+      const { name, formerly, version, questions, onError, attempts } = loaded
+      const takesMessages = loaded.definition?.onMessage !== undefined
+      const { filter = {}, order, needsEnded } = loaded.definition ?? {}
+      const reads = { form: loaded.form, filter, order, needsEnded, questions: describeQuestions(loaded) }
+      const code = init.code?.() ?? null
+      const names = { name, formerly }
+      port.post({
+        type: 'loaded',
+        ...names,
+        version,
+        questions,
+        onError,
+        attempts,
+        takesMessages,
+        reads,
+        code,
+      })
+    },
+    error => {
+      const code = init.code?.()
+      port.post({ type: 'load-failed', error: toErrorText(error), ...(code === undefined ? {} : { code }) })
+    },
+  )
+}
+
+class Runner {
+  readonly #init: RunnerInit
+  readonly #query: NormalQuery
+  readonly #settings: Open
+  readonly #model: RunnerModel
+  readonly #partitions: RunnerPartitions
+  readonly #reads: RunnerReads
+  readonly #asks: RunnerAsks
+  /** Undefined if the query reads its partitions independently. */
+  readonly #order: ClusterOrder | undefined
+  #lastId = 0
+  #isPumping = false
+  #isClosed = false
+  #isApplying = false
+  /** The number of batches that must still get a transaction each. */
+  #steps: number
+  /** While true, no new batch starts. */
+  #isHeld = false
+
+  constructor(init: RunnerInit, query: NormalQuery, settings: Open) {
+    this.#init = init
+    this.#query = query
+    this.#settings = settings
+    this.#steps = settings.suspects.length > 0 ? turnsMax : 0
+    const post = (message: FromRunner): void => this.#post(message)
+    this.#model = createRunnerModel({
+      query,
+      settings,
+      connect: init.connect,
+      post,
+      onOpened: () => {
+        this.#order?.forget()
+        void this.#asks.resume()
+      },
+    })
+    this.#partitions = createRunnerPartitions({
+      ...settings,
+      positionOf: partition => (this.#order ?? this.#model).positionOf(partition),
+    })
+    this.#reads = createRunnerReads({
+      post,
+      nextId: () => this.#nextId(),
+      eventsMax: settings.batchEventsMax,
+      filter: query.definition?.filter,
+    })
+    if (query.definition?.order === 'cluster')
+      this.#order = createClusterOrder({
+        positionOf: partition => this.#model.positionOf(partition),
+        partitions: () => this.#partitions,
+        readCuts: afterIndex => this.#reads.readCuts(afterIndex),
+        read: (reach, limit) => this.#read(reach, limit),
+        eventsMax: this.#reads.eventsMax,
+      })
+    this.#asks = createRunnerAsks({
+      query,
+      answerBytesMax: settings.answerBytesMax,
+      model: () => (this.#isClosed ? undefined : this.#model.current),
+      begin: ask => this.#begin({ batch: null, ask }),
+      soon: init.soon,
+      time: () => this.#time(),
+      changed: () => this.#reportParked(),
+      repair: error => this.#model.repair(error),
+    })
+  }
+
+  async open(): Promise<void> {
+    const { localLog } = this.#settings
+    try {
+      const reader = localLog === null ? undefined : await this.#init.openReader(localLog)
+      if (this.#isClosed) {
+        reader?.close()
+        return
+      }
+      if (reader !== undefined) this.#reads.use(reader)
+      this.#model.open()
+    } catch (error) {
+      this.#post({ type: 'load-failed', error: toErrorText(error) })
+    }
+  }
+
+  receive(message: ToRunner): void {
+    switch (message.type) {
+      case 'heads':
+        this.#partitions.learn(message.heads)
+        void this.#pump()
+        break
+      case 'events':
+      case 'read-failed':
+        this.#reads.receive(message)
+        break
+      case 'park':
+        this.#partitions.park(message.partition, message.afterIndex, message.failure)
+        void this.#pump()
+        break
+      case 'retry':
+        this.#partitions.wake(message.partition)
+        void this.#pump()
+        break
+      case 'ask':
+        void this.#reply(message)
+        break
+      case 'hold':
+        this.#isHeld = true
+        if (!this.#isPumping) this.#post({ type: 'held' })
+        break
+      case 'release':
+        this.#isHeld = false
+        void this.#pump()
+        break
+      case 'adopt':
+        this.#model.adopt(message.path)
+        break
+      case 'message':
+        this.#handleMessage(message)
+        break
+      case 'close':
+        this.#close(message.isUrgent)
+        break
+      case 'open':
+        break
+    }
+  }
+
+  /** Invariant: at most one call runs at a time, so the batches of a query never overlap. */
+  async #pump(): Promise<void> {
+    if (this.#isPumping || this.#isClosed || this.#isHeld || this.#model.current === undefined) return
+    this.#isPumping = true
+    for (;;) {
+      const reach = await this.#nextReach()
+      if (this.#isClosed) return
+      if (reach === undefined || this.#isHeld) break
+      await this.#advance(...reach)
+      // If no work is left, report `idle` without yielding. Waking the host again costs more than the message.
+      if (this.#partitions.hasWork()) await new Promise<void>(resolve => this.#init.soon(resolve))
+      if (this.#isClosed) return
+    }
+    this.#isPumping = false
+    this.#post(
+      this.#isHeld
+        ? { type: 'held' }
+        : { type: 'idle', ...(this.#order?.isEarly === true ? { isEarly: true } : {}) },
+    )
+  }
+
+  /** Returns the range to read next. Without a global order, that is the whole rest of a partition. */
+  #nextReach(): Reach | undefined | Promise<Reach | undefined> {
+    if (this.#isHeld) return undefined
+    if (this.#order !== undefined) return this.#nextInOrder(this.#order)
+    const partition = this.#partitions.next()
+    return partition === undefined ? undefined : [partition, Number.POSITIVE_INFINITY]
+  }
+
+  async #nextInOrder(order: ClusterOrder): Promise<Reach | undefined> {
+    try {
+      return await order.next()
+    } catch (error) {
+      this.#fail(cutsPartition, { by: 'source', error })
+      return undefined
+    }
+  }
+
+  async #advance(partition: number, throughIndex: number): Promise<void> {
+    const model = this.#model.current
+    if (model === undefined) return
+    const afterIndex = this.#model.positionOf(partition)
+    const parking = this.#partitions.toPark(partition)
+    const limit = this.#partitions.limitOf(partition)
+    let batch: Batch
+    try {
+      batch = await this.#read([partition, throughIndex], limit)
+    } catch (error) {
+      this.#fail(partition, { by: 'source', error: this.#explainRead(partition, error) })
+      return
+    }
+    if (this.#isClosed) return
+    const { definition } = this.#query
+    if (parking !== undefined) this.#park(model, batch, parking)
+    else if (this.#order === undefined || definition === null || limit === 1 || this.#isTakingSteps())
+      await this.#apply(model, batch, afterIndex)
+    else await this.#applyInTurn({ ...this.#run(model), definition }, batch, this.#order)
+  }
+
+  #read([partition, throughIndex]: Reach, limit: number): Promise<Batch> {
+    const afterIndex = (this.#order ?? this.#model).positionOf(partition)
+    const readable = this.#partitions.readableOf(partition)
+    const last = this.#model.current?.lastEntryOf(partition)
+    const turn = this.#order && { throughIndex, partitions: this.#partitions.count() }
+    return this.#reads.read(partition, { afterIndex, readable, limit, last, turn })
+  }
+
+  /**
+   * Each batch gets its own transaction while it is unknown which batch crashed the thread, and while tracing is on.
+   */
+  #isTakingSteps(): boolean {
+    this.#steps -= 1
+    return this.#steps >= 0 || this.#settings.isTracing
+  }
+
+  /** Turns in the global order are short, so many of them share a transaction and a progress report. */
+  async #applyInTurn(run: FullRun, first: Batch, order: ClusterOrder): Promise<void> {
+    const batches = await order.gather(first)
+    if (this.#isClosed) return
+    const { partition, throughIndex } = first
+    const end = this.#begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
+    const { parked, db } = run.model
+    const { held } = parked.counts()
+    const { reached, failure, lastPartition } = applyInTurn(run, batches)
+    end()
+    order.settle(batches)
+    for (const [id, index] of reached) {
+      const own = batches.filter(batch => batch.partition === id)
+      const events = own.flatMap(batch => batch.events)
+      const handled = handledOf({ partition: id, throughIndex: index, events }, index)
+      this.#post({ type: 'progress', partition: id, index, ...handled })
+    }
+    if (db.open && parked.counts().held !== held) this.#reportParked()
+    if (failure === null) for (const id of reached.keys()) this.#partitions.grow(id)
+    else this.#failAt(lastPartition, failure)
+  }
+
+  async #apply(model: ReadModel, batch: Batch, afterIndex: number): Promise<void> {
+    const { partition, throughIndex, events } = batch
+    const isAlone = events.every(({ position }) => position.index === events[0]?.position.index)
+    const held = model.parked.counts().held
+    const end = this.#begin({ batch: { partition, throughIndex, isAlone }, ask: null })
+    this.#isApplying = true
+    const begunAt = this.#init.now()
+    const { index, failure } = await applyBatch(this.#run(model), batch)
+    this.#isApplying = false
+    if (this.#isClosed) {
+      this.#release()
+      return
+    }
+    end()
+    if (index > afterIndex) {
+      const traceparents = this.#settings.isTracing ? traceparentsOf(batch, index) : []
+      const traces =
+        traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: this.#init.now() - begunAt } }
+      this.#post({ type: 'progress', partition, index, ...handledOf(batch, index), ...traces })
+    }
+    if (model.db.open && model.parked.counts().held !== held) this.#reportParked()
+    if (failure === null) {
+      this.#partitions.grow(partition)
+    } else {
+      this.#failAt(partition, failure)
+    }
+  }
+
+  /** Parks the next entry, on which the handler keeps failing, as a dead letter. */
+  #park(model: ReadModel, batch: Batch, why: ParkedFailure): void {
+    const { partition, throughIndex, events } = batch
+    this.#partitions.forgetToPark(partition)
+    const failure = parkBatch(this.#run(model), batch, why)
+    if (failure !== null) {
+      this.#failAt(partition, failure)
+      return
+    }
+    this.#post({ type: 'progress', partition, index: throughIndex, ...handledOf(batch, throughIndex) })
+    const first = events[0]
+    const name = nameOf({ partition, index: throughIndex })
+    const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
+    this.#reportParked(`${name}${of} is parked after ${why.attempts} attempts: ${why.message}`)
+  }
+
+  #run(model: ReadModel) {
+    const { batchMs, parkedMax } = this.#settings
+    const budget = { now: this.#init.now, batchMs }
+    return { query: this.#query, model, budget, parkedMax, time: () => this.#time() }
+  }
+
+  async #reply(message: AskMessage): Promise<void> {
+    this.#post(await this.#asks.reply(message))
+  }
+
+  /** Always runs between batches, because a batch of the full form is synchronous. */
+  #handleMessage({ id, message }: Extract<ToRunner, { type: 'message' }>): void {
+    const { definition } = this.#query
+    const model = this.#model.current
+    if (definition === null || model === undefined) {
+      const error = toErrorText(new Error('its read model is not open'))
+      this.#post({ type: 'message-done', id, isRepeated: false, error })
+      return
+    }
+    const end = this.#begin({ batch: null, ask: null, isMessage: true })
+    const applied = applyMessage({ definition, model }, JSON.parse(message) as QueryMessage)
+    end()
+    if (typeof applied === 'string') {
+      this.#post({ type: 'message-done', id, isRepeated: applied === 'repeated', error: null })
+      return
+    }
+    this.#post({ type: 'message-done', id, isRepeated: false, error: toErrorText(applied.error) })
+    this.#model.repair(applied.error)
+  }
+
+  #failAt(partition: number, failure: BatchFailure): void {
+    this.#fail(partition, failure)
+    this.#model.repair(failure.error)
+  }
+
+  #fail(partition: number, { by, error }: { by: 'handler' | 'source' | 'read-model'; error: unknown }): void {
+    this.#partitions.backOff(partition)
+    this.#post({ type: 'failed', partition, by, error: toErrorText(error) })
+  }
+
+  #explainRead(partition: number, error: unknown): Error {
+    const why = error instanceof Error ? error.message : String(error)
+    return new Error(`cannot read partition ${partition}: ${why}`, { cause: error })
+  }
+
+  /** Reports the start of a call into the plugin, and returns a function that reports its end. */
+  #begin(what: Work): () => void {
+    const work = this.#nextId()
+    this.#post({ type: 'begin', work, ...what })
+    return () => this.#post({ type: 'end', work })
+  }
+
+  #reportParked(note: string | null = null): void {
+    const model = this.#model.current
+    if (model?.db.open === true) this.#post({ type: 'parked', counts: model.parked.counts(), note })
+  }
+
+  #time(): string {
+    return new Date(this.#init.wallTime()).toISOString()
+  }
+
+  #close(isUrgent: boolean): void {
+    this.#isClosed = true
+    this.#reads.cancel()
+    if (isUrgent || !this.#isApplying) this.#release()
+  }
+
+  #release(): void {
+    this.#model.close()
+    this.#reads.close()
+    this.#init.port.close()
+  }
+
+  #post(message: FromRunner): void {
+    if (!this.#isClosed) this.#init.port.post(message)
+  }
+
+  #nextId(): number {
+    this.#lastId += 1
+    return this.#lastId
+  }
+}

@@ -1,0 +1,52 @@
+// The entry point of the worker thread that runs one query file.
+import { insideThread } from '../../../plugin/inside-thread.ts'
+import { releaseMemory } from '../../../plugin/release-memory.ts'
+import { type KeptCode, recordParts } from '../../../plugin/resolve-hook.ts'
+import { normalizeQuery } from '../define-query.ts'
+import type { LogFileReader } from '../query.ts'
+import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { startQueryRunner } from './query-runner.ts'
+
+export interface QueryThreadData {
+  /** If set, the thread loads this code instead of the files on disk. */
+  readonly kept: KeptCode | null
+}
+
+const thread = insideThread<ToRunner, FromRunner, QueryThreadData>()
+const code = recordParts(thread.data.kept)
+/** A catch-up of at least this many events is followed by a release of memory. */
+const longCatchUpEvents = 10_000
+let handled = 0
+let hasBeenIdle = false
+
+startQueryRunner({
+  port: {
+    ...thread,
+    post(message) {
+      // The answer's buffer is transferred, not copied.
+      thread.post(message, message.type === 'answer' ? [message.json.buffer] : [])
+      if (message.type === 'progress') handled += message.events
+      else if (message.type === 'idle') onIdle()
+    },
+  },
+  load: () => thread.load('query', normalizeQuery),
+  code,
+  soon: action => void setImmediate(action),
+  now: () => performance.now(),
+  wallTime: () => Date.now(),
+  async openReader({ path, readerModule }) {
+    const { openLogReader } = (await import(readerModule)) as { openLogReader(path: string): LogFileReader }
+    return openLogReader(path)
+  },
+})
+
+/** Releases the memory that loading or a long catch-up needed, once the query has caught up. */
+function onIdle(): void {
+  if (hasBeenIdle && handled < longCatchUpEvents) {
+    handled = 0
+    return
+  }
+  hasBeenIdle = true
+  handled = 0
+  releaseMemory()
+}

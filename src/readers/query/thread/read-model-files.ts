@@ -1,0 +1,128 @@
+// The files of read models, and how a rebuilt one replaces the old one. `<name>.db` is the serving read model, and
+// `<name>.next.db` is the one being built. The swap takes effect when the old `<name>.db` is gone. A crash leaves both
+// files, only the next one, or the new one under the final name, and the next start recovers from each of these states.
+import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import Sqlite from 'better-sqlite3'
+import { syncDirectory } from '../../../store/sync-directory.ts'
+import {
+  differenceOf,
+  isDamage,
+  type ReadModel,
+  type ReadModelIdentity,
+  readIdentity,
+  removeFiles,
+} from './read-model.ts'
+
+export interface ReadModelPaths {
+  readonly path: string
+  readonly nextPath: string
+}
+
+/** Query names contain no dots, so `<name>.next.db` cannot belong to another query. */
+export const readModelPaths = (folder: string, name: string): ReadModelPaths => ({
+  path: join(folder, `${name}.db`),
+  nextPath: join(folder, `${name}.next.db`),
+})
+
+/**
+ * Lists the names of the read models in a folder, including those that are only being built. Empty if the folder does
+ * not exist.
+ */
+export function listReadModels(folder: string): readonly string[] {
+  if (!existsSync(folder)) return []
+  const names = readdirSync(folder).flatMap(
+    file => /^([a-z0-9][a-z0-9_-]*)(?:\.next)?\.db$/.exec(file)?.[1] ?? [],
+  )
+  return [...new Set(names)]
+}
+
+/** Deletes both read models of a name, with their SQLite side files. */
+export function removeReadModels({ path, nextPath }: ReadModelPaths): void {
+  removeFiles(nextPath)
+  removeFiles(path)
+}
+
+/**
+ * Recovers from an interrupted build, before the read model with this identity is opened at `path`. The file at
+ * `nextPath` is deleted if it has another identity, and replaces the old file if only it has this identity. Returns
+ * true if both files have this identity, which means that a rebuild was in progress. Throws SQLite and file system
+ * errors, except for corruption.
+ */
+export function settleReadModels(found: ReadModelPaths & { readonly identity: ReadModelIdentity }): boolean {
+  const { path, nextPath, identity } = found
+  if (path === ':memory:' || !existsSync(nextPath)) return false
+  if (!hasIdentity(nextPath, identity)) {
+    removeFiles(nextPath)
+    return false
+  }
+  if (hasIdentity(path, identity)) return true
+  const db = new Sqlite(nextPath, { fileMustExist: true })
+  try {
+    emptyWal(db, nextPath)
+  } finally {
+    db.close()
+  }
+  replaceFile({ from: nextPath, to: path })
+  return false
+}
+
+/**
+ * Closes the read model and moves its file over the old one. No other connection may have the old one open for writing.
+ */
+export function moveReadModel(model: ReadModel, paths: { readonly from: string; readonly to: string }): void {
+  emptyWal(model.db, paths.from)
+  model.close()
+  replaceFile(paths)
+}
+
+function hasIdentity(path: string, identity: ReadModelIdentity): boolean {
+  if (!existsSync(path)) return false
+  let db: Sqlite.Database | undefined
+  try {
+    db = new Sqlite(path, { fileMustExist: true })
+    const known = readIdentity(db)
+    return known !== null && differenceOf(known, identity) === null
+  } catch (error) {
+    if (isDamage(error)) return false
+    throw error
+  } finally {
+    db?.close()
+  }
+}
+
+/** Checkpoints the write-ahead log, because only the database file is moved. */
+function emptyWal(db: Sqlite.Database, path: string): void {
+  const [result] = db.pragma('wal_checkpoint(truncate)') as { readonly busy: number }[]
+  if (result?.busy !== 0)
+    throw new Error(`${path} is being read by another program; it takes its place later`)
+}
+
+function replaceFile(paths: { readonly from: string; readonly to: string }): void {
+  try {
+    replace(paths)
+  } catch (cause) {
+    const { code = '' } = cause as NodeJS.ErrnoException
+    if (!['EBUSY', 'EPERM', 'EACCES'].includes(code)) throw cause
+    const text = `${paths.to} cannot be replaced (${code}): on Windows no file can that another program has open`
+    throw new Error(`${text}. Close that program; the new read model then takes its place by itself`, {
+      cause,
+    })
+  }
+}
+
+function replace({ from, to }: { readonly from: string; readonly to: string }): void {
+  // A write-ahead log next to the wrong database would corrupt it. If the old database left its log behind because
+  // another program still reads it, delete the database and then its log. Otherwise the rename replaces the database
+  // atomically.
+  if (existsSync(`${to}-wal`)) {
+    rmSync(to, { force: true })
+    syncDirectory(dirname(to))
+    removeFiles(to)
+    syncDirectory(dirname(to))
+  }
+  renameSync(from, to)
+  // Programs that still read the database may have left its side files behind.
+  removeFiles(from)
+  syncDirectory(dirname(to))
+}

@@ -1,0 +1,282 @@
+// The database of one query. It holds the query's tables and its checkpoints, which change in the same transaction.
+import { mkdirSync, renameSync, rmSync } from 'node:fs'
+import { dirname } from 'node:path'
+import Sqlite, { type Database } from 'better-sqlite3'
+import type { EntryRef } from '../../../core/record.ts'
+import { cachePrepare } from './cached-prepare.ts'
+import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
+
+export interface ReadModel {
+  readonly db: Database
+  /** The checkpoints by partition. Invariant: they equal the checkpoint table after every commit. */
+  readonly positions: Map<number, number>
+  /** Returns the entry at the partition's checkpoint, if it was recorded. */
+  lastEntryOf(partition: number): EntryRef | undefined
+  /**
+   * Writes the checkpoint table. The caller updates `positions` after the commit. `entry` is the entry at this index,
+   * and is needed only if the store can lose entries.
+   */
+  writeCheckpoint(partition: number, index: number, entry?: EntryRef): void
+  readonly parked: ParkedEntries
+  readonly transaction: {
+    begin(): void
+    commit(): void
+    /** Closes the database if the rollback fails. */
+    rollback(): void
+    /** Starts a savepoint for the current group of events. There is only one at a time. */
+    beginGroup(): void
+    releaseGroup(): void
+    rollbackGroup(): void
+  }
+  /** Runs an action that must not write. If it writes, its changes are rolled back and this throws. */
+  readOnly<Result>(action: () => Result): Result
+  close(): void
+}
+
+/**
+ * Identifies the code and the history that a read model was built from. If either differs, the read model is rebuilt.
+ */
+export interface ReadModelIdentity {
+  readonly name: string
+  readonly version: number
+  readonly contentHash: string
+  /**
+   * The hash of the linked parts of the code. A read model from an earlier release has none, and is assumed to match.
+   */
+  readonly linkedHash?: string
+  /** Identifies the event history, that is, the cluster. */
+  readonly history: string
+}
+
+export interface OpenedReadModel {
+  readonly model: ReadModel
+  /** Why an existing read model was discarded, for the log. Null if none was. */
+  readonly note: string | null
+}
+
+/**
+ * Opens or creates the database at `path`, which may be `:memory:`. A database with another identity is deleted. A
+ * damaged one is renamed to `<path>.damaged` and recreated. `beforeNew` is called before a read model is created or
+ * replaced. Throws the errors of SQLite and of `beforeNew`.
+ */
+export function openReadModel(
+  path: string,
+  identity: ReadModelIdentity,
+  {
+    connect = connectFile,
+    beforeNew = () => {},
+  }: { readonly connect?: ConnectReadModel | undefined; readonly beforeNew?: () => void } = {},
+): OpenedReadModel {
+  if (path === ':memory:') return { model: prepare(new Sqlite(path), identity), note: null }
+  try {
+    const db = connect(path)
+    const found = readIdentity(db)
+    if (found !== null && differenceOf(found, identity) === null)
+      return { model: prepare(db, identity), note: null }
+    try {
+      beforeNew()
+    } catch (error) {
+      db.close()
+      throw error
+    }
+    if (found === null) return { model: prepare(db, identity), note: null }
+    db.close()
+    removeFiles(path)
+    const note = `${differenceOf(found, identity)}; the read model is built again from the first event`
+    return { model: prepare(connect(path), identity), note }
+  } catch (error) {
+    if (!isDamage(error)) throw error
+    return replaceDamaged(path, { identity, error })
+  }
+}
+
+/**
+ * Renames the database to `<path>.damaged`, replacing any older file of that name, and creates a new one. Its
+ * connection must be closed.
+ */
+export function replaceDamaged(
+  path: string,
+  why: { readonly identity: ReadModelIdentity; readonly error: unknown },
+): OpenedReadModel {
+  const text = why.error instanceof Error ? why.error.message : String(why.error)
+  const model = (): ReadModel => prepare(connectFile(path), why.identity)
+  if (path === ':memory:')
+    return { model: model(), note: `the read model was damaged (${text}); it is built again` }
+  renameSync(path, `${path}.damaged`)
+  removeFiles(path)
+  const note = `the read model was damaged (${text}): renamed to ${path}.damaged, built again from the first event`
+  return { model: model(), note }
+}
+
+export const isDamage = (error: unknown): boolean =>
+  error instanceof Sqlite.SqliteError && /^SQLITE_(CORRUPT|NOTADB)/.test(error.code)
+
+/**
+ * Whether the database failed rather than the code that used it, as with a full disk or a lock held by another program.
+ * Such a failure is transient or needs an operator, and the events are not its cause.
+ */
+export const isReadModelFailure = (error: unknown): boolean =>
+  error instanceof Sqlite.SqliteError &&
+  /^SQLITE_(FULL|IOERR|CORRUPT|NOTADB|CANTOPEN|READONLY|NOMEM|BUSY|PROTOCOL)/.test(error.code)
+
+/** Opens a database. The default opens a file, and the simulator substitutes its own. */
+export type ConnectReadModel = (path: string) => Database
+
+function connectFile(path: string): Database {
+  mkdirSync(dirname(path), { recursive: true })
+  const db = new Sqlite(path)
+  try {
+    db.pragma('journal_mode = wal')
+    // There is no fsync per transaction. A power failure may lose the newest transactions, but each is lost together
+    // with its checkpoint, so its events are redelivered. The event log itself is fsynced.
+    db.pragma('synchronous = normal')
+    db.pragma('journal_size_limit = 67108864')
+    return db
+  } catch (error) {
+    db.close()
+    throw error
+  }
+}
+
+/** Returns null for a new database. If the database is damaged, closes the connection and throws. */
+export function readIdentity(db: Database): ReadModelIdentity | null {
+  try {
+    const tables = db
+      .prepare(`select name from sqlite_master where name in ('glyn_query', 'glyn_checkpoint')`)
+      .all()
+    if (tables.length < 2) return null
+    const identity = db
+      .prepare('select name, version, content_hash as contentHash, history from glyn_query')
+      .get() as ReadModelIdentity
+    const hasLinked = db.prepare(`select 1 from sqlite_master where name = 'glyn_linked'`).get() !== undefined
+    const linkedHash = hasLinked ? db.prepare('select hash from glyn_linked').pluck().get() : undefined
+    return linkedHash === undefined ? identity : { ...identity, linkedHash: String(linkedHash) }
+  } catch (error) {
+    db.close()
+    throw error
+  }
+}
+
+/** Describes how two identities differ, or returns null if they match. */
+export function differenceOf(found: ReadModelIdentity, wanted: ReadModelIdentity): string | null {
+  if (found.history !== wanted.history) return `it was built from another history (${found.history})`
+  if (found.version !== wanted.version) return `version ${wanted.version} replaces version ${found.version}`
+  if (found.contentHash !== wanted.contentHash) return 'the code of the query has changed'
+  if ((found.linkedHash ?? wanted.linkedHash ?? '') !== (wanted.linkedHash ?? ''))
+    return 'code that the query imports by a name has changed'
+  return null
+}
+
+function prepare(db: Database, identity: ReadModelIdentity): ReadModel {
+  try {
+    db.transaction(() => {
+      db.exec(`
+        create table if not exists glyn_query
+          (name text not null, version integer not null, content_hash text not null, history text not null) strict;
+        create table if not exists glyn_checkpoint
+          (partition integer primary key, position integer not null) strict;
+        -- Beside the checkpoints: earlier releases write those, and pass over this.
+        create table if not exists glyn_last_entry
+          (partition integer primary key, position integer not null, hash integer not null) strict;
+        create table if not exists glyn_linked (hash text not null) strict;
+        ${parkedTables}
+      `)
+      if (db.prepare('select count(*) from glyn_query').pluck().get() === 0) {
+        db.prepare('insert into glyn_query values (@name, @version, @contentHash, @history)').run(identity)
+      }
+      if (db.prepare('select count(*) from glyn_linked').pluck().get() === 0)
+        db.prepare('insert into glyn_linked values (?)').run(identity.linkedHash ?? '')
+    })()
+    const rows = db.prepare('select partition, position from glyn_checkpoint').raw().all() as [
+      number,
+      number,
+    ][]
+    const write = db.prepare(
+      'insert into glyn_checkpoint values (?, ?) on conflict do update set position = excluded.position',
+    )
+    const entries = db.prepare('select partition, position, hash from glyn_last_entry').raw().all() as [
+      number,
+      number,
+      number,
+    ][]
+    const lastEntries = new Map(entries.map(([partition, index, hash]) => [partition, { index, hash }]))
+    const writeEntry = db.prepare('insert or replace into glyn_last_entry values (?, ?, ?)')
+    const positions = new Map(rows)
+    const parked = createParkedEntries(db)
+    const rollBack = statement(db, 'rollback')
+    const rollBackToGroup = statement(db, 'rollback to glyn_group')
+    const releaseGroup = statement(db, 'release glyn_group')
+    const transaction = {
+      begin: statement(db, 'begin immediate'),
+      commit: statement(db, 'commit'),
+      rollback() {
+        try {
+          rollBack()
+          parked.refresh()
+        } catch {
+          // The original error is already known. Closing also rolls back, and the runner reopens a closed database.
+          db.close()
+        }
+      },
+      beginGroup: statement(db, 'savepoint glyn_group'),
+      releaseGroup,
+      rollbackGroup() {
+        rollBackToGroup()
+        releaseGroup()
+      },
+    }
+    const readOnly = prepareReadOnly(db)
+    cachePrepare(db)
+    return {
+      db,
+      positions,
+      lastEntryOf(partition) {
+        const entry = lastEntries.get(partition)
+        // The indexes differ if the transaction that wrote the entry was rolled back, or if an earlier release advanced
+        // the checkpoint.
+        return entry?.index === positions.get(partition) ? entry : undefined
+      },
+      writeCheckpoint(partition, index, entry) {
+        write.run(partition, index)
+        if (entry === undefined) return
+        writeEntry.run(partition, entry.index, entry.hash)
+        lastEntries.set(partition, entry)
+      },
+      parked,
+      transaction,
+      readOnly,
+      close: () => void db.close(),
+    }
+  } catch (error) {
+    db.close()
+    throw error
+  }
+}
+
+function statement(db: Database, source: string): () => void {
+  const prepared = db.prepare(source)
+  return () => void prepared.run()
+}
+
+/** This avoids `pragma query_only`, which makes SQLite recompile every statement. */
+function prepareReadOnly(db: Database): ReadModel['readOnly'] {
+  const begin = statement(db, 'begin')
+  const rollback = statement(db, 'rollback')
+  const changes = db.prepare<unknown[], number>('select total_changes()').pluck()
+  return action => {
+    begin()
+    try {
+      const before = changes.get()
+      const result = action()
+      if (db.open && changes.get() !== before)
+        throw new Error('it wrote to the read model; answers only read')
+      return result
+    } finally {
+      if (db.open && db.inTransaction) rollback()
+    }
+  }
+}
+
+export function removeFiles(path: string): void {
+  for (const suffix of ['', '-wal', '-shm']) rmSync(`${path}${suffix}`, { force: true })
+}

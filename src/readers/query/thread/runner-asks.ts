@@ -1,0 +1,122 @@
+// Serves the requests that a runner receives: questions for the plugin, and operations on dead letters.
+import type { AggregateKey } from '../../../core/command.ts'
+import { GlynError, isGlynError, toErrorBody } from '../../../core/errors.ts'
+import { encodeJson } from '../../../core/json.ts'
+import type { NormalQuery } from '../define-query.ts'
+import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { answerQuestion } from './answer-question.ts'
+import { createParkedOperations, type ParkedOperations, type ParkedSelection } from './parked-operations.ts'
+import type { ReadModel } from './read-model.ts'
+
+export type AskMessage = Extract<ToRunner, { type: 'ask' }>
+type Reply = Extract<FromRunner, { type: 'answer' | 'answer-failed' }>
+
+type Json = Extract<FromRunner, { type: 'answer' }>['json']
+
+export interface RunnerAsksInit {
+  readonly query: NormalQuery
+  /** Larger answers are rejected here, before they reach another thread. */
+  readonly answerBytesMax: number
+  /** Returns undefined if the read model is closed. */
+  model(): ReadModel | undefined
+  /**
+   * Reports the start of a call into the plugin for this request, or for no request if null. Returns a function that
+   * reports the end.
+   */
+  begin(ask: number | null): () => void
+  soon(action: () => void): void
+  /** ISO 8601. */
+  time(): string
+  /** Called when the parked counts may have changed. */
+  changed(): void
+  /** Reopens the read model if this error has made it unusable. */
+  repair(error: unknown): void
+}
+
+export interface RunnerAsks {
+  /** Never rejects: a failure is returned as a reply. */
+  reply(message: AskMessage): Promise<Reply>
+  /** Handles the dead letters that were about to be handled when the query stopped. Never rejects. */
+  resume(): Promise<void>
+}
+
+export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
+  const { query } = init
+
+  const operations = (ask: number | null): ParkedOperations =>
+    createParkedOperations({
+      query,
+      model: init.model,
+      guard(action) {
+        const end = init.begin(ask)
+        try {
+          return action()
+        } finally {
+          end()
+        }
+      },
+      pause: () => new Promise(resolve => init.soon(resolve)),
+      time: init.time,
+      changed: init.changed,
+    })
+
+  const answer = async ({ id, kind, question, parameters: text }: AskMessage): Promise<Json> => {
+    const parameters: unknown = JSON.parse(text)
+    switch (kind) {
+      case 'question': {
+        const end = init.begin(id)
+        try {
+          const json = await answerQuestion({ query, model: init.model }, { question, parameters })
+          return checkSize(question, new TextEncoder().encode(json))
+        } finally {
+          end()
+        }
+      }
+      case 'seen':
+        return encodeJson(null)
+      case 'parked':
+        return encodeJson(operations(id).list((parameters as { readonly limit: number }).limit))
+      case 'parked-aggregates':
+        return encodeJson(
+          operations(id).aggregates((parameters as { readonly among?: AggregateKey[] }).among),
+        )
+      case 'retry':
+      case 'drop':
+        return encodeJson(await operations(id)[kind](parameters as ParkedSelection))
+    }
+  }
+
+  const checkSize = (question: string, json: Json): Json => {
+    const { answerBytesMax } = init
+    const bytes = json.length
+    if (bytes <= answerBytesMax) return json
+    const text = `query ${query.name}: the answer to ${question} has ${bytes} bytes; allowed: ${answerBytesMax}. Ask for less, or start the node with a higher --answer-mb-max`
+    throw new GlynError('QUERY_FAILED', text, { details: { bytes, allowed: answerBytesMax } })
+  }
+
+  const explain = ({ kind, question }: AskMessage, error: unknown): unknown => {
+    if (isGlynError(error)) return error
+    const why = error instanceof Error ? error.message : String(error)
+    const what = kind === 'question' ? question : `${kind} of what is parked`
+    return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)
+  }
+
+  return {
+    async reply(message) {
+      const { id } = message
+      try {
+        return { type: 'answer', id, json: await answer(message) }
+      } catch (error) {
+        init.repair(error)
+        return { type: 'answer-failed', id, error: toErrorBody(explain(message, error)) }
+      }
+    },
+    async resume() {
+      try {
+        await operations(null).resume()
+      } catch (error) {
+        init.repair(error)
+      }
+    },
+  }
+}

@@ -1,0 +1,115 @@
+// Manages the read model of a runner: opens it, moves it to another path, and reopens it if it is damaged or closed.
+import { toErrorText } from '../../../plugin/error-text.ts'
+import type { NormalQuery } from '../define-query.ts'
+import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { checkInit } from './check-init.ts'
+import {
+  type ConnectReadModel,
+  isDamage,
+  type OpenedReadModel,
+  openReadModel,
+  type ReadModel,
+  replaceDamaged,
+} from './read-model.ts'
+import { moveReadModel, settleReadModels } from './read-model-files.ts'
+
+export interface RunnerModelInit {
+  readonly query: NormalQuery
+  readonly settings: Pick<
+    Extract<ToRunner, { type: 'open' }>,
+    'path' | 'nextPath' | 'contentHash' | 'linkedHash' | 'history' | 'cacheBytes'
+  >
+  /** Defaults to opening files. */
+  readonly connect?: ConnectReadModel | undefined
+  /** Receives `opened`, or `load-failed` if the read model could not be reopened. */
+  post(message: FromRunner): void
+  /** Called whenever a read model was opened or reopened. */
+  onOpened(): void
+}
+
+export interface RunnerModel {
+  /** The open read model. Undefined before the first open, and after reopening has failed. */
+  readonly current: ReadModel | undefined
+  /** Returns 0 if the query has processed nothing in the partition. */
+  positionOf(partition: number): number
+  /** Throws if opening fails or the query's `init` throws. */
+  open(): void
+  /** Moves the read model to this path, replacing any file there. No batch may be in progress. */
+  adopt(path: string): void
+  /** Reopens the database if it is closed or this error shows damage, because a retry cannot fix either. */
+  repair(error: unknown): void
+  close(): void
+}
+
+export function createRunnerModel(init: RunnerModelInit): RunnerModel {
+  const { query, connect, post } = init
+  const { nextPath, contentHash, linkedHash, history } = init.settings
+  const identity = { name: query.name, version: query.version, contentHash, linkedHash, history }
+  let model: ReadModel | undefined
+  let hasNext = false
+  let currentPath = init.settings.path
+
+  const reportOpened = (opened: ReadModel, note: string | null): void => {
+    const positions = [...opened.positions]
+    post({ type: 'opened', positions, note, parked: opened.parked.counts(), hasNext })
+  }
+
+  const activate = (opened: OpenedReadModel): void => {
+    try {
+      opened.model.db.pragma(`cache_size = -${Math.ceil(init.settings.cacheBytes / 1024)}`)
+      query.definition?.init?.(opened.model.db)
+    } catch (error) {
+      opened.model.close()
+      throw error
+    }
+    model = opened.model
+    reportOpened(model, opened.note)
+    init.onOpened()
+  }
+
+  return {
+    get current() {
+      return model
+    },
+    positionOf: partition => model?.positions.get(partition) ?? 0,
+    open() {
+      if (nextPath !== null) hasNext = settleReadModels({ path: currentPath, nextPath, identity })
+      // Check before replacing anything, so that the old read model survives if the old code is restored.
+      const beforeNew = (): void => checkInit(db => query.definition?.init?.(db))
+      activate(openReadModel(currentPath, identity, { connect, beforeNew }))
+    },
+    adopt(path) {
+      const moving = model
+      if (moving === undefined) return
+      // A thread that restarted in the meantime has already opened the final path.
+      if (path === ':memory:' || path === currentPath) {
+        reportOpened(moving, null)
+        return
+      }
+      model = undefined
+      try {
+        moveReadModel(moving, { from: currentPath, to: path })
+        currentPath = path
+        activate(openReadModel(path, identity))
+      } catch (error) {
+        moving.close()
+        post({ type: 'load-failed', error: toErrorText(error) })
+      }
+    },
+    repair(error) {
+      if (model === undefined || (model.db.open && !isDamage(error))) return
+      model.close()
+      try {
+        activate(
+          isDamage(error)
+            ? replaceDamaged(currentPath, { identity, error })
+            : openReadModel(currentPath, identity, { connect }),
+        )
+      } catch (cause) {
+        model = undefined
+        post({ type: 'load-failed', error: toErrorText(cause) })
+      }
+    },
+    close: () => model?.close(),
+  }
+}

@@ -1,0 +1,63 @@
+// Watches the query folder of a running node, and keeps the running queries in sync with its files.
+import { basename } from 'node:path'
+import type { Clock } from '../../core/clock.ts'
+import type { Log } from '../../core/log.ts'
+import { type FailedFile, type IgnoredFile, stemOf } from '../../plugin/plugin-files.ts'
+import { type FolderWatch, watchPluginFolder } from '../../plugin/watch-folder.ts'
+import type { QueryFolder } from './load-queries.ts'
+import type { QueryHost } from './query-host.ts'
+
+export interface QueryWatch extends FolderWatch {
+  /** Problems with the folder or its files, one line each. Errors inside a file appear in that query's status. */
+  problems(): readonly string[]
+}
+
+export function watchQueries(init: {
+  readonly directory: string
+  /** The listing of the folder with which the host started. */
+  readonly folder: QueryFolder
+  readonly host: QueryHost
+  readonly clock: Clock
+  readonly log: Log
+}): QueryWatch {
+  const { host, clock, log } = init
+  const watchProblems: string[] = []
+  let failed: readonly FailedFile[] = []
+  let ignored: readonly IgnoredFile[] = []
+
+  const logNewProblems = (now: {
+    readonly failed: readonly FailedFile[]
+    readonly ignored: readonly IgnoredFile[]
+  }): void => {
+    for (const { file, message } of now.failed) {
+      if (!failed.some(one => one.message === message)) log.warn({ file }, message)
+    }
+    for (const { file, why } of now.ignored) {
+      // Tests and files that start with . or _ are ignored on purpose, so they are not logged.
+      if (!/extension|directory$/.test(why) || ignored.some(one => one.file === file)) continue
+      log.info({ file }, `${basename(file)} in the query folder is no query: ${why}`)
+    }
+    failed = now.failed
+    ignored = now.ignored
+  }
+  logNewProblems(init.folder)
+
+  const watch = watchPluginFolder({
+    directory: init.directory,
+    clock,
+    parts: host.parts,
+    async onChange(view) {
+      logNewProblems(view)
+      // A file that is temporarily unreadable must not count as removed.
+      const unreadable = new Set(view.failed.map(({ file }) => file))
+      const queries = view.files.map(file => ({ ...file, name: stemOf(file.file) }))
+      await host.setFiles(queries, { ...view, unreadable })
+    },
+    onTrouble(message) {
+      watchProblems.push(message)
+      log.warn({}, message)
+    },
+  })
+  host.onLoaded(() => watch.rescan())
+  return { ...watch, problems: () => [...watchProblems, ...failed.map(({ message }) => message)] }
+}

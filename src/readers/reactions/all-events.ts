@@ -1,0 +1,35 @@
+// Access to the events of all partitions, for readers that use the global order. See `event-order.ts`.
+import type { AggregateKey } from '../../core/command.ts'
+import type { EventFilter } from '../../core/event-filter.ts'
+import type { Positions } from '../../core/position.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import type { EventPage } from '../../store/event-page.ts'
+
+interface Options {
+  readonly signal: AbortSignal
+}
+
+/** Events are upcast to their current version. */
+export interface AllEvents {
+  /** Returns the last index of each partition known to this node. */
+  heads(): Positions
+  partitionOf(aggregate: AggregateKey): number
+  /** Reads the ordering barriers (cuts) that `EventTurns` needs. */
+  readCuts(afterIndex: number, options: Options): Promise<EventPage>
+  /** See `findPassed` in `event-turns.ts`. */
+  findPassed(positions: Positions, options: Options): Promise<number>
+  /** `filter` is a hint, so the result may include other events. */
+  read(
+    partition: number,
+    range: { readonly afterIndex: number; readonly limit: number; readonly filter?: EventFilter },
+    options: Options,
+  ): Promise<EventPage>
+  /** Also reads system aggregates. */
+  readAggregate(
+    aggregate: AggregateKey,
+    range: { readonly partition: number; readonly fromSequence: number; readonly limit: number },
+    options: Options,
+  ): Promise<readonly StoredEvent[]>
+  /** Returns a number that changes after each erasure. Events read earlier must then be discarded. */
+  forgotten(): number
+}

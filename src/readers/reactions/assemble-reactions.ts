@@ -1,0 +1,194 @@
+// Wires handlers and process managers into a node: it supplies the log that they read and the route for their commands.
+
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import { type RemoteAggregates, sendCommand } from '../../aggregates/remote-aggregates.ts'
+import { invariant } from '../../core/assert.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { toStoredFilter } from '../../core/event-filter.ts'
+import type { Log } from '../../core/log.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { decryptingFeed } from '../../features/erasure/assemble-erasure.ts'
+import type { EventOrder } from '../../features/ordering/event-order.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
+import { traced } from '../../platform/tracing.ts'
+import type { StartThread } from '../../plugin/start-thread.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import { isEventOf } from '../../pubsub/feed-batch.ts'
+import type { SharedFeed } from '../../pubsub/shared-feed.ts'
+import type { Router } from '../../registry/router.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { EventPage } from '../../store/event-page.ts'
+import { readWithFetch } from '../../store/read-with-fetch.ts'
+import type { SharedLog } from '../../store/shared-log.ts'
+import type { SharedStore } from '../../store/shared-store.ts'
+import type { LocalStore } from '../../store/store.ts'
+import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { createReasons } from '../dead-letters/reasons.ts'
+import { processOf } from '../process/process-aggregate.ts'
+import { createProcessProgressWait } from '../process/process-progress.ts'
+import { readEvent } from '../read-event.ts'
+import { type EventUpcaster, upcastPage } from '../upcast-events.ts'
+import type { AllEvents } from './all-events.ts'
+import { createCheckpointNotes } from './checkpoint-notes.ts'
+import type { HostedHandler, HostedProcess } from './hosted-reactions.ts'
+import type { ReactionLog } from './reaction.ts'
+import { createReactions, type Reactions } from './reactions.ts'
+
+export function assembleReactions(init: {
+  readonly store: LocalStore
+  readonly shared?: SharedStore
+  /** Undefined without a shared store. */
+  readonly sharedFeed: SharedFeed | undefined
+  readonly clock: Clock
+  readonly log: Log
+  readonly handlers?: readonly HostedHandler[]
+  readonly processes?: readonly HostedProcess[]
+  readonly checkpointsPerPartMax?: number
+  readonly startThread?: StartThread
+  readonly cipher: SubjectCipher
+  /** Registers a listener that is called when a subject is forgotten. */
+  readonly onForgotten: (listener: () => void) => void
+  readonly feed: Feed
+  /** Returns undefined on a shared store. */
+  readonly order: () => EventOrder | undefined
+  /** Whether aggregates of this type have a `subject`. */
+  readonly isPersonal: (type: string) => boolean
+  readonly upcaster: EventUpcaster
+  readonly aggregates: Pick<ReadonlyMap<string, unknown>, 'has'>
+  /** One line per aggregate file that failed to load. */
+  readonly aggregateProblems?: () => readonly string[]
+  readonly level: () => number
+  readonly router: Router
+  readonly remote: RemoteAggregates
+  readonly self: string
+  readonly rpc: Rpc
+  readonly engine: Pick<RaftEngine, 'status'>
+  readonly checkMember: (peerId: string) => void
+  readonly isConnected: (peerId: string) => boolean
+  readonly clusterId: () => string
+  readonly dataPartitions: () => readonly number[]
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  /** A getter, because the host runs the reactions' aggregates and is created after them. */
+  readonly host: () => AggregateHost
+}): Reactions {
+  const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host } = init
+  const opened = (
+    rows: readonly StoredEvent[] | Promise<readonly StoredEvent[]>,
+  ): readonly StoredEvent[] | Promise<readonly StoredEvent[]> =>
+    rows instanceof Promise ? rows.then(found => found.map(cipher.open)) : rows.map(cipher.open)
+  const reactions: Reactions = createReactions({
+    startThread: init.startThread,
+    environment: {
+      store:
+        shared === undefined || sharedFeed === undefined
+          ? {
+              readAggregate: (aggregate, range) =>
+                upcastPage({ upcaster, clock }, range, page =>
+                  opened(readWithFetch(store, () => store.readAggregate(aggregate, { ...range, ...page }))),
+                ),
+              readPartition(partition, { filter, ...range }) {
+                const recent = filter === undefined ? host().recent(partition, range) : undefined
+                if (recent !== undefined)
+                  return { events: upcaster.upcast(recent), throughIndex: range.throughIndex }
+                const stored =
+                  filter === undefined ? {} : { filter: toStoredFilter(filter, upcaster.renamed) }
+                const openPage = ({ events, throughIndex }: EventPage): EventPage => ({
+                  events: upcaster.upcast(events.map(cipher.open)),
+                  throughIndex,
+                })
+                const page = readWithFetch(store, () =>
+                  store.readPartition(partition, { ...range, ...stored }),
+                )
+                return page instanceof Promise ? page.then(openPage) : openPage(page)
+              },
+            }
+          : createSharedReactionLog(shared, sharedFeed.log, { upcaster, clock }),
+      ...(shared === undefined ? { all: readAll(init) } : {}),
+      renamed: upcaster.renamed,
+      whyUnread: type => (init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0]),
+      reasons: createReasons(cipher, init.isPersonal),
+      level: init.level,
+      ...(shared === undefined ? {} : { checkpointScope: () => `${init.clusterId()}/` }),
+      ...(shared === undefined ? { places: createCheckpointNotes(init) } : {}),
+      clock,
+      log,
+      execute: (partition, command) => host().execute(partition, command),
+      traceHandler(name, { id, metadata }, call) {
+        const { traceparent: parent } = metadata
+        const attributes = { 'glyn.handler': name, 'glyn.event.id': id }
+        return parent === undefined
+          ? call(undefined)
+          : traced(`handle ${name}`, { kind: 'handler', parent, attributes }, call)
+      },
+      load: (partition, aggregate) => host().load(partition, aggregate),
+      ...(init.checkpointsPerPartMax === undefined
+        ? {}
+        : { checkpointsPerPartMax: init.checkpointsPerPartMax }),
+      whenReached: (position, signal) => init.order()?.whenReached(position, signal),
+      whenTold: createProcessProgressWait({ ...init, reactions: () => reactions }),
+      readEvent: (...event) => readEvent({ ...init, host: host() }, ...event),
+      // The function is async so that it rejects instead of throwing while the partitions are unknown.
+      send: async (command, options) =>
+        await sendCommand({ router, host, remote, partitionOf: init.partitionOf }, command, options),
+    },
+    handlers: init.handlers ?? [],
+    processes: init.processes ?? [],
+    stepsOf: () => store.eventKinds().flatMap(({ aggregateType }) => processOf(aggregateType) ?? []),
+  })
+  return reactions
+}
+
+/** Creates the event source for consumers in the global order. */
+function readAll(init: {
+  readonly feed: Feed
+  readonly cipher: SubjectCipher
+  readonly upcaster: EventUpcaster
+  readonly clock: Clock
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly order: () => EventOrder | undefined
+  readonly onForgotten: (listener: () => void) => void
+}): AllEvents {
+  const { upcaster, clock, partitionOf } = init
+  const feed = decryptingFeed(init.feed, init.cipher)
+  const order = (): EventOrder => {
+    const found = init.order()
+    invariant(found !== undefined, 'only on a shared store there is no order')
+    return found
+  }
+  let forgotten = 0
+  init.onForgotten(() => {
+    forgotten += 1
+  })
+  return {
+    ...{ heads: feed.heads, partitionOf, forgotten: () => forgotten },
+    readCuts: (afterIndex, options) => order().readCuts(afterIndex, options),
+    findPassed: (positions, options) => order().findPassed(positions, options),
+    async read(partition, { filter, ...range }, options) {
+      const stored = filter === undefined ? {} : { filter: toStoredFilter(filter, upcaster.renamed) }
+      const page = await feed.read(partition, { ...range, ...stored }, options)
+      return { events: upcaster.upcast(page.events), throughIndex: page.throughIndex }
+    },
+    readAggregate: async (aggregate, { partition, ...range }, options) =>
+      await upcastPage({ upcaster, clock }, range, async ({ fromSequence, limit }) => {
+        const filter = { aggregateTypes: [aggregate.type], aggregateId: aggregate.id, fromSequence }
+        const page = await feed.read(partition, { afterIndex: 0, limit, filter, withOwn: true }, options)
+        return page.events.filter(row => isEventOf(aggregate, row) && row.sequence >= fromSequence)
+      }),
+  }
+}
+
+// Adapts the log of a shared store for reactions.
+
+const createSharedReactionLog = (
+  store: Pick<SharedStore, 'readStream'>,
+  log: Pick<SharedLog, 'read'>,
+  parts: { readonly upcaster: EventUpcaster; readonly clock: Clock },
+): ReactionLog => ({
+  async readPartition(partition, { afterIndex, throughIndex, limit }) {
+    const { rows, last } = await log.read(partition, { afterIndex, limit })
+    const events = parts.upcaster.upcast(rows.filter(({ index }) => index <= throughIndex))
+    return { events, throughIndex: Math.min(last.index, throughIndex) }
+  },
+  readAggregate: (aggregate, range) => upcastPage(parts, range, page => store.readStream(aggregate, page)),
+})

@@ -1,0 +1,152 @@
+// Stores the checkpoints of a partition's handlers outside the log, which would keep every update permanently. Each
+// voter keeps only the leader's latest note. A new leader also asks the other voters, because a newly promoted voter
+// has no note.
+
+import { hasCode } from '../../core/errors.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
+import { peerIdOf } from '../../core/replica-id.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
+import type { LogReader } from '../../raft/raft.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import { readWithFetch } from '../../store/read-with-fetch.ts'
+import type { LocalStore } from '../../store/store.ts'
+import type { PositionStore } from './reaction.ts'
+
+const keepMethod = 'reactions.keep'
+const keptMethod = 'reactions.kept'
+/** Handlers wait for this request at the start of a leadership. */
+const askTimeoutMs = 1000
+/** How often a connected but silent voter is asked while no other voter has a note. */
+const asksMax = 3
+
+interface Note {
+  /** The writing leader's term. Together with `number`, it prevents a delayed note from replacing a newer one. */
+  readonly term: number
+  readonly number: number
+  /** The last processed index of each reaction. */
+  readonly positions: Readonly<Record<string, number>>
+  /** The last entry that the note covers, and its hash. The note is invalid in any other history. */
+  readonly index: number
+  readonly hash: string
+}
+
+const settingOf = (partition: number): string => `places/${partition}`
+
+export function createCheckpointNotes(init: {
+  readonly self: string
+  readonly rpc: Rpc
+  readonly store: Pick<LocalStore, 'settings' | 'write' | 'log' | 'fetch'>
+  readonly engine: Pick<RaftEngine, 'status'>
+  /** Throws unless the peer is a member. */
+  readonly checkMember: (peerId: string) => void
+  readonly isConnected: (peerId: string) => boolean
+}): PositionStore {
+  const { self, rpc, store, engine } = init
+  let number = 0
+
+  const noteOf = (partition: number): Note | undefined => {
+    const text = store.settings().get(settingOf(partition))
+    return text === undefined ? undefined : (JSON.parse(text) as Note)
+  }
+
+  async function saveLocally(partition: number, note: Note): Promise<boolean> {
+    // Reject a deposed leader's note: its successor may have read the notes already, so this one would be lost.
+    if ((engine.status(partition)?.term ?? 0) > note.term) return false
+    const known = noteOf(partition)
+    const isLate =
+      known !== undefined &&
+      (known.term > note.term || (known.term === note.term && known.number > note.number))
+    if (isLate) return false
+    const settings = { [settingOf(partition)]: JSON.stringify(note) }
+    await store.write({ partitions: [], snapshots: [], settings })
+    return true
+  }
+
+  rpc.serve(keepMethod, async (from, body) => {
+    init.checkMember(from)
+    const { partition, note } = decodeJson<{ readonly partition: number; readonly note: Note }>(body)
+    return encodeJson(await saveLocally(partition, note))
+  })
+  rpc.serve(keptMethod, (from, body) => {
+    init.checkMember(from)
+    return encodeJson(noteOf(decodeJson<{ readonly partition: number }>(body).partition) ?? null)
+  })
+
+  const votersOf = (partition: number): readonly string[] =>
+    engine.status(partition)?.configuration.voters.map(peerIdOf) ?? []
+
+  /** Returns null if the peer is disconnected or its release does not support notes. */
+  async function ask<Answer>(
+    peerId: string,
+    method: string,
+    request: object,
+  ): Promise<Answer | null | 'silent'> {
+    if (!init.isConnected(peerId)) return null
+    try {
+      return decodeJson<Answer>(
+        await rpc.request(peerId, method, encodeJson(request), { timeoutMs: askTimeoutMs }),
+      )
+    } catch (error) {
+      return hasCode(error, 'INVALID_ARGUMENT') ? null : 'silent'
+    }
+  }
+
+  /** Collects the notes of the other voters. It retries, because a slow voter may have the only note. */
+  async function askOthers(partition: number): Promise<readonly Note[]> {
+    const others = votersOf(partition).filter(peerId => peerId !== self)
+    for (let asks = 1; ; asks += 1) {
+      const answers = await Promise.all(others.map(peerId => ask<Note>(peerId, keptMethod, { partition })))
+      const notes = answers.filter(answer => answer !== null && answer !== 'silent')
+      const isKnown = notes.length > 0 || noteOf(partition) !== undefined || !answers.includes('silent')
+      if (isKnown || asks === asksMax) return notes
+    }
+  }
+
+  return {
+    async keep(partition, positions) {
+      const { term, commitIndex = 0 } = engine.status(partition) ?? {}
+      const indexes = Object.values(positions)
+      // An empty note must be stored too, to replace the previous one.
+      let index = indexes.length === 0 ? commitIndex : Math.max(...indexes)
+      const log = store.log(partition)
+      const hashAt = async (): Promise<Uint8Array | undefined> =>
+        await readWithFetch(store, () => log.hash(index))
+      let hash = await hashAt()
+      // In a run of removed entries, only the last one has a hash.
+      while (hash === undefined && index < commitIndex && isRemovedIn(log, index)) {
+        index += 1
+        hash = await hashAt()
+      }
+      if (hash === undefined || term === undefined) return false
+      number += 1
+      const note: Note = { term, number, positions, index, hash: toText(hash) }
+      const kept = votersOf(partition).map(peerId =>
+        peerId === self
+          ? saveLocally(partition, note)
+          : ask<boolean>(peerId, keepMethod, { partition, note }),
+      )
+      return (await Promise.all(kept)).every(isKept => isKept === true)
+    },
+    async kept(partition) {
+      const notes = await askOthers(partition)
+      const positions: Record<string, number> = {}
+      for (const note of [noteOf(partition), ...notes]) {
+        if (note === undefined) continue
+        const hash = await readWithFetch(store, () => store.log(partition).hash(note.index))
+        // A removed entry may have lost its hash. It is still the same entry, because committed entries never change.
+        const isSame =
+          hash === undefined ? isRemovedIn(store.log(partition), note.index) : toText(hash) === note.hash
+        if (!isSame) continue
+        for (const [reaction, position] of Object.entries(note.positions))
+          positions[reaction] = Math.max(position, positions[reaction] ?? 0)
+      }
+      return positions
+    },
+  }
+}
+
+/** Whether the log holds this entry only as a removed one. */
+const isRemovedIn = (log: LogReader, index: number): boolean =>
+  log.entries(index, index, 1)[0]?.kind === 'removed'
+
+const toText = (hash: Uint8Array): string => Buffer.from(hash).toString('base64url')

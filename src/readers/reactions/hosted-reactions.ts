@@ -1,0 +1,322 @@
+// The registry of a node's handlers and process managers, from files or defined in code. It tracks their names and
+// builds each partition's reactions. `reactions.ts` decides where and when they run.
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { type EventFilter, passesFilter } from '../../core/event-filter.ts'
+import { createPairCounts, createTimings, type PairCounts, type Timings } from '../../core/timings.ts'
+import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
+import type { StartThread } from '../../plugin/start-thread.ts'
+import { within } from '../../time/waiting.ts'
+import { consumersAggregate } from '../consumer/consumer.ts'
+import { parkedAggregate } from '../dead-letters/parked-events.ts'
+import { refusedAggregate } from '../dead-letters/refused-commands.ts'
+import { type AnyHandler, type AnyHandlerFunction, normalizeHandler } from '../handler/define-handler.ts'
+import { type HandlerSettings, handlerKey, handlerReaction } from '../handler/handler-reaction.ts'
+import { createHandlerThread, type HandlerThread } from '../handler/handler-thread.ts'
+import { type HandlerCall, runHandler } from '../handler/run-handler.ts'
+import { type AnyProcess, checkProcess } from '../process/define-process.ts'
+import { processAggregate } from '../process/process-aggregate.ts'
+import { instanceOf, processReactions } from '../process/process-reactions.ts'
+import { checkpointAggregate, resumedAggregate } from './checkpoint-aggregate.ts'
+import { processKeys } from './names.ts'
+import type { LeadershipContext } from './partition-reactions.ts'
+import { canPark, type Reaction, type ReactionEnvironment } from './reaction.ts'
+import type { OwnReactionStatus, ReactionStatus } from './reaction-status.ts'
+
+/** A handler file, which runs on its own thread, or a definition in code, which runs on the main thread. */
+export type HostedHandler = PluginFile | AnyHandler | AnyHandlerFunction
+
+export interface HostedProcess {
+  readonly definition: AnyProcess
+  /** The file's path, or null for a definition in code. */
+  readonly file: string | null
+}
+
+export interface HostedReactions {
+  /** The system aggregates that the node must host for them, by type. */
+  readonly aggregates: ReadonlyMap<string, AnyAggregate>
+  /**
+   * Resolves when every handler file has loaded or failed, or after a few seconds. Slower files keep loading in the
+   * background.
+   */
+  start(): Promise<void>
+  close(): Promise<void>
+  /** Returns the reactions for a partition that this node begins to lead. */
+  reactionsOf(context: LeadershipContext): readonly Reaction[]
+  /** Loads or reloads a handler file on its thread. */
+  loadHandler(file: PluginFile): void
+  /** Returns `known` if this replaces the code of an existing process. Throws INVALID_ARGUMENT if the name is taken. */
+  addProcess(process: HostedProcess): 'new' | 'known'
+  /** Looks the process up by its original name. */
+  hasProcess(name: string): boolean
+  /** Whether this is the new name of a renamed process. */
+  isLaterName(process: string): boolean
+  /** Returns all names in use with their kind, such as `handler mail`. */
+  names(): readonly string[]
+  /** Throws ENTITY_NOT_FOUND, which lists the known names. */
+  find(kind: ReactionStatus['kind'], name: string): { readonly formerly: string; readonly key: string }
+  /** Returns the handler files that have not loaded yet, or cannot load. */
+  unloadedFiles(): readonly string[]
+  /** Returns the identity, checkpoint keys and load state of each handler and process. */
+  describe(): readonly {
+    readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & { readonly formerly: string }
+    readonly keys: readonly string[]
+    readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'>
+  }[]
+  /** Returns the filter of each loaded handler and process. */
+  reads(): readonly (Pick<ReactionStatus, 'kind' | 'name'> & {
+    readonly formerly: string
+    readonly filter: EventFilter
+  })[]
+  /** Returns the processes whose instances never restart, with their retention period. */
+  ending(): readonly {
+    readonly name: string
+    readonly formerly: string
+    readonly keepFor?: string | undefined
+  }[]
+  /** The timings of handlers, by name. */
+  readonly timings: Timings
+  /** Counts the commands of handlers, by handler name and target aggregate type. */
+  readonly sentByHandlers: PairCounts
+  /** Counts the events that arrived for ended instances, by process. */
+  readonly passedOver: ReadonlyMap<string, number>
+  /** Returns the process instances that this event correlates to. `stored` is the process's original name. */
+  instancesOf(
+    event: EventEnvelope,
+  ): readonly { readonly name: string; readonly stored: string; readonly id: string }[]
+}
+
+/** `start()` waits at most this long for slow files. */
+const startMsMax = 3000
+const inCode = 'a definition given in code'
+
+/** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
+export function createHostedReactions(init: {
+  readonly environment: ReactionEnvironment
+  readonly handlers: readonly HostedHandler[]
+  readonly processes: readonly HostedProcess[]
+  readonly startThread?: StartThread | undefined
+  /** Called once a file has reported its handler's name and version. */
+  readonly onHandlerLoaded: (info: HandlerSettings, file: string) => void
+}): HostedReactions {
+  const { environment } = init
+  const { clock } = environment
+  const inline: { readonly settings: HandlerSettings; readonly reaction: Reaction }[] = []
+  const threads: HandlerThread[] = []
+  /**
+   * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
+   * the current name.
+   */
+  const processes = new Map<string, HostedProcess & { readonly name: string }>()
+  // Any node may lead a process's list of refused commands, even one without its file.
+  const aggregates = new Map<string, AnyAggregate>(
+    [refusedAggregate, resumedAggregate, checkpointAggregate, consumersAggregate, parkedAggregate].map(
+      one => [one.type, one],
+    ),
+  )
+  const names = new Map<string, string>()
+  const passedOver = new Map<string, number>()
+  const timings = createTimings()
+  const sentByHandlers = createPairCounts()
+
+  for (const hosted of init.handlers) {
+    if (typeof hosted === 'object' && 'contentHash' in hosted) addThread(hosted)
+    else addInline(hosted)
+  }
+  for (const hosted of init.processes) addProcess(hosted)
+
+  function addThread(plugin: PluginFile): HandlerThread {
+    const thread = createHandlerThread({
+      plugin,
+      clock,
+      log: environment.log,
+      startThread: init.startThread,
+      onLoaded(info) {
+        claim('handler', info, plugin.file)
+        init.onHandlerLoaded(info, plugin.file)
+      },
+      onSent: (handler, aggregateType) => sentByHandlers.add(handler, aggregateType),
+    })
+    threads.push(thread)
+    return thread
+  }
+
+  function addInline(hosted: AnyHandler | AnyHandlerFunction): void {
+    const handler = normalizeHandler(hosted)
+    claim('handler', handler, inCode)
+    const onSent = (aggregateType: string): void => sentByHandlers.add(handler.name, aggregateType)
+    const handle = timed(handler.name, (call, signal) => runHandler(handler, call, { signal, clock, onSent }))
+    inline.push({ settings: handler, reaction: handlerReaction(() => handler, handle, environment) })
+  }
+
+  function addProcess(hosted: HostedProcess): 'new' | 'known' {
+    const { name, formerly = name } = hosted.definition
+    const known = processes.get(formerly)
+    if (known !== undefined && known.file !== null && known.file === hosted.file) {
+      Object.setPrototypeOf(known.definition, hosted.definition)
+      processes.set(formerly, { ...known, name })
+      return 'known'
+    }
+    checkProcess(hosted.definition)
+    claim('process', { name, formerly }, hosted.file ?? inCode)
+    // The prototype lets existing references see reloaded code.
+    const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
+    processes.set(formerly, { ...hosted, definition, name })
+    const aggregate = processAggregate(definition, { canRepeat: () => canPark(environment) })
+    aggregates.set(aggregate.type, aggregate)
+    return 'new'
+  }
+
+  /** Reserves the current and the original name. Only the same file may reserve them again. */
+  function claim(
+    kind: 'handler' | 'process',
+    { name, formerly }: { readonly name: string; readonly formerly: string },
+    by: string,
+  ): void {
+    const keys = [...new Set([name, formerly])].map(each => `${kind} ${each}`)
+    for (const key of keys) {
+      const other = names.get(key)
+      if (other !== undefined && (other !== by || by === inCode))
+        throw new GlynError('INVALID_ARGUMENT', `${key} is also defined by ${other}; ${by} is not used`)
+    }
+    for (const key of keys) names.set(key, by)
+  }
+
+  /** Wraps a handler to record its duration. */
+  function timed(
+    name: string,
+    handle: (call: HandlerCall, signal: AbortSignal) => Promise<void>,
+  ): typeof handle {
+    return async (call, signal) => {
+      const startedMs = clock.now()
+      let end: 'done' | 'failed' = 'failed'
+      try {
+        await handle(call, signal)
+        end = 'done'
+      } finally {
+        timings.add(name, clock.now() - startedMs, end)
+      }
+    }
+  }
+
+  const threadReaction = (thread: HandlerThread, info: HandlerSettings): Reaction =>
+    handlerReaction(
+      () => thread.settings() ?? info,
+      timed(info.name, (call, signal) => thread.call(call, signal)),
+      environment,
+    )
+
+  /** Counts an event for an ended instance. That is usually intended, so it is logged only once. */
+  function countIgnored(process: string, instance: string, event: EventEnvelope): void {
+    const count = (passedOver.get(process) ?? 0) + 1
+    passedOver.set(process, count)
+    if (count > 1) return
+    const text = `process/${process}: instance ${instance} has ended, and ${event.type} (${event.id}) is passed over. If it should start the instance again, say so with restartOn; status counts further ones`
+    environment.log.info({ process, instance, event: event.id }, text)
+  }
+
+  const loadedHandlers = (): readonly HandlerSettings[] => [
+    ...threads.flatMap(thread => thread.settings() ?? []),
+    ...inline.map(({ settings }) => settings),
+  ]
+
+  return {
+    aggregates,
+    async start() {
+      const loaded = Promise.all(threads.map(thread => thread.start()))
+      if (threads.length > 0) await within(clock, startMsMax, loaded)
+    },
+    async close() {
+      await Promise.all(threads.map(thread => thread.close()))
+    },
+    reactionsOf(context) {
+      const fromFiles = threads.flatMap(thread => {
+        const info = thread.settings()
+        return info === undefined ? [] : [threadReaction(thread, info)]
+      })
+      const ofProcesses = [...processes.values()].flatMap(({ definition: process, name }) => {
+        const onPassedOver = (instance: string, event: EventEnvelope): void =>
+          countIgnored(name, instance, event)
+        return processReactions({ name, process, environment, onPassedOver }, context)
+      })
+      return [...inline.map(({ reaction }) => reaction), ...fromFiles, ...ofProcesses]
+    },
+    loadHandler(plugin) {
+      const known = threads.find(({ file }) => file === plugin.file)
+      if (known === undefined) void addThread(plugin).start()
+      else known.reload()
+    },
+    addProcess,
+    hasProcess: name => processes.has(name),
+    isLaterName: process =>
+      !processes.has(process) && [...processes.values()].some(one => one.name === process),
+    names: () => [...names.keys()],
+    find(kind, name) {
+      const keys = new Map(
+        kind === 'handler'
+          ? loadedHandlers().map(info => [info.name, { formerly: info.formerly, key: handlerKey(info) }])
+          : [...processes].map(([formerly, each]) => [
+              each.name,
+              { formerly, key: processKeys(formerly).in },
+            ]),
+      )
+      // Both names are accepted, because a member may still have the old file.
+      const found = keys.get(name) ?? [...keys.values()].find(({ formerly }) => formerly === name)
+      if (found !== undefined) return found
+      const allowed = [...keys.keys()]
+      const text = `no ${kind} ${JSON.stringify(name)}; loaded: ${allowed.join(', ') || 'none'}`
+      throw new GlynError('ENTITY_NOT_FOUND', text, { details: { allowed } })
+    },
+    unloadedFiles: () => threads.flatMap(thread => (thread.settings() === undefined ? [thread.file] : [])),
+    describe() {
+      const running = { state: 'running', lastError: null } as const
+      const ofThreads = threads.map(thread => {
+        const stem = stemOf(thread.file)
+        const { name, formerly, version } = thread.settings() ?? { name: stem, formerly: stem, version: 1 }
+        return {
+          facts: { name, formerly, kind: 'handler', file: thread.file } as const,
+          keys: [handlerKey({ formerly, version })],
+          own: { state: thread.state(), lastError: thread.lastError() },
+        }
+      })
+      const ofInline = inline.map(({ settings: { name, formerly, version } }) => ({
+        facts: { name, formerly, kind: 'handler', file: null } as const,
+        keys: [handlerKey({ formerly, version })],
+        own: running,
+      }))
+      const ofProcesses = [...processes].map(([formerly, { name, file }]) => ({
+        facts: { name, formerly, kind: 'process', file } as const,
+        keys: Object.values(processKeys(formerly)),
+        own: running,
+      }))
+      return [...ofThreads, ...ofInline, ...ofProcesses]
+    },
+    reads: () => [
+      ...loadedHandlers().map(({ name, formerly, filter = {} }) => ({
+        ...{ kind: 'handler' as const, name, formerly, filter },
+      })),
+      ...[...processes].map(([formerly, { name, definition }]) => ({
+        ...{ kind: 'process' as const, name, formerly, filter: definition.filter ?? {} },
+      })),
+    ],
+    ending: () =>
+      [...processes].flatMap(([formerly, { name, definition }]) =>
+        definition.restartOn === undefined ? [{ name, formerly, keepFor: definition.keepFor }] : [],
+      ),
+    timings,
+    sentByHandlers,
+    passedOver,
+    instancesOf: event =>
+      [...processes].flatMap(([stored, { name, definition }]) => {
+        if (!passesFilter(definition.filter ?? {}, event, environment.renamed)) return []
+        try {
+          const id = instanceOf(definition, event)
+          return id === null ? [] : [{ name, stored, id }]
+        } catch {
+          // `correlate` also fails during delivery, where the leader reports it.
+          return []
+        }
+      }),
+  }
+}

@@ -1,0 +1,45 @@
+// Loads the handlers and process managers of a config directory.
+import { loadPluginFolder } from '../../plugin/load-folder.ts'
+import { listPluginFiles } from '../../plugin/plugin-files.ts'
+import type { CodePart } from '../../plugin/plugin-parts.ts'
+import { type AnyProcess, checkProcess } from '../process/define-process.ts'
+import type { HostedHandler, HostedProcess } from './hosted-reactions.ts'
+
+/**
+ * Handler files are only listed here. Each is imported by its own thread, and its errors show in its status. Process
+ * managers run on the main thread, like aggregates. A `generation` forces their files to reload; see `PluginFile`.
+ *
+ * `problems` has one line per unusable file, `parts` lists all process files that were read, and `unloaded` lists those
+ * that failed.
+ */
+export async function loadReactions(
+  folders: { readonly handlers: string; readonly processes: string },
+  generation?: string,
+): Promise<{
+  readonly handlers: readonly HostedHandler[]
+  readonly processes: readonly HostedProcess[]
+  readonly problems: readonly string[]
+  readonly unloaded: readonly string[]
+  readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
+}> {
+  const handlers = await listPluginFiles(folders.handlers)
+  const processes = await loadPluginFolder<AnyProcess>({
+    directory: folders.processes,
+    kind: 'process',
+    check(value) {
+      checkProcess(value)
+      return value
+    },
+    nameOf: ({ name, formerly = name }) => formerly,
+    generation,
+  })
+  return {
+    handlers: handlers.files,
+    processes: processes.loaded.map(({ definition, file }) => ({ definition, file })),
+    parts: processes.parts,
+    unloaded: processes.failed.map(({ file }) => file),
+    problems: [...handlers.failed, ...processes.failed].map(({ file, message }) =>
+      message.includes(file) ? message : `${file}: ${message}`,
+    ),
+  }
+}

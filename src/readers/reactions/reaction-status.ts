@@ -1,0 +1,132 @@
+// The status of a node's handlers and process managers, across all partitions that it leads.
+import type { Clock } from '../../core/clock.ts'
+import { type LastError, newestError } from '../../plugin/error-text.ts'
+import type { HeadHistory } from '../../time/head-history.ts'
+import type { CursorStatus } from './cursor.ts'
+import type { PartitionReactions } from './partition-reactions.ts'
+
+/** The status of a handler or process manager on the node that was asked. */
+export interface ReactionStatus {
+  readonly name: string
+  /** The original name, if it was renamed. Ids and stored data keep using this name. */
+  readonly formerly?: string
+  /**
+   * Set for a new reaction if others of its kind have a checkpoint but no file. One of them may be its original name.
+   */
+  readonly leftBehind?: readonly string[]
+  readonly kind: 'handler' | 'process'
+  readonly file: string | null
+  /**
+   * `loading` means that its file or a checkpoint is still loading. `retrying` means that something failed; see
+   * `lastError`. `stopped` means that it stopped on some partition, because of `onError` or `lost`.
+   */
+  readonly state: 'loading' | 'running' | 'retrying' | 'stopped' | 'failed'
+  /** The number of partitions that this node leads, and so runs it on. */
+  readonly partitions: number
+  /** The number of entries in these partitions that it has not finished. */
+  readonly lag: number
+  /** How long the oldest of those entries has waited, as far as this node knows, or 0 if there is none. */
+  readonly lagSeconds: number
+  /** The number of pending timers in these partitions. */
+  readonly timers: number
+  /**
+   * The cluster-wide number of a process's refused commands that wait for an operator (see `processes.refused`), or
+   * null if this node cannot tell.
+   */
+  readonly refused: number | null
+  /** The number of events that a handler has parked in these partitions. Earlier releases omit it. */
+  readonly parked?: number
+  /** The number of events ignored because their instance had ended, since this node started. */
+  readonly passedOver: number
+  /**
+   * The partitions in which the shared store lost events that it may have acted on. It is stopped there until
+   * `resumeReactions` is called.
+   */
+  readonly lost: readonly number[]
+  readonly lastError: LastError | null
+}
+
+/** The part of the status that a node knows locally. */
+export type OwnReactionStatus = Omit<ReactionStatus, 'refused'>
+
+export function createStatusOf({
+  clock,
+  led,
+  heads,
+  headHistory,
+  misnamed,
+  passedOver,
+}: {
+  readonly clock: Clock
+  readonly led: ReadonlyMap<number, PartitionReactions>
+  /** Returns the commit index of each partition. */
+  readonly heads: () => ReadonlyMap<number, number>
+  readonly headHistory: HeadHistory
+  /** Why a misnamed reaction is not run, by key. */
+  readonly misnamed: ReadonlyMap<string, LastError>
+  /** The number of events for ended instances, by process. */
+  readonly passedOver: ReadonlyMap<string, number>
+}) {
+  return statusOf
+
+  function statusOf(
+    { formerly, ...info }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & { readonly formerly: string },
+    keys: readonly string[],
+    own: Pick<OwnReactionStatus, 'state' | 'lastError'>,
+  ): OwnReactionStatus {
+    const here = [...led.values()]
+    const statuses = here.flatMap(partition =>
+      keys.flatMap(key => {
+        const status = partition.cursor(key)?.status()
+        return status === undefined ? [] : [status]
+      }),
+    )
+    // Until all cursors have started, the position and the lag are unknown.
+    const hasBegun = statuses.length === here.length * keys.length
+    for (const partition of here)
+      for (const key of keys) statuses.push(...partition.standIns(key).map(cursor => cursor.status()))
+    const unnamed = keys.flatMap(key => misnamed.get(key) ?? [])
+    const lost = here.flatMap(({ partition, loss }) => (loss() === undefined ? [] : [partition]))
+    const worst = lost.length + unnamed.length > 0 ? 'stopped' : worstOf(statuses)
+    const lagOf = (partition: PartitionReactions): number =>
+      Math.max(0, ...keys.map(key => partition.lag(key)))
+    const timersOf = (partition: PartitionReactions): number =>
+      info.kind === 'process' ? partition.timers(formerly) : 0
+    return {
+      ...info,
+      ...(formerly === info.name ? {} : { formerly }),
+      state: own.state !== 'running' ? own.state : worst === 'running' && !hasBegun ? 'loading' : worst,
+      partitions: here.length,
+      lag: here.reduce((sum, partition) => sum + lagOf(partition), 0),
+      lagSeconds: Math.max(0, ...here.map(partition => lagSecondsOf(partition, keys))),
+      timers: here.reduce((sum, partition) => sum + timersOf(partition), 0),
+      parked: info.kind === 'handler' ? statuses.reduce((sum, { parked }) => sum + parked, 0) : 0,
+      passedOver: info.kind === 'process' ? (passedOver.get(info.name) ?? 0) : 0,
+      lost,
+      lastError: newestError([own.lastError, ...unnamed, ...statuses.map(({ lastError }) => lastError)]),
+    }
+  }
+
+  /** The event's own time is preferred, because a new leader has no history of commit times. */
+  function lagSecondsOf(led: PartitionReactions, keys: readonly string[]): number {
+    const { partition } = led
+    const commitIndex = heads().get(partition) ?? 0
+    const ages = keys.map(key => {
+      const lag = led.lag(key)
+      if (lag === 0) return 0
+      const waitingSinceMs = led.cursor(key)?.status().waitingSinceMs ?? null
+      if (waitingSinceMs !== null) return clock.wallTime() - waitingSinceMs
+      return clock.now() - (headHistory.firstSeenAt(partition, commitIndex - lag) ?? headHistory.since)
+    })
+    return Math.max(0, Math.round(Math.max(...ages) / 100) / 10)
+  }
+}
+
+export const byName = (a: { readonly name: string }, b: { readonly name: string }): number =>
+  a.name < b.name ? -1 : 1
+
+function worstOf(statuses: readonly CursorStatus[]): ReactionStatus['state'] {
+  for (const state of ['stopped', 'retrying'] as const)
+    if (statuses.some(status => status.state === state)) return state
+  return 'running'
+}

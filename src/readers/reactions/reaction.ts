@@ -1,0 +1,232 @@
+// The interface of reactions, which process the events of the partitions that this node leads, and what they need from
+// the node.
+
+import type { Verdict } from '../../core/blame.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
+import type { Log } from '../../core/log.ts'
+import type { Outcome } from '../../core/outcome.ts'
+import type { Position } from '../../core/position.ts'
+import type { EventLocator, StoredEvent } from '../../core/record.ts'
+import { isLossEvent, isSystemType, pastIdPrefix } from '../../core/system-types.ts'
+import type { EventPage } from '../../store/event-page.ts'
+import { backoffMs } from '../../time/waiting.ts'
+import type { Reasons } from '../dead-letters/reasons.ts'
+import type { AllEvents } from './all-events.ts'
+import type { Reads } from './missed-events.ts'
+import type { ReactionNames } from './names.ts'
+
+/** A reader of every partition that this node leads, with its own checkpoint in each. */
+export interface Reaction {
+  /** The key of its position in checkpoints. */
+  readonly key: string
+  /** Set for reactions that deliver events to user code. */
+  readonly names?: ReactionNames
+  readonly startFrom: 'now' | 'beginning'
+  /** The filter and backfill of a reaction that delivers events to user code. */
+  readonly reads?: Reads
+  /** Returns a reaction that runs the same code as a stand-in for the removed handler with this key. */
+  insteadOf?(key: string): Reaction
+  /** The key of another reaction. Without a position of its own, this one starts at the other's. */
+  readonly follows?: string
+  /** Set if repeating the work after a crash has the same result, so checkpoints can be rare. */
+  readonly isRepeatable?: true
+  /** The number of lanes that run concurrently in one partition. */
+  readonly lanesMax: number
+  /**
+   * Returns the row's lane, within which rows are performed in order. Null means that the row is not wanted. Undefined
+   * means that the lane is not known yet, and later rows of the aggregate wait. Never throws.
+   */
+  laneOf(row: StoredEvent): string | null | undefined
+  /**
+   * Performs the row, synchronously if it only records something. After a failure, `afterFailure` decides what happens.
+   */
+  perform(row: StoredEvent, context: PerformContext): Promise<void> | undefined
+  /**
+   * Decides what happens after `attempts` failures. If omitted, the row is retried until it succeeds. `isParkRequested`
+   * means that an operator wants it parked.
+   */
+  afterFailure?(attempts: number, row: StoredEvent, isParkRequested: boolean): Verdict
+  /**
+   * Names its list of parked events, which allows `afterFailure` to return `park`. Each lane must then hold events of
+   * one aggregate.
+   */
+  readonly parkedBy?: string
+  /** Called before a row is parked, with the number of failed attempts. Rejecting prevents the parking. */
+  onPark?(
+    row: StoredEvent,
+    failure: { readonly message: string; readonly attempts: number },
+    context: Pick<PerformContext, 'signal' | 'restore'>,
+  ): Promise<void>
+  /** Called when a row that was parked after this many attempts has succeeded. */
+  onReleased?(row: StoredEvent, attempts: number, context: Pick<PerformContext, 'signal'>): Promise<void>
+}
+
+export interface PerformContext {
+  readonly partition: number
+  /** Aborted when this node stops leading the partition. */
+  readonly signal: AbortSignal
+  /** The attempt number, starting at 1. */
+  readonly attempt: number
+  /** True if an operator wants the row parked after its next failure. */
+  readonly isParkRequested?: boolean
+  /** The number of the last restore before the event. See `restores.ts`. */
+  readonly restore: number | undefined
+  /** True for a backfilled event, which arrives after later ones. */
+  readonly isLate?: boolean
+}
+
+type Rows = readonly StoredEvent[] | Promise<readonly StoredEvent[]>
+
+/**
+ * Reads the log, synchronously from the local disk or asynchronously otherwise. Events are upcast to their current
+ * version.
+ */
+export interface ReactionLog {
+  /** `filter` is a hint, so the result may include other events. */
+  readPartition(
+    partition: number,
+    range: {
+      readonly afterIndex: number
+      readonly throughIndex: number
+      readonly limit: number
+      readonly filter?: EventFilter
+    },
+  ): EventPage | Promise<EventPage>
+  readAggregate(
+    aggregate: AggregateKey,
+    range: {
+      readonly partition: number
+      readonly fromSequence: number
+      readonly throughIndex: number
+      readonly limit: number
+    },
+  ): Rows
+}
+
+/** Stores the positions of handlers outside the log. */
+export interface PositionStore {
+  /**
+   * Stores the index up to which each reaction is done. Returns false unless every voter of the partition has it, in
+   * which case it must go into the log. Rejects if the store fails.
+   */
+  keep(partition: number, positions: Readonly<Record<string, number>>): Promise<boolean>
+  /** Returns the latest positions that any voter has stored. */
+  kept(partition: number): Promise<Readonly<Record<string, number>>>
+}
+
+/** The services that the node provides to reactions. */
+export interface ReactionEnvironment {
+  readonly store: ReactionLog
+  /** Omitted on a shared store, which has no global order. */
+  readonly all?: AllEvents
+  /** The event types that were renamed. */
+  readonly renamed: RenamedTypes
+  /** Returns why the current names of this aggregate type's events are unknown. If omitted, they are always known. */
+  readonly whyUnread?: (aggregateType: string) => string | undefined
+  readonly clock: Clock
+  readonly log: Log
+  /** Throws NOT_LEADER unless this node leads the partition. */
+  execute(partition: number, command: CommandEnvelope): Promise<Outcome>
+  load(
+    partition: number,
+    aggregate: AggregateKey,
+  ): Promise<{ readonly state: unknown; readonly sequence: number }>
+  /** Omitted if no data is personal. */
+  readonly reasons?: Reasons
+  /** Returns the cluster's feature level. If omitted, all members run this release. */
+  readonly level?: () => number
+  /** Returns a part of checkpoint ids, for when successive clusters use one history. */
+  readonly checkpointScope?: () => string
+  /** Omitted on a shared store, where all positions go into the log. */
+  readonly places?: PositionStore
+  /** A simulation sets this low, so that new parts begin often. */
+  readonly checkpointsPerPartMax?: number
+  /** Calls a handler with the `traceparent` of a new span, if tracing is on. */
+  readonly traceHandler?: (
+    name: string,
+    event: EventEnvelope,
+    call: (traceparent: string | undefined) => Promise<void>,
+  ) => Promise<void>
+  /**
+   * Resolves once new events follow this position in the global order, or soon after the signal aborts. Returns
+   * undefined if they already do. If omitted, there is no global order.
+   */
+  whenReached?(position: Position, signal: AbortSignal): Promise<void> | undefined
+  /**
+   * Resolves once the process has received all events stored so far, on all partitions. If omitted, timers do not wait
+   * for that.
+   */
+  whenTold?(process: string, signal: AbortSignal): Promise<void>
+  /** Reads the upcast event from its partition's leader. The result is empty if there is no such event. */
+  readEvent(
+    position: EventLocator,
+    options: { readonly timeoutMs: number; readonly signal: AbortSignal },
+  ): Promise<readonly StoredEvent[]>
+  /** Sends a command to the leader of the aggregate's partition. */
+  send(
+    command: CommandEnvelope,
+    options: { readonly timeoutMs: number; readonly signal: AbortSignal },
+  ): Promise<Outcome>
+}
+
+/**
+ * Whether handlers and process managers may receive the event. System events, loss markers and records of the past are
+ * excluded.
+ */
+export const mayReactTo = ({ aggregateType, commandId, type }: StoredEvent): boolean =>
+  !isSystemType(aggregateType) && !isLossEvent(type) && !commandId.startsWith(pastIdPrefix)
+
+/** Release 0.3.0 would skip the events that handlers and process managers have parked. */
+const levelForParking = 4
+
+export const canPark = ({ level }: Pick<ReactionEnvironment, 'level'>): boolean =>
+  (level?.() ?? levelForParking) >= levelForParking
+
+/** Returns the backoff after the given failed attempt, counted from 1. */
+export const retryDelayMs = (attempt: number): number =>
+  backoffMs(attempt, { backoffMsMin: 100, backoffMsMax: 30_000 })
+
+/**
+ * Returns why the filter cannot be applied to an event that it does not name. The aggregate's file has not loaded, and
+ * `upcast` might give the event a wanted type. Skipping it would be irreversible.
+ */
+export function whyUnclear(
+  { aggregateTypes, eventTypes }: EventFilter,
+  row: StoredEvent,
+  { whyUnread }: Pick<ReactionEnvironment, 'whyUnread'>,
+): string | undefined {
+  const { aggregateType, type } = row
+  if (eventTypes?.includes(type) !== false || aggregateTypes?.includes(aggregateType) !== true)
+    return undefined
+  const why = mayReactTo(row) ? whyUnread?.(aggregateType) : undefined
+  return why && `nobody can say what ${type} of ${aggregateType} is called now: ${why}`
+}
+
+/** Wraps a reaction so that such events wait until the aggregate's file has loaded. */
+export function waitingForFiles(
+  reaction: Reaction,
+  environment: Pick<ReactionEnvironment, 'whyUnread'>,
+): Reaction {
+  const { filter } = reaction.reads ?? {}
+  if (environment.whyUnread === undefined || filter === undefined) return reaction
+  const why = (row: StoredEvent): string | undefined => whyUnclear(filter, row, environment)
+  return {
+    ...reaction,
+    laneOf(row) {
+      const lane = reaction.laneOf(row)
+      return lane === null && why(row) !== undefined ? undefined : lane
+    },
+    perform(row, context) {
+      const text = why(row)
+      if (text === undefined) return reaction.perform(row, context)
+      throw new Error(text)
+    },
+    afterFailure(attempts, row, isParkRequested) {
+      if (why(row) === undefined) return reaction.afterFailure?.(attempts, row, isParkRequested) ?? 'again'
+      return isParkRequested ? 'park' : 'again'
+    },
+  }
+}

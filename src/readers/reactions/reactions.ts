@@ -1,0 +1,348 @@
+// Runs all handlers and process managers of a node, on the partitions that it currently leads.
+import { GlynError } from '../../core/errors.ts'
+import type { LastError } from '../../plugin/error-text.ts'
+import type { PluginFile } from '../../plugin/plugin-files.ts'
+import type { StartThread } from '../../plugin/start-thread.ts'
+import type { Truncation } from '../../store/shared-log.ts'
+import { createHeadHistory } from '../../time/head-history.ts'
+import { within } from '../../time/waiting.ts'
+import type { StoredConsumer } from '../consumer/consumer.ts'
+import { type ConsumerHost, createConsumerHost } from '../consumer/consumer-host.ts'
+import { allOf, type ParkedOwner } from '../dead-letters/parked-events.ts'
+import { handlerKey } from '../handler/handler-reaction.ts'
+import { processOf } from '../process/process-aggregate.ts'
+import type { StuckTimers } from '../process/timers.ts'
+import {
+  createHostedReactions,
+  type HostedHandler,
+  type HostedProcess,
+  type HostedReactions,
+} from './hosted-reactions.ts'
+import { handleLeft, type LeftBehindRequest } from './left-behind.ts'
+import { processKeys, withLeftBehind } from './names.ts'
+import { createPartitionReactions, type LastReader, type PartitionReactions } from './partition-reactions.ts'
+import { describePendingReaders, describePendingSteps, type LastEvent } from './pending-readers.ts'
+import type { ReactionEnvironment } from './reaction.ts'
+import { byName, createStatusOf, type OwnReactionStatus, type ReactionStatus } from './reaction-status.ts'
+
+export interface ReactionsInit {
+  readonly environment: ReactionEnvironment
+  readonly handlers: readonly HostedHandler[]
+  readonly processes: readonly HostedProcess[]
+  /** Starts the thread of a handler file. Defaults to a worker thread. */
+  readonly startThread?: StartThread | undefined
+  /** Returns the processes that have steps in a local log. Defaults to none. */
+  readonly stepsOf?: () => readonly string[]
+}
+
+export interface Reactions
+  extends Pick<
+    HostedReactions,
+    'aggregates' | 'start' | 'reads' | 'ending' | 'timings' | 'sentByHandlers' | 'instancesOf'
+  > {
+  /** Called when this node begins to serve the partition in this term, at `commitIndex`. */
+  lead(
+    partition: number,
+    info: {
+      readonly term: number
+      readonly commitIndex: number
+      /** The last loss of events that this node has noticed, on a shared store. */
+      readonly truncation?: Truncation | undefined
+    },
+  ): void
+  /** Called when this node no longer leads the partition. */
+  leave(partition: number): void
+  /** Called when entries up to this index are committed and durable on this node. */
+  committed(partition: number, index: number): void
+  /**
+   * Pauses reactions to new commits in this partition for a restore point, until the returned function is called.
+   * Throws UNAVAILABLE unless this node leads the partition.
+   */
+  hold(partition: number): () => void
+  /** Resolves when all progress so far is in the log. */
+  logPositions(partition: number): Promise<void>
+  /**
+   * Returns how far a process, by its original name, has received a partition's events, or undefined if this node does
+   * not know.
+   */
+  progressOf(
+    process: string,
+    partition: number,
+  ): { readonly position: number; readonly commitIndex: number } | undefined
+  /** Returns the slowest reader of a partition that this node leads, or undefined while that is unknown. */
+  lastReader(partition: number): LastReader | undefined
+  /** Sorted by kind and name. */
+  status(): readonly OwnReactionStatus[]
+  /** Returns the current and original names, sorted by name. Unlike `status`, it inspects no partition. */
+  processNames(): readonly { readonly name: string; readonly formerly: string }[]
+  /** Returns the timers that cannot fire in the partitions that this node leads. */
+  stuckTimers(): readonly StuckTimers[]
+  /**
+   * Returns one line per reader that has not handled all events of an aggregate, or all steps of an instance. It runs
+   * on the partition's leader, and `consumers` must list all consumers.
+   */
+  pendingReaders(last: LastEvent, consumers: readonly StoredConsumer[]): Promise<readonly string[]>
+  /** Starts no new work, waits a limited time for current work and writes checkpoints. */
+  drain(): Promise<void>
+  close(): Promise<void>
+  /** Loads a new or changed handler file on its thread. */
+  reloadHandler(file: PluginFile): void
+  /**
+   * Adds a process, or replaces its code while its instances continue. Throws INVALID_ARGUMENT if the name is taken.
+   */
+  reloadProcess(process: HostedProcess): void
+  /**
+   * Sets the process files that currently fail to load. Their filters are unknown, so they block all removal of events.
+   */
+  setUnloadedProcesses(files: readonly string[]): void
+  /** Serves the clients that consume events from outside the cluster. */
+  readonly consumers: ConsumerHost
+  /**
+   * Returns, for each partition that this node leads, the owner of the events that a handler parked or that `correlate`
+   * threw at. Throws ENTITY_NOT_FOUND, which lists the known names.
+   */
+  owners(kind: ReactionStatus['kind'], name: string): ReadonlyMap<number, ParkedOwner>
+  /**
+   * Manages orphaned state in the partitions that this node leads. Throws UNAVAILABLE while an unloaded file might own
+   * it.
+   */
+  leftBehind(order: LeftBehindRequest): ReturnType<typeof handleLeft>
+}
+
+interface Leadership {
+  readonly term: number
+  /** The commit index when the leadership began. */
+  readonly firstIndex: number
+  commitIndex: number
+  /** While true, reactions are not notified of new commits. */
+  isHeld: boolean
+  readonly truncation: Truncation | undefined
+}
+
+/** How long a shutdown waits for current work, and then for the checkpoints. */
+const finishMsMax = 1000
+const flushMsMax = 1000
+
+/** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
+export function createReactions(init: ReactionsInit): Reactions {
+  const { environment } = init
+  const { clock } = environment
+  const leading = new Map<number, Leadership>()
+  const led = new Map<number, PartitionReactions>()
+  const heads = (): ReadonlyMap<number, number> =>
+    new Map([...leading].map(([partition, { commitIndex }]) => [partition, commitIndex]))
+  const headHistory = createHeadHistory({ clock, heads })
+  /** The commit indexes at which each handler file was added or changed while the node ran. */
+  const headsOfFile = new Map<string, ReadonlyMap<number, number>>()
+  /** The commit indexes at which each reaction was first loaded, or undefined if it was there at startup. */
+  const headsOfKey = new Map<string, ReadonlyMap<number, number> | undefined>()
+  /** The errors by reaction key. See `onMisnamed`. */
+  const misnamed = new Map<string, LastError>()
+  let unloadedProcesses: readonly string[] = []
+  let isDraining = false
+  const hosted = createHostedReactions({
+    ...init,
+    onHandlerLoaded(info, file) {
+      const key = handlerKey(info)
+      if (!headsOfKey.has(key)) headsOfKey.set(key, headsOfFile.get(file))
+      clock.soon(refresh)
+    },
+  })
+  const { passedOver } = hosted
+  const statusOf = createStatusOf({ clock, led, heads, headHistory, misnamed, passedOver })
+
+  /** Without handlers and processes, nothing starts until a client uses a consumer. */
+  let isNeeded = init.handlers.length + init.processes.length > 0
+  const consumers = createConsumerHost({
+    clock,
+    led() {
+      need()
+      return led
+    },
+  })
+
+  function need(): void {
+    if (isNeeded || isDraining) return
+    isNeeded = true
+    for (const [partition, leadership] of leading) begin(partition, leadership)
+  }
+
+  function begin(partition: number, leadership: Leadership): void {
+    const { term, firstIndex, commitIndex, truncation, isHeld } = leadership
+    led.get(partition)?.stop()
+    const created = createPartitionReactions({
+      environment,
+      partition,
+      term,
+      firstIndex,
+      addedAt: key => headsOfKey.get(key)?.get(partition),
+      truncation,
+      isKnownProcess: hosted.hasProcess,
+      reactionsOf: hosted.reactionsOf,
+      onMisnamed(key, message) {
+        if (misnamed.has(key)) return
+        environment.log.error({ reaction: key }, message)
+        misnamed.set(key, { message, stack: null, time: new Date(clock.wallTime()).toISOString() })
+      },
+      onConsumerChange: consumers.notify,
+    })
+    led.set(partition, created)
+    if (commitIndex > firstIndex && !isHeld) created.committed(commitIndex)
+  }
+
+  function notifyCommitted(partition: number, { commitIndex }: Leadership): void {
+    led.get(partition)?.committed(commitIndex)
+    consumers.notify()
+  }
+
+  /**
+   * Timers set under a new name before `formerly` was added are not missed, because the process sets them again under
+   * its original name.
+   */
+  const isMissed = ({ process }: StuckTimers): boolean => !hosted.isLaterName(process)
+
+  function refresh(): void {
+    for (const partition of led.values()) partition.refresh()
+  }
+
+  return {
+    aggregates: hosted.aggregates,
+    reads: hosted.reads,
+    ending: hosted.ending,
+    timings: hosted.timings,
+    sentByHandlers: hosted.sentByHandlers,
+    instancesOf: hosted.instancesOf,
+    start: hosted.start,
+    lead(partition, { term, commitIndex, truncation }) {
+      if (isDraining || leading.get(partition)?.term === term) return
+      const leadership = { term, firstIndex: commitIndex, commitIndex, isHeld: false, truncation }
+      leading.set(partition, leadership)
+      headHistory.advance()
+      if (isNeeded) begin(partition, leadership)
+      // A process without a file may have timers here, which would otherwise go unnoticed.
+      else if (init.stepsOf?.().some(name => !hosted.hasProcess(name)) === true) need()
+    },
+    leave(partition) {
+      leading.delete(partition)
+      led.get(partition)?.stop()
+      led.delete(partition)
+    },
+    committed(partition, index) {
+      const leadership = leading.get(partition)
+      if (leadership === undefined) return
+      leadership.commitIndex = index
+      headHistory.advance()
+      if (!leadership.isHeld) notifyCommitted(partition, leadership)
+    },
+    hold(partition) {
+      const leadership = leading.get(partition)
+      // A stopping node starts no reactions for a partition that it takes over, so there is nothing to hold.
+      if (leadership === undefined && isDraining) return () => {}
+      if (leadership === undefined)
+        throw new GlynError('UNAVAILABLE', `nothing reacts to partition ${partition} on this node yet`)
+      leadership.isHeld = true
+      return () => {
+        leadership.isHeld = false
+        if (leading.get(partition) === leadership) notifyCommitted(partition, leadership)
+      }
+    },
+    logPositions: async partition => await led.get(partition)?.logPositions(),
+    progressOf(process, partition) {
+      const position = led.get(partition)?.cursor(processKeys(process).in)?.status().position
+      const commitIndex = leading.get(partition)?.commitIndex
+      return position === undefined || commitIndex === undefined ? undefined : { position, commitIndex }
+    },
+    lastReader(partition) {
+      // An answer is needed even if no reactions exist.
+      need()
+      return led.get(partition)?.lastReader()
+    },
+    consumers: consumers.host,
+    owners(kind, name) {
+      const { key } = hosted.find(kind, name)
+      const found = [...led].flatMap(([partition, { cursor, standIns }]) => {
+        const owner = cursor(key)
+        return owner === undefined ? [] : [[partition, allOf([owner, ...standIns(key)])] as const]
+      })
+      return new Map(found)
+    },
+    async leftBehind(order) {
+      need()
+      const [unknown] = hosted.unloadedFiles()
+      if (unknown !== undefined)
+        throw new GlynError(
+          'UNAVAILABLE',
+          `${unknown} has not loaded, and may be the handler of what seems to be left behind: correct or remove it first`,
+        )
+      return await handleLeft(order, {
+        led: [...led.values()],
+        owned: hosted.names(),
+        find: ({ kind, name }) => hosted.find(kind, name),
+      })
+    },
+    status() {
+      const all = hosted
+        .describe()
+        .map(({ facts: info, keys, own }) => statusOf(info, keys, own))
+        .sort((a, b) => a.kind.localeCompare(b.kind) || byName(a, b))
+      // A file that has not loaded may own any of the orphaned state.
+      if (all.some(({ state }) => state === 'loading' || state === 'failed')) return all
+      return withLeftBehind(all, new Set([...led.values()].flatMap(one => one.formerOwners() ?? [])))
+    },
+    processNames: () =>
+      hosted
+        .describe()
+        .flatMap(({ facts: info }) => (info.kind === 'process' ? [info] : []))
+        .sort(byName),
+    stuckTimers() {
+      const all = Map.groupBy(
+        [...led.values()].flatMap(partition => partition.stuckTimers()).filter(isMissed),
+        ({ process, error }) => `${process} ${error === null}`,
+      )
+      return [...all.values()].flatMap(([first, ...others]) =>
+        first === undefined
+          ? []
+          : [{ ...first, timers: others.reduce((sum, { timers }) => sum + timers, first.timers) }],
+      )
+    },
+    async pendingReaders(last, consumers) {
+      // Even without reactions, removed ones may have left state here.
+      need()
+      const partition = led.get(last.partition)
+      const process = processOf(last.aggregate.type)
+      if (process !== undefined) return describePendingSteps(last, { partition, process })
+      const readers = hosted.reads().map(one => ({ ...one, key: hosted.find(one.kind, one.name).key }))
+      const unloaded = [...hosted.unloadedFiles(), ...unloadedProcesses]
+      return [
+        ...unloaded.map(file => `${file} has not loaded, and may want these events`),
+        ...(await describePendingReaders(last, { partition, readers, consumers })),
+      ]
+    },
+    reloadHandler(plugin) {
+      headsOfFile.set(plugin.file, heads())
+      need()
+      hosted.loadHandler(plugin)
+    },
+    reloadProcess(process) {
+      need()
+      const { name, formerly = name } = process.definition
+      if (hosted.addProcess(process) === 'new') headsOfKey.set(processKeys(formerly).in, heads())
+      refresh()
+    },
+    setUnloadedProcesses(files) {
+      unloadedProcesses = files
+    },
+    async drain() {
+      isDraining = true
+      const draining = [...led.values()].map(partition => partition.drain({ timeoutMs: finishMsMax }))
+      await within(clock, finishMsMax + flushMsMax, Promise.all(draining))
+    },
+    async close() {
+      isDraining = true
+      for (const partition of led.values()) partition.stop()
+      led.clear()
+      leading.clear()
+      await hosted.close()
+    },
+  }
+}

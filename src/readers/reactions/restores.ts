@@ -1,0 +1,77 @@
+// Marks the points at which a partition was restored from a backup or recovered. Later events may reuse the ids of lost
+// ones. Those ids are known to other systems as idempotency keys and, without a restore point, to other partitions as
+// command ids. So ids derived after a restore include its number.
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { AggregateKey, Metadata } from '../../core/command.ts'
+import type { CommandRecord, StoredEvent } from '../../core/record.ts'
+import { ownIdPrefix, restoreName, systemPrefix } from '../../core/system-types.ts'
+import type { ReactionLog } from './reaction.ts'
+
+/** Each partition holds one of these aggregates, with one event per restore. */
+export const restoredAggregate: AnyAggregate = {
+  type: `${systemPrefix}restored`,
+  emptyState: null,
+  handle: () => [],
+  apply: () => null,
+}
+
+export const restoredKey = (partition: number): AggregateKey => ({
+  type: restoredAggregate.type,
+  id: `${partition}`,
+})
+
+/** Returns the record that follows the surviving entries. `before` is the number of earlier restores. */
+export const restoredRecord = (
+  partition: number,
+  { before, timeMs }: { readonly before: number; readonly timeMs: number },
+): CommandRecord => ({
+  aggregate: restoredKey(partition),
+  firstSequence: before + 1,
+  commandId: `${ownIdPrefix}restored/${timeMs}`,
+  timeMs,
+  metadata: '{}',
+  events: [{ type: 'Restored', version: 1, data: '{}' }],
+})
+
+/** Earlier releases derive other ids from the same causes, so below this level a recovery leaves no marker. */
+export const levelForRestores = 4
+
+/** An upper bound on how often a cluster is ever restored. */
+const restoresMax = 10_000
+
+export interface Restores {
+  /** Returns the number of the last restore before this entry, which is its time, or undefined if there was none. */
+  before(index: number): number | undefined
+}
+
+/** Reads a partition's restores, which are the events of its {@link restoredAggregate}. */
+export const readRestored = <Rows>(
+  store: { readonly readAggregate: (key: AggregateKey, range: RestoredRange) => Rows },
+  { partition, throughIndex }: Pick<RestoredRange, 'partition' | 'throughIndex'>,
+): Rows =>
+  store.readAggregate(restoredKey(partition), {
+    ...{ partition, fromSequence: 1, throughIndex },
+    limit: restoresMax,
+  })
+
+type RestoredRange = Parameters<ReactionLog['readAggregate']>[1]
+
+export const restoresIn = (rows: readonly StoredEvent[]): Restores => ({
+  before: index => rows.findLast(row => row.index < index)?.timeMs,
+})
+
+/** Returns the metadata with its restore number replaced or removed. */
+export function withRestore(metadata: Metadata, restore: number | undefined): Metadata {
+  const { [restoreName]: _, ...rest } = metadata
+  return restore === undefined ? rest : { ...rest, [restoreName]: `${restore}` }
+}
+
+/**
+ * Returns `<name>:<event id>`. After a restore it appends the restore number, because a lost event may have had the
+ * same id.
+ */
+export const idempotencyKeyOf = (
+  name: string,
+  eventId: string,
+  restore: number | string | undefined,
+): string => (restore === undefined ? `${name}:${eventId}` : `${name}:${eventId}:${restore}`)

@@ -1,0 +1,126 @@
+// Upcasts events on read with the chains of the loaded aggregates, so that queries, handlers and processes see the
+// current version, as `apply` does. Stored events never change, and readers of the history get the stored form unless
+// they ask for upcasting.
+
+import type { AggregateBinding } from '../aggregates/aggregate-host.ts'
+import type { Clock } from '../core/clock.ts'
+import type { RenamedTypes } from '../core/event-filter.ts'
+import type { Log } from '../core/log.ts'
+import type { StoredEvent } from '../core/record.ts'
+import { messageOf, renamedTypes, upcastRow } from '../core/upcast.ts'
+import type { Feed } from '../pubsub/feed.ts'
+import { nextTurn } from '../time/waiting.ts'
+
+export interface EventUpcaster {
+  /** False if no aggregate has an upcast chain. */
+  readonly isNeeded: boolean
+  /** The renamed event types, which filters must take into account. */
+  readonly renamed: RenamedTypes
+  /** Returns the rows in their current version. A row of a split type becomes several rows or none. Never throws. */
+  upcast(rows: readonly StoredEvent[]): readonly StoredEvent[]
+  /** Call this after the aggregates' code was reloaded. */
+  codeChanged(): void
+}
+
+/** The page size after a page whose events were all dropped by upcasting. */
+const skipPageEvents = 500
+/** The maximum number of event kinds to warn about. Each gets one warning instead of one per event. */
+const warnedMax = 1000
+
+/**
+ * An event that cannot be upcast, because its upcaster throws or it is newer than the code, is delivered as stored,
+ * with its stored version. Skipping it would lose it permanently, and blocking on it would stall queries that could
+ * handle it.
+ */
+export function createEventUpcaster(init: {
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  readonly log: Log
+  /** True if reloaded code may add a chain later. */
+  readonly mayChange?: boolean | undefined
+}): EventUpcaster {
+  const { aggregates, log } = init
+  const isNeeded =
+    init.mayChange === true ||
+    [...aggregates.values()].some(
+      ({ definition }) => Object.keys((definition.upcast ?? {}) as object).length > 0,
+    )
+  const renamed = new Map<string, ReadonlyMap<string, readonly string[]>>()
+  const findRenamed = (): void => {
+    renamed.clear()
+    const definitions = [...aggregates.values()].map(({ definition }) => definition)
+    for (const [type, names] of renamedTypes(definitions)) renamed.set(type, names)
+  }
+  findRenamed()
+  const warned = new Set<string>()
+
+  function upcast(row: StoredEvent): StoredEvent | readonly StoredEvent[] {
+    const definition = aggregates.get(row.aggregateType)?.definition
+    if (definition === undefined) return row
+    try {
+      return upcastRow(definition, row)
+    } catch (error) {
+      const kind = `${row.aggregateType}/${row.type} v${row.version}`
+      if (!warned.has(kind) && warned.size < warnedMax) {
+        warned.add(kind)
+        const fields = { aggregate: `${row.aggregateType}/${row.aggregateId}`, sequence: row.sequence }
+        log.warn(
+          { ...fields, error: messageOf(error) },
+          `history: ${kind} cannot be upcast; queries and reactions see it as it is stored`,
+        )
+      }
+      return row
+    }
+  }
+
+  return {
+    isNeeded,
+    renamed,
+    upcast: rows => (isNeeded ? rows.flatMap(upcast) : rows),
+    codeChanged: findRenamed,
+  }
+}
+
+type Rows = readonly StoredEvent[] | Promise<readonly StoredEvent[]>
+
+/**
+ * Reads and upcasts a page of one aggregate. An empty page means the end of the aggregate, so this reads on if
+ * upcasting drops all events of a page. It yields between such pages, because there may be millions of events.
+ */
+export function upcastPage(
+  {
+    upcaster,
+    clock,
+  }: { readonly upcaster: Pick<EventUpcaster, 'upcast'>; readonly clock: Pick<Clock, 'soon'> },
+  { fromSequence, limit }: { readonly fromSequence: number; readonly limit: number },
+  read: (range: { readonly fromSequence: number; readonly limit: number }) => Rows,
+): Rows {
+  async function readOn(after: number): Promise<readonly StoredEvent[]> {
+    for (let from = after + 1; ; ) {
+      await nextTurn(clock)
+      const rows = await read({ fromSequence: from, limit: Math.max(limit, skipPageEvents) })
+      const last = rows.at(-1)
+      const current = upcaster.upcast(rows)
+      if (current.length > 0 || last === undefined) return current
+      from = last.sequence + 1
+    }
+  }
+  const upcastOrReadOn = (rows: readonly StoredEvent[]): Rows => {
+    const last = rows.at(-1)
+    const current = upcaster.upcast(rows)
+    return current.length > 0 || last === undefined ? current : readOn(last.sequence)
+  }
+  const rows = read({ fromSequence, limit })
+  return rows instanceof Promise ? rows.then(upcastOrReadOn) : upcastOrReadOn(rows)
+}
+
+/** Wraps a feed so that it upcasts events. */
+export const upcastingFeed = (feed: Feed, upcaster: EventUpcaster): Feed =>
+  upcaster.isNeeded
+    ? {
+        ...feed,
+        async read(...args) {
+          const page = await feed.read(...args)
+          return { ...page, events: upcaster.upcast(page.events) }
+        },
+      }
+    : feed

@@ -1,0 +1,40 @@
+// Tracks the partitions of which this node holds an active replica. The answer is cached, because every event batch
+// needs it.
+import type { Placement } from '../core/placement.ts'
+import type { RaftEngine } from './raft-engine.ts'
+
+export interface LocalPartitions {
+  has(partition: number): boolean
+  /** Clears the cache after a possible change of membership or placement. */
+  invalidate(): void
+}
+
+/** A replica that the placement no longer includes does not count, because it may be far out of date. */
+export function createLocalPartitions(init: {
+  readonly engine: RaftEngine
+  readonly wanted: (partition: number) => Placement | undefined
+}): LocalPartitions {
+  const { engine } = init
+  const known = new Map<number, boolean>()
+
+  function hasActiveReplica(partition: number): boolean {
+    const status = engine.status(partition)
+    if (status === undefined) return false
+    const isIn = (members: Placement): boolean =>
+      members.voters.includes(engine.id) || members.learners.includes(engine.id)
+    const wanted = init.wanted(partition)
+    return isIn(status.configuration) && (wanted === undefined || isIn(wanted))
+  }
+
+  return {
+    has(partition) {
+      let isLocal = known.get(partition)
+      if (isLocal === undefined) {
+        isLocal = hasActiveReplica(partition)
+        known.set(partition, isLocal)
+      }
+      return isLocal
+    },
+    invalidate: () => known.clear(),
+  }
+}

@@ -1,0 +1,472 @@
+// Drives all Raft groups of one node. It carries out each turn's effects in order: persist, send, commit, reply. A turn
+// uses one transaction for all groups and one frame per peer.
+import { InvariantError } from '../core/assert.ts'
+import type { Clock, Random } from '../core/clock.ts'
+import { hasCode } from '../core/errors.ts'
+import type { Log } from '../core/log.ts'
+import { peerIdOf, type ReplicaId, replicaId } from '../core/replica-id.ts'
+import type { Mesh } from '../mesh/mesh.ts'
+import type { Rpc } from '../mesh/rpc.ts'
+import { bootstrapEntry } from '../raft/bootstrap-entry.ts'
+import type { Configuration } from '../raft/configuration.ts'
+import type { RaftMessage } from '../raft/message.ts'
+import type { Raft, RaftOptions, RaftStatus, Ready } from '../raft/raft.ts'
+import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
+import { hashEntry } from '../store/hash-entry.ts'
+import type { LocalStore, PartitionWrite, RecoveredPartition, Snapshot } from '../store/store.ts'
+import { createBlockTransfer } from './block-transfer.ts'
+import { createCommitIndexNotifier } from './commit-notifier.ts'
+import { createDroppedLogs } from './dropped-logs.ts'
+import { createNodeHeartbeats } from './node-heartbeats.ts'
+import { createPacedCopies } from './paced-copies.ts'
+import type { PartitionMessage } from './raft-frame.ts'
+import { createRaftGroups, type GroupListener, type RaftGroup } from './raft-groups.ts'
+import { createRaftTicker } from './raft-ticker.ts'
+import { createRaftInbox, createRaftOutbox } from './raft-transport.ts'
+import { createRaftWrites } from './raft-writes.ts'
+import { createRoleHistory, type RoleRecord } from './role-history.ts'
+import { createStaleDirectoryWatch } from './stale-directory.ts'
+
+export type { GroupListener } from './raft-groups.ts'
+
+export interface RaftTiming {
+  readonly tickMs: number
+  readonly electionTicks: number
+  readonly heartbeatTicks: number
+}
+
+/**
+ * If a leader freezes, writes resume after 0.8–1.6 s of silence, a pre-vote and a vote. If it dies, they resume much
+ * sooner; see {@link Raft.leaderDisconnected}.
+ */
+export const defaultTiming: RaftTiming = { tickMs: 100, electionTicks: 8, heartbeatTicks: 1 }
+
+/** A smaller burst is not worth two writes. */
+const earlyTouchesMin = 8
+/** With 100 ms ticks, other members learn of a write within ten seconds. */
+const witnessTicks = 100
+/** The decay per proposal. The peak halves after about 700 proposals. */
+const inFlightDecay = 0.999
+
+export interface RaftEngineInit {
+  readonly peerId: string
+  readonly store: LocalStore
+  readonly mesh: Mesh
+  readonly rpc: Rpc
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+  readonly timing: RaftTiming
+  /** As in {@link RaftOptions}. */
+  readonly caughtUpEntriesMax?: number | undefined
+  readonly clusterId: () => string
+  /** Checked before a group is created for a partition that a leader writes to. */
+  readonly isPartition: (partition: number) => boolean
+  /** Frames from removed or unknown nodes are dropped, because they must not raise a term (rule R17). */
+  readonly maySpeak?: (peerId: string) => boolean
+  /** Returns the peer ids of the other members. */
+  readonly members: () => readonly string[]
+  /** Returns the replica ids of the other members. */
+  readonly memberReplicas: () => readonly ReplicaId[]
+  /** Whether every partition has a reachable leader other than this peer. */
+  readonly isLedWithout: (peerId: string) => boolean
+  /** Called when an invariant is violated. The node must stop and report it. */
+  readonly onFatal: (error: Error) => void
+  /**
+   * Called when the store fails permanently or is stale (STORE_OUTDATED). The engine then writes, acknowledges and
+   * votes no more. It still talks to other replicas, so that leaderships can be transferred before the node stops.
+   */
+  readonly onStoreFailed: (error: Error) => void
+  /** Returns a node's name for log messages. */
+  readonly nameOf?: (peerId: string) => string
+  /** Called when a group is opened, before it takes its first step. */
+  readonly listenerOf: (partition: number) => GroupListener
+}
+
+export interface RaftEngine {
+  readonly id: ReplicaId
+  start(): void
+  /** Writes the first entry of new groups in one transaction and opens them. */
+  bootstrap(
+    groups: readonly { readonly partition: number; readonly configuration: Configuration }[],
+    settings: Readonly<Record<string, string>>,
+  ): Promise<void>
+  partitions(): readonly number[]
+  /** Undefined when this node has no replica of the partition. */
+  group(partition: number): Raft | undefined
+  status(partition: number): RaftStatus | undefined
+  /**
+   * Cheaply returns the leader as of the last role change, or undefined if this node has no replica of the partition.
+   */
+  leaderOf(partition: number): { readonly leader: string | null; readonly term: number } | undefined
+  /** Increases whenever a local replica sees a change of leader, voters or learners. */
+  revision(): number
+  /** Returns the recent role changes and their reasons, oldest first. */
+  history(partition: number): readonly RoleRecord[]
+  /** Returns how often this node has become a leader since it started. */
+  leaderships(): number
+  /** Schedules a group that has received external work: a proposal, a read or a change. */
+  touch(partition: number, options?: { readonly inFlight: number }): void
+  /**
+   * Deactivates a replica that has moved away, until a leader writes to it again. A silent replica is always safe, and
+   * it keeps all its state.
+   */
+  deactivate(partition: number): void
+  /**
+   * Gradually deletes an inactive replica's log, once all replicas of its partition are elsewhere. Returns false if the
+   * replica is no longer inactive.
+   */
+  dropLog(partition: number): boolean
+  writeSnapshot(snapshot: Snapshot): void
+  stop(): Promise<void>
+}
+
+/** A group with a write in a batch, and the messages to send once the write is durable. */
+interface Writer {
+  readonly group: RaftGroup
+  readonly messages: readonly RaftMessage[]
+}
+
+const raftOptionsOf = ({
+  timing,
+  caughtUpEntriesMax,
+}: Pick<RaftEngineInit, 'timing' | 'caughtUpEntriesMax'>): RaftOptions => ({
+  electionTicks: timing.electionTicks,
+  heartbeatTicks: timing.heartbeatTicks,
+  quiesces: true,
+  appendBytesMax: 128 * 1024,
+  inflightAppendsMax: 64,
+  inflightBytesMax: 2 * 1024 * 1024,
+  uncommittedBytesMax: 4 * 1024 * 1024,
+  pacesCopies: true,
+  ...(caughtUpEntriesMax === undefined ? {} : { caughtUpEntriesMax }),
+})
+
+export function createRaftEngine(init: RaftEngineInit): RaftEngine {
+  const { peerId, store, mesh, clock, log, timing, clusterId, maySpeak = () => true } = init
+  const { storageId } = store
+  const id = replicaId({ peerId, storageId })
+  const droppedLogs = createDroppedLogs({ store, clock })
+  const groups = createRaftGroups({
+    id,
+    store,
+    droppedLogs,
+    random: init.random,
+    log,
+    options: raftOptionsOf(init),
+    isPartition: init.isPartition,
+    listenerOf: init.listenerOf,
+  })
+  const { awake } = groups
+  /** The groups that may have work for the next turn. */
+  const dirty = new Set<RaftGroup>()
+  let snapshots: Snapshot[] = []
+  /** The notifications that the next turn delivers to listeners. */
+  let notices: { readonly group: RaftGroup; readonly ready: Ready }[] = []
+  /** The number of proposals in this turn, and the recent peak of proposals in flight. */
+  let touches = 0
+  let inFlightPeak = 0
+  let isTurnScheduled = false
+  let isStopped = false
+  let isStoreFailed = false
+  let stopping: Promise<void> | undefined
+  let revision = 0
+  const history = createRoleHistory({ clock, log, nameOf: init.nameOf ?? (one => one) })
+  const inbox = createRaftInbox({
+    mesh,
+    clock,
+    log,
+    peerId,
+    storageId,
+    clusterId,
+    maySpeak: from => maySpeak(from) && staleDirectory.hasAgreed(from),
+    take({ messages, greeting }, from) {
+      guard(() => {
+        heartbeats.received(from, greeting)
+        step(messages)
+      })
+    },
+  })
+  const staleDirectory = createStaleDirectoryWatch({
+    ...init,
+    maySpeak,
+    notifyMs: witnessTicks * timing.tickMs,
+    onFailed: failStore,
+  })
+  const outbox = createRaftOutbox({ mesh, clock, clusterId, storageId })
+  const heartbeats = createNodeHeartbeats({
+    self: id,
+    mesh,
+    electionTicks: timing.electionTicks,
+    members: init.memberReplicas,
+    greet(to, greeting) {
+      outbox.greet(to, greeting)
+      scheduleTurn()
+    },
+    schedule,
+  })
+  const disk = createRaftWrites<Writer>({
+    store,
+    clock,
+    log,
+    onDurable: writers => guard(() => written(writers)),
+    onFailed: failStore,
+  })
+  const commitNotifier = createCommitIndexNotifier({ clock, outbox, guard, schedule })
+  const blocks = createBlockTransfer({
+    ...{ peerId, rpc: init.rpc, store, clock, log, maySpeak, guard, schedule },
+    nearMax: init.caughtUpEntriesMax ?? caughtUpEntriesMaxDefault,
+    isConnected: peer => mesh.isConnected(peer),
+    isAwake: group => awake.get(group.partition) === group,
+  })
+  const copies = createPacedCopies({ clock, guard, schedule })
+  const ticker = createRaftTicker({
+    clock,
+    log,
+    timing,
+    peerId,
+    groups: awake,
+    writeMsAt: disk.waitedMs,
+    heartbeats,
+    guard,
+    schedule,
+  })
+
+  function fail(error: unknown): void {
+    if (isStopped) return
+    isStopped = true
+    ticker.stop()
+    init.onFatal(error instanceof Error ? error : new Error(String(error)))
+  }
+
+  /** Pending writes never finish now. Consensus tolerates that as it would a very slow disk. */
+  function failStore(error: unknown): void {
+    if (error instanceof InvariantError || !(error instanceof Error)) {
+      fail(error)
+      return
+    }
+    if (isStopped || isStoreFailed) return
+    isStoreFailed = true
+    init.onStoreFailed(error)
+  }
+
+  /** Runs consensus code. A violated invariant there is fatal to the node. */
+  function guard(action: () => void): void {
+    if (isStopped) return
+    try {
+      action()
+    } catch (error) {
+      if (hasCode(error, 'STORE_OUTDATED')) staleDirectory.refuse(error.message)
+      else fail(error)
+    }
+  }
+
+  function schedule(group: RaftGroup): void {
+    dirty.add(group)
+    scheduleTurn()
+  }
+
+  function scheduleTurn(): void {
+    if (isTurnScheduled || isStopped) return
+    isTurnScheduled = true
+    clock.soon(() => guard(turn))
+  }
+
+  function turn(): void {
+    isTurnScheduled = false
+    touches = 0
+    gather()
+    const due = notices
+    notices = []
+    for (const { group, ready } of due) notify(group, ready)
+  }
+
+  /**
+   * Collects the groups' ready work, sends messages and starts the writes, so followers write in parallel with this
+   * node. It notifies no listeners, because it may run inside a caller's call.
+   */
+  function gather(): void {
+    const writes: PartitionWrite[] = []
+    const writers: Writer[] = []
+    const working = [...dirty]
+    dirty.clear()
+    for (const group of working) {
+      heartbeats.follow(group)
+      watchConfiguration(group)
+      if (!group.raft.hasReady()) continue
+      const ready = group.raft.ready()
+      outbox.post(group.partition, ready.messages)
+      if (ready.hasNewCommitIndex) commitNotifier.notifySoon(group)
+      copies.follow(group)
+      if (ready.persist !== null) {
+        const { hardState, truncateFrom, entries, messages } = ready.persist
+        writes.push({ partition: group.partition, hardState, truncateFrom, entries })
+        writers.push({ group, messages })
+      }
+      if (ready.committed !== null || ready.role !== null || ready.reads.length > 0)
+        notices.push({ group, ready })
+    }
+    commitNotifier.piggyback()
+    outbox.flush()
+    if ((writes.length > 0 || snapshots.length > 0) && !isStoreFailed) persist(writes, writers)
+  }
+
+  function watchConfiguration(group: RaftGroup): void {
+    const { configuration } = group.raft
+    if (group.configuration === configuration) return
+    group.configuration = configuration
+    revision += 1
+  }
+
+  function persist(writes: readonly PartitionWrite[], writers: readonly Writer[]): void {
+    const batch = { partitions: writes, snapshots, settings: {} }
+    snapshots = []
+    disk.write(batch, writers)
+    staleDirectory.wrote()
+  }
+
+  /** Sends the messages that had to wait for the write to be durable. */
+  function written(writers: readonly Writer[]): void {
+    for (const { group, messages } of writers) {
+      group.raft.persisted()
+      outbox.post(group.partition, messages)
+      dirty.add(group)
+    }
+    // An already scheduled turn takes this work along, because fewer frames and writes help a busy node (measured: 5 %
+    // more commands).
+    if (!isTurnScheduled) turn()
+  }
+
+  /**
+   * While the disk is idle, writes the first half of a burst without waiting for the rest, so that deciding and writing
+   * overlap instead of alternating. A node with peers has other work meanwhile and does better with fewer, fuller
+   * frames and writes (measured: 15 % more commands).
+   */
+  function maybeGatherEarly(inFlight: number): void {
+    touches += 1
+    inFlightPeak = Math.max(inFlight, inFlightPeak * inFlightDecay)
+    const early = Math.max(earlyTouchesMin, Math.ceil(inFlightPeak / 2))
+    if (disk.count() === 0 && touches >= early && mesh.connectedPeers().length === 0) guard(gather)
+  }
+
+  function notify(group: RaftGroup, ready: Ready): void {
+    if (ready.role !== null) {
+      const { role, term, leader, canServe, reason } = ready.role
+      history.changed(group.partition, ready.role)
+      log.debug({ partition: group.partition, role, term, leader, canServe }, `raft: ${reason}`)
+      group.known = { leader: leader === null ? null : peerIdOf(leader), term }
+      revision += 1
+      group.listener.roleChanged(ready.role)
+    }
+    if (ready.committed !== null) group.listener.committed(ready.committed)
+    for (const read of ready.reads) group.listener.read(read)
+  }
+
+  function step(messages: readonly PartitionMessage[]): void {
+    for (const { partition, message } of messages) {
+      const group = groups.receiverOf(partition, message)
+      if (group === undefined || blocks.replaces(group, message)) continue
+      group.raft.step(message)
+      schedule(group)
+    }
+  }
+
+  function disconnected(peer: string): void {
+    for (const group of awake.values()) if (group.known.leader === peer) group.raft.leaderDisconnected()
+  }
+
+  function deleteLog(recovered: RecoveredPartition): void {
+    droppedLogs.drop(recovered).catch(failStore)
+  }
+
+  function stop(): Promise<void> {
+    isStopped = true
+    droppedLogs.stop()
+    blocks.stop()
+    copies.stop()
+    staleDirectory.stop()
+    ticker.stop()
+    history.stop()
+    return disk.ended()
+  }
+
+  return {
+    id,
+    start() {
+      for (const recovered of store.recover()) {
+        if (droppedLogs.isUnusable(recovered)) deleteLog(recovered)
+        else schedule(groups.open(recovered))
+      }
+      staleDirectory.start()
+      heartbeats.start()
+      inbox.start()
+      mesh.onPeerChange((peer, isConnected) => {
+        if (!isConnected) guard(() => disconnected(peer))
+      })
+      ticker.start()
+    },
+    async bootstrap(fresh, settings) {
+      const hardState = { term: 1, vote: null, commit: 1 }
+      const entries = fresh.map(({ partition, configuration }) => ({
+        partition,
+        configuration,
+        entry: bootstrapEntry({ configuration, hashEntry }),
+      }))
+      await store.write({
+        partitions: entries.map(({ partition, entry }) => ({
+          partition,
+          hardState,
+          truncateFrom: null,
+          entries: [entry],
+        })),
+        snapshots: [],
+        settings,
+      })
+      guard(() => {
+        for (const { partition, configuration } of entries) {
+          const configurations = [{ index: 1, configuration }]
+          const group = groups.open({ partition, hardState, lastIndex: 1, configurations })
+          group.raft.campaign()
+          schedule(group)
+        }
+      })
+    },
+    partitions: () => [...awake.keys()].sort((a, b) => a - b),
+    group: partition => awake.get(partition)?.raft,
+    status: partition => awake.get(partition)?.raft.status(),
+    leaderOf: partition => awake.get(partition)?.known,
+    revision: () => revision,
+    history: partition => history.of(partition),
+    leaderships: history.leaderships,
+    touch(partition, { inFlight } = { inFlight: 0 }) {
+      const group = awake.get(partition)
+      if (group === undefined) return
+      schedule(group)
+      if (inFlight > 0) maybeGatherEarly(inFlight)
+    },
+    deactivate(partition) {
+      const group = groups.deactivate(partition)
+      if (group === undefined) return
+      revision += 1
+      group.configuration = undefined
+      dirty.delete(group)
+      heartbeats.forget(group)
+    },
+    dropLog(partition) {
+      if (blocks.isInProgress(partition)) return false
+      if (!groups.drop(partition)) return false
+      const recovered = store.recover().find(one => one.partition === partition)
+      if (recovered !== undefined) deleteLog(recovered)
+      return true
+    },
+    writeSnapshot(snapshot) {
+      snapshots.push(snapshot)
+      const group = awake.get(snapshot.partition)
+      if (group !== undefined) schedule(group)
+    },
+    stop() {
+      stopping ??= stop()
+      return stopping
+    },
+  }
+}

@@ -1,9 +1,0 @@
-// More seeds of the disaster drill. To replay one: `SEED=7 node test/backup/disaster-drill.test.ts`.
-import t from 'tap'
-import { runDrill } from './disaster-drill.ts'
-
-t.setTimeout(900_000)
-for (let seed = 2; seed <= 14; seed += 1)
-  t.test(`seed ${seed}`, { timeout: 120_000 }, async t => {
-    t.ok((await runDrill(t, seed)).checkedEvents > 0)
-  })

@@ -1,0 +1,67 @@
+// Named consumers while some members still run a release without them.
+import t from 'tap'
+import { silentLog } from '../../../src/core/log.ts'
+import { createConsumerLeaders } from '../../../src/features/consumers/consumer-leaders.ts'
+import { type ConsumerListInit, createConsumerList } from '../../../src/features/consumers/consumer-list.ts'
+import { createConsumersApi } from '../../../src/features/consumers/consumers-api.ts'
+import { createRpc } from '../../../src/mesh/create-rpc.ts'
+import { createMemoryNetwork } from '../../../src/mesh/memory/memory-mesh.ts'
+import { realClock } from '../../mesh/real-clock.ts'
+
+type Init = Parameters<typeof createConsumersApi>[0]
+type Route = Parameters<Init['parts']['router']['route']>[0]
+
+t.test('where an earlier release leads, a lease has ended, and errors say what to do', async t => {
+  const network = createMemoryNetwork({ clock: realClock })
+  const rpcs = ['new', 'old'].map(async peerId => {
+    const mesh = network.createMesh({ peerId })
+    await mesh.start()
+    const rpc = createRpc({ mesh, clock: realClock })
+    t.teardown(async () => {
+      rpc.close()
+      await mesh.stop()
+    })
+    return { mesh, rpc }
+  })
+  const [here, other] = await Promise.all(rpcs)
+  if (here === undefined || other === undefined) throw new Error('there are two')
+  await here.mesh.connect(other.mesh.addresses()[0] ?? '', { signal: AbortSignal.timeout(60_000) })
+  const consumer = {
+    name: 'mail',
+    generation: 1,
+    from: 'start',
+    start: '',
+    filter: {},
+    maxAttempts: 3,
+    created: '',
+  }
+  // The answer is waited for, however short the deadline of the call is.
+  const request: typeof here.rpc.request = (peerId, method, body) =>
+    here.rpc.request(peerId, method, body, { timeoutMs: 60_000 })
+  const given = {
+    self: 'new',
+    rpc: { ...here.rpc, request },
+    clock: realClock,
+    log: silentLog,
+    isShared: true,
+    partitions: 1,
+    closed: new AbortController().signal,
+    aggregates: { loadAggregate: async () => ({ state: { generation: 1, byName: { mail: consumer } } }) },
+    parts: {
+      table: { onChange() {}, leaderOf: () => ({ leader: 'old' }) },
+      router: { route: ({ there }: Route) => there('old', { timeoutMs: 1000, isRetry: false }) },
+      state: () => ({ nodes: new Map([['old', { peerId: 'old', state: 'active' }]]) }),
+      contacts: { of: () => ({ isConnected: true }) },
+      memberContacts: { isThere: () => true },
+      dataPartitions: () => [1],
+    },
+  } as unknown as Parameters<typeof createConsumerLeaders>[0] & ConsumerListInit
+  const list = createConsumerList(given)
+  const leaders = createConsumerLeaders({ ...given, list })
+  const consumers = createConsumersApi({ ...given, list, leaders, heads: async () => '' })
+  await t.rejects(consumers.ack('mail', '1.1.1.1'), { code: 'LEASE_ENDED' })
+  await t.rejects(consumers.parked('mail', { timeoutMs: 50 }), {
+    code: 'UNAVAILABLE',
+    message: /partition 1: old runs an earlier release, which has no consumers: upgrade all nodes first/,
+  })
+})

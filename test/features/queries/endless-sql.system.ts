@@ -1,0 +1,48 @@
+// An SQL statement that never ends is stopped at its deadline. This takes seconds of real CPU time.
+import t from 'tap'
+import { startQueryNode } from '../../support/query-node.ts'
+
+const sums = `
+import { defineQuery } from 'glyn-node'
+export default defineQuery({
+  name: 'sums',
+  init: db => db.exec('create table if not exists sums (amount integer)'),
+  handle(id, events, { db }) {
+    for (const { data } of events) db.prepare('insert into sums values (?)').run(data.amount)
+  },
+  answer: { total: db => db.prepare('select sum(amount) as total from sums').get() },
+})
+`
+
+t.test('an endless statement is stopped, and blocks neither commands nor the query', async t => {
+  const { node, cli } = await startQueryNode(t, { 'sums.ts': sums })
+  async function pay(): Promise<string> {
+    const outcome = await node.execute('till', 'a', { type: 'Pay', data: { amount: 1 } })
+    if (outcome.type !== 'accepted') throw new Error(outcome.message)
+    return outcome.token
+  }
+  await node.query('sums', 'total', {}, { after: await pay() })
+  const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n'
+  const running = cli(['sql', 'sums', endless, '--timeout', '3s'])
+  let commands = 0
+  let isOver = false
+  const working = (async () => {
+    while (!isOver) {
+      await node.query('sums', 'total', {}, { after: await pay() })
+      commands += 1
+    }
+  })()
+  const { code, err } = await running
+  isOver = true
+  await working
+  t.equal(code, 4)
+  t.match(err, /the statement did not end within 3000 ms, and was ended: with recursive/)
+  t.ok(commands > 5, `${commands} commands were decided and seen meanwhile`)
+  const signal = AbortSignal.timeout(500)
+  await t.rejects(node.queries.sql('sums', endless, {}, { signal }), { name: 'TimeoutError' })
+  const five = await Promise.allSettled(
+    Array.from({ length: 5 }, () => node.queries.sql('sums', endless, {}, { timeoutMs: 1000 })),
+  )
+  const codes = five.map(one => (one.status === 'rejected' ? (one.reason as { code: string }).code : 'none'))
+  t.strictSame(codes.sort(), ['OVERLOADED', 'TIMEOUT', 'TIMEOUT', 'TIMEOUT', 'TIMEOUT'])
+})

@@ -1,0 +1,157 @@
+// Files of code that change while a node runs: with `reload` they count at once; else the log says that they do not.
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import type { GlynNode } from '../../../src/api/glyn-node.ts'
+import type { Log } from '../../../src/core/log.ts'
+import { createNode } from '../../../src/node/create-node.ts'
+import { eventually } from '../../support/eventually.ts'
+
+const counter = (apply: string): string => `import { defineAggregate } from 'glyn-node'
+import { factor } from '../factor.ts'
+export default defineAggregate({
+  type: 'counter',
+  emptyState: { total: 0 },
+  handle: (_, { data }) => ({ type: 'Added', data }),
+  apply: (state, event) => ${apply},
+})`
+const sums = counter('({ total: state.total + factor * event.data.by })')
+
+const handler = (word: string): string => `export default {
+  name: 'teller', filter: { aggregateTypes: ['counter'] },
+  handle: event => console.log('${word}', event.data.by),
+}`
+
+const process = (id: string): string => `import { defineProcess, send } from 'glyn-node'
+export default defineProcess({
+  name: 'copier', filter: { aggregateTypes: ['counter'] }, emptyState: null,
+  correlate: event => (event.aggregate.id === 'watched' ? 'one' : null),
+  react: (_, event) => [send('counter', '${id}', { type: 'Add', data: event.data })],
+})`
+
+async function startNode(t: Test, reload: boolean) {
+  const config = t.testdir({
+    'factor.ts': 'export const factor = 1',
+    aggregates: { 'counter.ts': sums },
+    handlers: { 'teller.ts': handler('first') },
+    processes: { 'copier.ts': process('copy') },
+  })
+  const lines: string[] = []
+  const say = (_: unknown, text: string): void => void lines.push(text)
+  const log: Log = { debug() {}, info: say, warn: say, error: say }
+  const options = { topic: 'reload', dataDirectory: null, partitions: 1, log }
+  const node = await createNode({ ...options, configDirectory: config, reload })
+  t.teardown(() => node.close())
+  return {
+    node,
+    lines,
+    write: (file: string, text: string) => writeFileSync(join(config, file), text),
+    remove: (file: string) => rmSync(join(config, file)),
+    told: (text: string) =>
+      eventually(
+        () => lines.some(line => line.includes(text)),
+        () => `it says ${JSON.stringify(text)}:\n${lines.join('\n')}`,
+      ),
+  }
+}
+
+const add = (node: GlynNode, id: string, by: number) =>
+  node.execute('counter', id, { type: 'Add', data: { by } })
+const totalOf = async (node: GlynNode, id: string): Promise<number> =>
+  ((await node.loadAggregate('counter', id)).state as { total: number }).total
+
+t.test('with reload, what lies in the folders is what runs', async t => {
+  const { node, lines, write, remove, told } = await startNode(t, true)
+  await add(node, 'a', 2)
+  t.equal(await totalOf(node, 'a'), 2)
+
+  await t.test('a file that an aggregate imports: states are made anew', async t => {
+    write('factor.ts', 'export const factor = 10')
+    await told('counter: the new code is live, and fits the history')
+    t.equal(await totalOf(node, 'a'), 20)
+    await add(node, 'a', 1)
+    t.equal(await totalOf(node, 'a'), 30)
+  })
+
+  await t.test('a file that does not load: commands say why, and where', async t => {
+    write('aggregates/counter.ts', 'export default {\n  type: (((\n}')
+    await told('counter: no file defines it now')
+    await t.rejects(add(node, 'a', 1), {
+      code: 'UNKNOWN_AGGREGATE_TYPE',
+      message: /counter\.ts: syntax error at line 3/,
+    })
+    t.match((await node.status()).problems, [
+      /no aggregate of that type is loaded/,
+      /counter\.ts: syntax error at line 3/,
+    ])
+  })
+
+  await t.test(
+    'code that does not fit the history: which aggregate, which event, and where it threw',
+    async t => {
+      write('aggregates/counter.ts', counter('{\n    throw new Error("not so")\n  }'))
+      await told('counter: the new code is live, and does not fit the history of 1 of 1')
+      const quarantined =
+        /counter "a" is quarantined, because event 1 \(Added v1\) does not fit: .*not so \(counter\.ts:8\)/
+      t.ok(
+        lines.some(line => quarantined.test(line)),
+        lines.join('\n'),
+      )
+      await t.rejects(add(node, 'a', 1), { code: 'AGGREGATE_QUARANTINED' })
+      write('aggregates/counter.ts', sums)
+      await eventually(
+        async () => (await totalOf(node, 'a').catch(() => 0)) === 30,
+        'the corrected code reads it',
+      )
+      t.strictSame((await node.status()).problems, [])
+    },
+  )
+
+  await t.test('new files, and files that go', async t => {
+    write('aggregates/other.ts', sums.replace('counter', 'other'))
+    await told('other: the new code is live')
+    t.match(await node.execute('other', 'x', { type: 'Add', data: { by: 1 } }), { type: 'accepted' })
+    remove('aggregates/other.ts')
+    await told('other: no file defines it now')
+  })
+
+  await t.test('handlers and processes', async t => {
+    await told('first 2')
+    write('handlers/teller.ts', handler('second'))
+    await told('teller.ts: the code of its file is live')
+    await add(node, 'b', 7)
+    await told('second 7')
+    write('processes/copier.ts', process('other-copy'))
+    await told('process copier: the code of its file is live')
+    await add(node, 'watched', 5)
+    await eventually(async () => (await totalOf(node, 'other-copy')) === 50, 'the new process sends')
+    t.equal(await totalOf(node, 'copy'), 0)
+    write('handlers/new.ts', handler('third').replace('teller', 'new'))
+    write('processes/new.ts', process('third-copy').replace('copier', 'new'))
+    await told('process new: the code of its file is live')
+    await told('handler new.ts: the code of its file is live')
+    await add(node, 'watched', 6)
+    await told('third 6')
+    await eventually(async () => (await totalOf(node, 'third-copy')) > 0, 'a new process sends')
+    t.equal(await totalOf(node, 'third-copy'), 60, 'and not because of what was before it')
+    const third = lines.flatMap(line => /third \d+/.exec(line)?.[0] ?? [])
+    t.strictSame([...new Set(third)], ['third 6'], 'nor is a new handler told of that')
+    write('handlers/new.ts', handler('fourth').replace("'teller',", "'new', backfill: true,"))
+    await told('fourth 7')
+  })
+})
+
+t.test('without it, the node goes on with the code of its start, and says so once for each file', async t => {
+  const { node, lines, write, told } = await startNode(t, false)
+  await add(node, 'a', 2)
+  write('factor.ts', 'export const factor = 10')
+  await told('factor.ts has changed since this node started')
+  write('factor.ts', 'export const factor = 11')
+  write('processes/copier.ts', process('other-copy'))
+  await told('copier.ts has changed since this node started')
+  write('handlers/teller.ts', handler('second'))
+  await told('teller.ts has changed since this node started')
+  t.equal(lines.filter(line => line.includes('factor.ts has changed')).length, 1)
+  await add(node, 'a', 1)
+  t.equal(await totalOf(node, 'a'), 3)
+})

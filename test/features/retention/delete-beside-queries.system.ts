@@ -1,0 +1,66 @@
+// A query blocks the removal of an aggregate only if it reads that aggregate. These queries run in real threads, so that they can hang.
+import { existsSync, globSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import Database from 'better-sqlite3'
+import t, { type Test } from 'tap'
+import { orderKeptFor, tryToDelete } from '../../node/shop.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startQueryNode } from '../../support/query-node.ts'
+
+/** Starts a node whose query has parked an event of `till/poisoned`. */
+async function startWithParked(t: Test, filter: string) {
+  const query = `
+import { existsSync, writeFileSync } from 'node:fs'
+import { defineQuery } from 'glyn-node'
+export default defineQuery({
+  name: 'tills', filter: ${filter}, onError: 'park', attempts: 1, needsEnded: false, init() {},
+  handle(id, [{ data }]) {
+    if (id === 'poisoned') throw new Error('poison')
+    if (id !== 'hanging') return
+    writeFileSync(data.file, '')
+    while (existsSync(data.file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
+  },
+  answer: { one: () => 1 },
+})`
+  const started = await startQueryNode(
+    t,
+    { 'tills.ts': query },
+    { aggregates: [orderKeptFor('0s')], partitions: 1 },
+  )
+  const pay = (id: string, data = {}) => started.node.execute('till', id, { type: 'Pay', data })
+  await pay('early')
+  await pay('poisoned')
+  await eventually(async () => (await started.node.queries.list())[0]?.parked === 1, 'the event is parked')
+  return { ...started, pay }
+}
+
+for (const filter of ["{ aggregateTypes: ['till'] }", "{ eventTypes: ['Paid'] }"]) {
+  t.test(`a hanging query with the filter ${filter} blocks only what it reads`, async t => {
+    const { node, folder, pay } = await startWithParked(t, filter)
+    const file = join(folder, 'hanging')
+    await pay('hanging', { file })
+    await eventually(() => existsSync(file), 'the query hangs until this file is removed')
+    await node.execute('order', 'deleted', { type: 'Placed', data: {} })
+
+    t.match(await node.deleteAggregate('order', 'deleted', { timeoutMs: 4000 }), { isDeleted: true })
+    t.match(await tryToDelete(node, 'till', 'early'), {
+      isDeleted: false,
+      waitsFor: { length: 1, 0: { text: /^query tills .*has parked events and cannot list them/ } },
+    })
+    rmSync(file)
+  })
+}
+
+t.test('a deletion does not load parked events', async t => {
+  const { node, folder } = await startWithParked(t, '{}')
+  const [path = ''] = globSync(join(folder, 'data', '**', 'tills.db'))
+  const readModel = new Database(path, { fileMustExist: true })
+  t.equal(readModel.prepare("update glyn_parked set events = 'loading this would throw'").run().changes, 1)
+  readModel.close()
+
+  t.match(await node.deleteAggregate('till', 'early'), { isDeleted: true })
+  t.match(await tryToDelete(node, 'till', 'poisoned'), {
+    isDeleted: false,
+    waitsFor: [{ text: /^query tills has put events of it aside/ }],
+  })
+})

@@ -1,0 +1,95 @@
+// Deleting an aggregate: readers get all of its events first, and then `glyn.Removed`.
+
+import t from 'tap'
+import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
+import { defineQuery } from '../../../src/readers/query/define-query.ts'
+import { till } from '../../node/shop.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+
+const tills = defineQuery({
+  name: 'tills',
+  init: db => db.exec('create table if not exists tills (id text, type text)'),
+  handle(id, events, { db }) {
+    for (const { type } of events)
+      if (type === 'glyn.Removed') db.prepare('delete from tills where id = ?').run(id)
+      else db.prepare('insert into tills values (?, ?)').run(id, type)
+  },
+  answer: { all: db => db.prepare('select id, count(*) as events from tills group by id order by id').all() },
+})
+/** This query does not read `glyn.Removed`. */
+const count = defineQuery({
+  name: 'count',
+  filter: { eventTypes: ['Paid'] },
+  init: db => db.exec('create table if not exists paid (id text)'),
+  handle(id, events, { db }) {
+    for (const { data } of events)
+      db.prepare('insert into paid values (?)').run(id + (data as { by: number }).by)
+  },
+  answer: { all: db => db.prepare('select count(*) as paid from paid').get() },
+})
+
+t.test('an aggregate is deleted once every reader has handled its events', t =>
+  onVirtualTime(t, async world => {
+    let letGo = (): void => {}
+    const isFree = new Promise<void>(resolve => {
+      letGo = resolve
+    })
+    const handled: string[] = []
+    const mail = defineHandler({
+      name: 'mail',
+      startFrom: 'beginning',
+      async handle({ aggregate, type }) {
+        if (aggregate.id === 'a') await isFree
+        handled.push(`${aggregate.id} ${type}`)
+      },
+    })
+    const node = await world.start('a', { aggregates: [till], queries: [tills, count], handlers: [mail] })
+    const pay = (id: string, commandId: string) =>
+      node.execute('till', id, { type: 'Pay', data: { by: 1 } }, { commandId })
+    for (const id of ['a', 'b']) for (const number of ['1', '2']) await pay(id, number)
+
+    await world.until(
+      async () => (await node.queries.list()).every(({ state, lag }) => state === 'running' && lag === 0),
+      'queries have handled all events',
+    )
+    t.match(await node.deleteAggregate('till', 'a'), {
+      isDeleted: false,
+      waitsFor: [{ text: 'handler mail has not handled all events of till/a' }],
+    })
+    t.equal((await node.loadEvents('till', 'a')).length, 2, 'nothing has happened')
+
+    letGo()
+    const report = await node.deleteAggregate('till', 'a')
+    t.match(report, { isDeleted: true, waitsFor: [] })
+    const notReached = report.notReached.map(({ text }) => text).join('\n')
+    t.match(notReached, /query count keeps what it has/)
+    t.match(notReached, /query tills: it gets glyn\.Removed/)
+    t.match(
+      (await node.loadEvents('till', 'a')).map(({ type, sequence, data }) => [type, sequence, data]),
+      [['glyn.Removed', 3, { through: 2 }]],
+    )
+    await world.until(async () => {
+      const rows = await node.query('tills', 'all', {})
+      return JSON.stringify(rows) === '[{"id":"b","events":2}]'
+    }, 'the query has heard it')
+    t.same(await node.query('count', 'all', {}), { paid: 4 }, 'it got nothing that it does not know')
+    await world.until(() => handled.includes('a glyn.Removed'), 'so has the handler')
+    t.same(
+      handled.filter(one => one.startsWith('a')),
+      ['a Paid', 'a Paid', 'a glyn.Removed'],
+    )
+
+    await t.rejects(pay('a', '3'), { code: 'AGGREGATE_ENDED' })
+    await t.rejects(pay('a', '1'), { code: 'OUTCOME_REMOVED' })
+    await t.rejects(node.deleteAggregate('till', 'c'), { code: 'ENTITY_NOT_FOUND' })
+    t.match(await node.deleteAggregate('till', 'a'), { isDeleted: true }, 'once more')
+    t.equal((await node.loadEvents('till', 'a')).length, 1)
+
+    await node.queries.rebuild('tills')
+    await world.until(async () => {
+      const [status] = (await node.queries.list()).filter(({ name }) => name === 'tills')
+      return status?.building === null && status.lag === 0
+    }, 'it is built again')
+    t.same(await node.query('tills', 'all', {}), [{ id: 'b', events: 2 }], 'old and new agree')
+  }),
+)

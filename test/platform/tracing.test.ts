@@ -1,0 +1,114 @@
+// A trace goes from the caller through the node that is asked, the leader, the event, handlers and what they send; queries link to it.
+// The SDK here is the smallest that there can be: what it would export is in a list.
+// Runs in its own process: the product keeps the first tracer that it finds.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { type Context, context, ROOT_CONTEXT, type Span, type SpanOptions, trace } from '@opentelemetry/api'
+import t from 'tap'
+import { defineHandler, type GlynNode } from '../../src/index.ts'
+import { add, createPlace } from '../readers/reactions/on-a-node.ts'
+import { eventually } from '../support/eventually.ts'
+
+t.setTimeout(300_000)
+
+interface Recorded {
+  readonly name: string
+  readonly traceId: string
+  readonly spanId: string
+  readonly parent: string | undefined
+  readonly links: readonly (string | undefined)[]
+  isEnded: boolean
+}
+
+function registerSdk(): Recorded[] {
+  const spans: Recorded[] = []
+  const storage = new AsyncLocalStorage<Context>()
+  context.setGlobalContextManager({
+    active: () => storage.getStore() ?? ROOT_CONTEXT,
+    with: (given, act, self, ...args) => storage.run(given, () => act.apply(self as never, args)),
+    bind: (_given, target) => target,
+    enable() {
+      return this
+    },
+    disable() {
+      return this
+    },
+  })
+  const hex = (length: number, value: number): string => value.toString(16).padStart(length, '0')
+  const startSpan = (name: string, options: SpanOptions = {}, given = context.active()): Span => {
+    const parent = options.root === true ? undefined : trace.getSpanContext(given)
+    const spanId = hex(16, spans.length + 1)
+    const traceId = parent?.traceId ?? hex(32, spans.length + 1)
+    const links = (options.links ?? []).map(link => link.context.traceId)
+    const recorded = { name, traceId, spanId, parent: parent?.spanId, links, isEnded: false }
+    spans.push(recorded)
+    return {
+      spanContext: () => ({ traceId, spanId, traceFlags: 1 }),
+      setAttribute: () => {},
+      setStatus: () => {},
+      end() {
+        recorded.isEnded = true
+      },
+    } as unknown as Span
+  }
+  trace.setGlobalTracerProvider({
+    getTracer: () => ({ startSpan, startActiveSpan: () => undefined as never }),
+  })
+  return spans
+}
+
+t.test('without an SDK the traceparent of a caller goes on as it came', async t => {
+  const place = createPlace(t)
+  const node = await place.start({ http: { port: 0 }, partitions: 1 })
+  const post = async (id: string, traceparent: string, metadata = {}) => {
+    const response = await fetch(`${node.http}/v1/aggregates/counter/${id}/commands`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', traceparent },
+      body: JSON.stringify({ command: 'Add', data: { by: 1 }, metadata }),
+    })
+    const { events } = (await response.json()) as { events: { metadata: object }[] }
+    return events[0]?.metadata
+  }
+  const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
+  t.strictSame(await post('a', traceparent), { traceparent })
+  t.strictSame(await post('b', traceparent, { traceparent: 'own' }), { traceparent: 'own' })
+  t.strictSame(await post('c', 'nonsense'), {})
+})
+
+t.test('with an SDK each step is a span', async t => {
+  const spans = registerSdk()
+  t.teardown(() => {
+    trace.disable()
+    context.disable()
+  })
+  const place = createPlace(t)
+  place.write({ 'queries/seen.ts': `export default { name: 'seen', handle() {} }` })
+  let node: GlynNode | undefined
+  const handler = defineHandler({
+    name: 'answers',
+    async handle(event) {
+      if (event.aggregate.id === 'first')
+        await node?.execute('counter', 'second', { type: 'Add', data: { by: 1 } })
+    },
+  })
+  node = await place.start({ partitions: 1, handlers: [handler] })
+  await add(node, 'first')
+  const find = (name: string) => spans.filter(span => span.name === name)
+  await eventually(
+    () => find('decide Add').length === 2 && find('handle answers').length === 2,
+    'all are done',
+  )
+  const [execute, executeAgain] = find('execute Add')
+  const [decide, decideAgain] = find('decide Add')
+  const [handle] = find('handle answers')
+  t.match(execute, { parent: undefined })
+  t.equal(decide?.parent, execute?.spanId)
+  t.equal(handle?.parent, decide?.spanId, 'the event leads to its handler')
+  t.equal(executeAgain?.parent, handle?.spanId, 'what the handler sends belongs to it')
+  t.equal(decideAgain?.parent, executeAgain?.spanId)
+  await eventually(() => find('query seen').length > 0, 'the query has a span')
+  const [batch] = find('query seen')
+  t.equal(batch?.parent, undefined)
+  t.strictSame(new Set(batch?.links), new Set([execute?.traceId]), 'it links')
+  t.not(batch?.traceId, execute?.traceId, 'and is a trace of its own')
+  await eventually(() => spans.every(({ isEnded }) => isEnded), 'all have ended')
+})

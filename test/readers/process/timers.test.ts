@@ -1,0 +1,196 @@
+// When timers are due: by the wall clock of the leader, whatever that does, and never later than one more delay.
+import t, { type Test } from 'tap'
+import { GlynError } from '../../../src/core/errors.ts'
+import { silentLog } from '../../../src/core/log.ts'
+import { createTimers } from '../../../src/readers/process/timers.ts'
+import { type PendingTimer, timerKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
+import { createManualClock } from '../../mesh/manual-clock.ts'
+
+const minuteMs = 60_000
+
+/** `fired`: the ids of commands that were accepted, in order. */
+function start(
+  t: Test,
+  { failures = 0, whenTold }: { failures?: number; whenTold?: ReactionEnvironment['whenTold'] } = {},
+) {
+  const manual = createManualClock()
+  let aheadMs = 0
+  let left = failures
+  const fired: string[] = []
+  const over = new AbortController()
+  const timers = createTimers({
+    environment: {
+      clock: { ...manual, wallTime: () => manual.wallTime() + aheadMs },
+      log: silentLog,
+      store: { readAggregate: () => [] },
+      whenTold,
+      execute(_partition: number, { commandId }: { commandId: string }) {
+        if (commandId.includes('/full-'))
+          return Promise.reject(new GlynError('AGGREGATE_FAILED', 'a thousand events wait already'))
+        left -= 1
+        if (left >= 0) return Promise.reject(new GlynError('OVERLOADED', 'not now'))
+        fired.push(commandId)
+        return Promise.resolve({})
+      },
+    } as unknown as ReactionEnvironment,
+    partition: 1,
+    signal: over.signal,
+    commitIndex: () => 1,
+    isKnown: process => process === 'p',
+  })
+  t.teardown(() => over.abort())
+  const timer = (name: string, delayMs: number, dueMs = manual.wallTime() + delayMs): PendingTimer => ({
+    process: 'p',
+    instance: 'i',
+    name,
+    setBy: 1,
+    dueMs,
+    delayMs,
+  })
+  return { manual, timers, timer, fired, over, setWallAhead: (ms: number) => (aheadMs = ms) }
+}
+
+t.test('each fires once, when it is due, and what is gone does not', async t => {
+  const { manual, timers, timer, fired } = start(t)
+  timers.set(timer('late', 10 * minuteMs))
+  timers.set(timer('soon', 1500))
+  timers.set(timer('gone', 1500))
+  timers.gone(timerKey(timer('gone', 1500)))
+  t.equal(timers.count('p'), 2)
+  await manual.advance(1499)
+  t.same(fired, [])
+  await manual.advance(10)
+  t.same(fired, ['glyn:due/p/1/soon/i'])
+  await manual.advance(5 * minuteMs)
+  t.equal(fired.length, 1, 'once, though its step was not read back yet')
+  timers.gone(timerKey(timer('soon', 0)))
+  t.equal(timers.count('p'), 1)
+  await manual.advance(5 * minuteMs)
+  t.same(fired.slice(1), ['glyn:due/p/1/late/i'])
+})
+
+t.test('a wall clock that is set forward is noticed within a second', async t => {
+  const { manual, timers, timer, fired, setWallAhead } = start(t)
+  timers.set(timer('day', 24 * 60 * minuteMs))
+  await manual.advance(minuteMs)
+  setWallAhead(24 * 60 * minuteMs)
+  await manual.advance(1000)
+  t.equal(fired.length, 1)
+})
+
+t.test('a new leader whose clock is behind waits for the delay once more at most', async t => {
+  const { manual, timers, timer, fired } = start(t)
+  // As the former leader wrote it down, whose clock is an hour ahead.
+  timers.set(timer('x', minuteMs, manual.wallTime() + 61 * minuteMs))
+  await manual.advance(minuteMs - 1)
+  t.same(fired, [])
+  await manual.advance(2)
+  t.equal(fired.length, 1)
+})
+
+t.test('what was due long ago fires at once; what cannot be written is tried again', async t => {
+  const { manual, timers, timer, fired } = start(t, { failures: 3 })
+  timers.set(timer('x', minuteMs, 5))
+  await manual.advance(10)
+  t.same(fired, [])
+  await manual.advance(1000)
+  t.equal(fired.length, 1)
+})
+
+t.test('thousands that are due at once are fired as fast as they are written', async t => {
+  const { manual, timers, timer, fired } = start(t)
+  for (let n = 0; n < 5000; n += 1) timers.set(timer(`n-${n}`, minuteMs))
+  await manual.advance(minuteMs + 1000)
+  t.equal(new Set(fired).size, 5000)
+  t.equal(fired.length, 5000)
+})
+
+t.test('those that one instance cannot take hold up no others', async t => {
+  const { manual, timers, timer, fired } = start(t)
+  for (let n = 0; n < 100; n += 1) timers.set(timer(`full-${n}`, 1000))
+  timers.set(timer('other', 1500))
+  await manual.advance(3000)
+  t.same(fired, ['glyn:due/p/1/other/i'])
+  t.match(timers.count('p'), 101)
+})
+
+t.test('of very many that are mostly gone again the others fire, in their order', async t => {
+  const { manual, timers, timer, fired } = start(t)
+  const left: string[] = []
+  for (let n = 0; n < 20_000; n += 1) {
+    const one = timer(`n-${n}`, minuteMs + Math.floor(n / 1000))
+    timers.set(one)
+    if (n % 1000 === 0 || n % 1000 === 1) left.push(`glyn:due/p/1/n-${n}/i`)
+    else timers.gone(timerKey(one))
+  }
+  t.equal(timers.count('p'), left.length)
+  await manual.advance(minuteMs + 1000)
+  t.strictSame(fired, left)
+})
+
+t.test('timers that are set without end do not put off those that are due', async t => {
+  const { manual, timers, timer, fired } = start(t)
+  timers.set(timer('due', 10))
+  for (let n = 0; n < 100; n += 1) {
+    timers.set(timer(`n-${n}`, minuteMs))
+    await manual.advance(0.5)
+  }
+  t.same(fired, ['glyn:due/p/1/due/i'])
+})
+
+t.test('timers of a process that is not here wait, and so do all after the leadership', async t => {
+  const { manual, timers, timer, fired, over } = start(t)
+  timers.set({ ...timer('x', 5), process: 'other' })
+  timers.set(timer('y', minuteMs))
+  await manual.advance(minuteMs / 2)
+  over.abort()
+  await manual.advance(10 * minuteMs)
+  t.same(fired, [])
+})
+
+t.test('those that do not fire are told: of a process without a file, and those that fail', async t => {
+  const { manual, timers, timer } = start(t, { failures: 6 })
+  timers.set({ ...timer('x', 1000), process: 'renamed' })
+  timers.set(timer('x', 1000))
+  t.same(timers.stuck(), [{ process: 'renamed', timers: 1, error: null }])
+  await manual.advance(1100)
+  t.equal(timers.stuck().length, 1, 'one attempt says nothing')
+  for (let second = 0; second < 60 && timers.stuck().length < 2; second += 1) await manual.advance(250)
+  t.match(timers.stuck()[1], { process: 'p', timers: 1, error: 'not now' })
+  await manual.advance(minuteMs)
+  t.equal(timers.stuck().length, 1, 'it has fired')
+})
+
+t.test('one for a date waits until its process was told of all events, and holds up no other', async t => {
+  const asked: PromiseWithResolvers<void>[] = []
+  const whenTold = () => {
+    const ask = Promise.withResolvers<void>()
+    asked.push(ask)
+    return ask.promise
+  }
+  const { manual, timers, timer, fired } = start(t, { whenTold })
+  const dated = (name: string, delayMs: number): PendingTimer => ({ ...timer(name, delayMs), dated: true })
+  timers.set(dated('paid', 0))
+  timers.set(dated('unpaid', 0))
+  timers.set(dated('next', 1500))
+  timers.set(timer('other', 1000))
+  await manual.advance(1000)
+  t.same(fired, ['glyn:due/p/1/other/i'])
+  t.equal(asked.length, 1, 'asked once for all')
+  timers.gone(timerKey(timer('paid', 0)))
+  await manual.advance(1000)
+  asked[0]?.resolve()
+  await manual.advance(10)
+  t.same(fired.slice(1), ['glyn:due/p/1/unpaid/i'], 'what came due since is asked for again')
+  t.same(timers.stuck(), [])
+  asked[1]?.reject(new Error('no leader'))
+  await manual.advance(1)
+  t.same(timers.stuck(), [{ process: 'p', timers: 1, error: 'no leader' }])
+  await manual.advance(1100)
+  asked[2]?.resolve()
+  await manual.advance(10)
+  t.same(fired.slice(2), ['glyn:due/p/1/next/i'])
+  t.same(timers.stuck(), [])
+  t.equal(timers.count('p'), 3, 'until their steps are read back')
+})

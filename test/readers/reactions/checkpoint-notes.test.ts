@@ -1,0 +1,217 @@
+// How far handlers are, kept beside the log: on every voter, or else in the log, and of no other history.
+import t from 'tap'
+import { GlynError } from '../../../src/core/errors.ts'
+import { silentLog } from '../../../src/core/log.ts'
+import type { Outcome } from '../../../src/core/outcome.ts'
+import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
+import { checkpointKey, emptyCheckpoint } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import { createCheckpointNotes } from '../../../src/readers/reactions/checkpoint-notes.ts'
+import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.ts'
+import type { PositionStore, ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
+import type { StoreBatch } from '../../../src/store/store.ts'
+import { createManualClock } from '../../mesh/manual-clock.ts'
+import { add, leaderOf, required, startCluster } from '../../support/steering.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+
+type Served = (from: string, body: Uint8Array) => Promise<Uint8Array> | Uint8Array
+
+/** Replicas of one partition; each has a log of its own. `hash`: how the entry at an index is hashed there. */
+function createReplicas(names: readonly string[]) {
+  const served = new Map<string, Map<string, Served>>()
+  const away = new Set<string>()
+  /** In contact, and too busy to answer this often. */
+  const busy = new Map<string, number>()
+  const voters = [...names]
+  const replica = (self: string) => {
+    const settings = new Map<string, string>()
+    const own = new Map<string, Served>()
+    served.set(self, own)
+    const facts = { term: 1, hash: (index: number): number | undefined => (index > 0 ? index : undefined) }
+    const places = createCheckpointNotes({
+      self,
+      isConnected: peerId => !away.has(peerId),
+      checkMember() {},
+      engine: {
+        status: () =>
+          ({
+            term: facts.term,
+            commitIndex: 9,
+            configuration: { voters: voters.map(name => `${name}/disk`) },
+          }) as never,
+      },
+      store: {
+        settings: () => settings,
+        async write(batch: StoreBatch) {
+          for (const [name, value] of Object.entries(batch.settings)) settings.set(name, String(value))
+        },
+        log: () => ({
+          hash(index: number) {
+            const hash = facts.hash(index)
+            return hash === undefined ? undefined : Uint8Array.of(hash)
+          },
+          term: () => undefined,
+          entries: () => [],
+        }),
+      },
+      rpc: {
+        serve: (method, handler) => void own.set(method, handler),
+        async request(peerId, method, body) {
+          const handler = served.get(peerId)?.get(method)
+          const left = busy.get(peerId) ?? 0
+          busy.set(peerId, left - 1)
+          if (left > 0) throw new GlynError('TIMEOUT', `${peerId} is busy`)
+          if (handler === undefined) throw new GlynError('INVALID_ARGUMENT', `rpc method is "${method}"`)
+          return await handler(self, body)
+        },
+        close() {},
+      },
+    })
+    return { facts, places, forget: () => own.clear() }
+  }
+  return { away, busy, voters, replicas: names.map(replica) }
+}
+
+t.test('every voter has the last note, and whoever leads next finds it', async t => {
+  const { replicas, away, voters } = createReplicas(['a', 'b', 'c'])
+  const [a, b, c] = replicas
+  if (a === undefined || b === undefined || c === undefined) throw new Error('three replicas')
+  t.equal(await a.places.keep(1, { x: 7, y: 5 }), true)
+  t.equal(await a.places.keep(1, { x: 7, y: 6 }), true)
+  t.strictSame(await b.places.kept(1), { x: 7, y: 6 })
+  t.strictSame(await b.places.kept(2), {}, 'of another partition there is none')
+
+  t.equal(await a.places.keep(3, { x: 7 }), true)
+  t.equal(await a.places.keep(3, {}), true, 'the last one was dropped')
+  t.strictSame(await b.places.kept(3), {})
+
+  away.add('c')
+  t.equal(await a.places.keep(1, { x: 8, y: 6 }), false, 'one of them has not heard')
+  t.strictSame(await b.places.kept(1), { x: 8, y: 6 })
+  away.delete('c')
+  t.strictSame(await c.places.kept(1), { x: 8, y: 6 }, 'it asks the others')
+
+  b.facts.term = 2
+  t.equal(await a.places.keep(1, { x: 9, y: 7 }), false, 'b may lead, and have read the notes')
+  t.strictSame(await b.places.kept(1), { x: 9, y: 7 }, 'where it arrived it is true all the same')
+  t.equal(await b.places.keep(1, { x: 9, y: 9 }), true)
+  t.equal(await a.places.keep(1, { x: 8, y: 8 }), false, 'a leader of before is late')
+  t.strictSame(await a.places.kept(1), { x: 9, y: 9 })
+
+  c.facts.hash = index => (index < 9 ? index : index + 100)
+  t.strictSame(await c.places.kept(1), {}, 'another entry is there: what is said of it is of another history')
+  c.facts.hash = () => undefined
+  t.strictSame(await c.places.kept(1), {})
+
+  voters.splice(1, 1)
+  c.forget()
+  t.equal(await a.places.keep(1, { x: 10 }), false, 'an earlier release knows of no notes')
+})
+
+t.test('a voter that is busy may have the only note, and is asked again', async t => {
+  const { replicas, busy, voters } = createReplicas(['a', 'b'])
+  const [a, b] = replicas
+  if (a === undefined || b === undefined) throw new Error('two replicas')
+  voters.splice(1, 1)
+  t.equal(await a.places.keep(1, { x: 7 }), true, 'b does not vote yet')
+  voters.push('b')
+  busy.set('a', 2)
+  t.strictSame(await b.places.kept(1), { x: 7 })
+  busy.set('a', 100)
+  t.strictSame(await b.places.kept(1), {}, 'but not for ever: what the log has is repeated')
+})
+
+t.test('a new leader does not repeat finished work', t =>
+  onVirtualTime(t, async world => {
+    const handled: string[] = []
+    const mail = defineHandler({
+      name: 'mail',
+      startFrom: 'beginning',
+      handle: event => void handled.push(event.id),
+    })
+    const nodes = await startCluster(world, 3, { partitions: 1, handlers: [mail] })
+    const leader = required(leaderOf(world, 1))
+    await leader.consumers.create('invoices', { from: 'start' })
+    const countEvents = (): number =>
+      leader.store.readPartition(1, { afterIndex: 0, throughIndex: 100, limit: 100 }).events.length
+    const before = countEvents()
+    await leader.execute('counter', 'one', add(1))
+    await world.until(
+      () => nodes.every(({ store }) => /"handler\/mail"/.test(store.settings().get('places/1') ?? '')),
+      'every voter has the checkpoint',
+    )
+    // The acknowledgement of a consumer is replicated before it returns.
+    const { lease } = await leader.consumers.pull('invoices')
+    await leader.consumers.ack('invoices', lease ?? '')
+    t.equal(countEvents(), before + 1, 'the log has grown by the event only')
+    world.kill(leader.peerId)
+    const survivor = required(world.nodes()[0])
+    await survivor.execute('counter', 'two', add(1))
+    await world.until(() => handled.includes('counter/two/1'), 'the next event is handled')
+    t.strictSame(handled, ['counter/one/1', 'counter/two/1'])
+    const { events } = await survivor.consumers.pull('invoices')
+    t.strictSame(
+      events.map(({ id }) => id),
+      ['counter/two/1'],
+      'an acknowledged event is not redelivered',
+    )
+  }),
+)
+
+t.test('what cannot be kept beside the log goes into it', async t => {
+  const clock = createManualClock()
+  const over = new AbortController()
+  t.teardown(() => over.abort())
+  const kept: unknown[] = []
+  const logged: unknown[] = []
+  let answer: PositionStore['keep'] = async () => true
+  const environment = {
+    clock,
+    log: silentLog,
+    places: {
+      keep(partition, positions) {
+        kept.push({ ...positions })
+        return answer(partition, positions)
+      },
+      kept: async () => ({}),
+    },
+    async execute(_partition, { aggregate, command }) {
+      t.strictSame(aggregate, checkpointKey(3, 1))
+      logged.push(command.data)
+      return {} as Outcome
+    },
+  } as Partial<ReactionEnvironment> as ReactionEnvironment
+  const known = { state: emptyCheckpoint(), part: 1, sequence: 0, lastPart: 1 }
+  const checkpointer = createCheckpointer({ environment, partition: 3, term: 1, known, signal: over.signal })
+  const done = { performed: 1, passed: 0 }
+
+  checkpointer.note('process/p/in', 9, { repeatable: 1, passed: 0 })
+  checkpointer.note('handler/a', 4, done)
+  await clock.advance(1000)
+  t.strictSame([kept, logged], [[{ 'handler/a': 4 }], []])
+  await clock.advance(59_000)
+  t.strictSame(
+    logged,
+    [{ positions: { 'process/p/in': 9, 'handler/a': 4 } }],
+    'the log has it within a minute',
+  )
+  t.equal(kept.length, 1)
+
+  const answered = Promise.withResolvers<boolean>()
+  answer = () => answered.promise
+  for (let index = 5; index < 205; index += 1) checkpointer.note('handler/a', index, done)
+  checkpointer.note('handler/a', 205, done)
+  t.strictSame(kept.at(-1), { 'handler/a': 204 }, 'two hundred do not wait')
+  answered.resolve(true)
+  await clock.advance(0)
+  answer = async () => false
+  await clock.advance(1000)
+  t.strictSame(kept.at(-1), { 'handler/a': 205 }, 'nor is one forgotten that came meanwhile')
+  t.strictSame(logged.slice(1), [{ positions: { 'handler/a': 205 } }])
+
+  answer = async () => {
+    throw new Error('the store is overloaded')
+  }
+  checkpointer.note('handler/a', 206, done)
+  await clock.advance(1000)
+  t.strictSame(logged.at(-1), { positions: { 'handler/a': 206 } })
+})

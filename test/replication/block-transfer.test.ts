@@ -1,0 +1,219 @@
+// A replica that lacks much takes blocks from any member that has them; from whom it gets none, the leader's entries are as good.
+import t from 'tap'
+import { GlynError } from '../../src/core/errors.ts'
+import { silentLog } from '../../src/core/log.ts'
+import type { Rpc, RpcHandler } from '../../src/mesh/rpc.ts'
+import { createRaft } from '../../src/raft/create-raft.ts'
+import type { Append } from '../../src/raft/message.ts'
+import { createBlockTransfer } from '../../src/replication/block-transfer.ts'
+import type { RaftGroup } from '../../src/replication/raft-groups.ts'
+import { hashEntry } from '../../src/store/hash-entry.ts'
+import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
+import type { LocalStore } from '../../src/store/store.ts'
+import { createManualClock } from '../mesh/manual-clock.ts'
+import { batchOf, createChain } from '../store/entries.ts'
+
+const partition = 1
+const chain = createChain()
+chain.config(['leader/s', 'other/s', 'third/s'])
+for (let number = 0; number < 200; number += 1) chain.command(`a-${number % 5}`)
+
+async function filled(entries = chain.entries): Promise<LocalStore> {
+  const store = createMemoryStore({ blockCharacters: 600 })
+  const hardState = { term: 1, vote: null, commit: entries.length }
+  await store.write(batchOf({ partitions: [{ partition, hardState, entries }] }))
+  return store
+}
+
+/** Sends one block at a time. */
+const oneByOne = (source: LocalStore): Pick<LocalStore, 'readBlocks'> => ({
+  readBlocks: (one, range) =>
+    source.readBlocks?.(one, { ...range, bytesMax: Math.min(1, range.bytesMax) }) ?? {
+      lastIndex: 0,
+      blocks: [],
+    },
+})
+
+/** A replica without entries, and members that answer or not. */
+async function setting(
+  members: Readonly<Record<string, Pick<LocalStore, 'readBlocks'> | 'older' | 'silent'>>,
+  change: (own: LocalStore) => Pick<LocalStore, 'readBlocks' | 'takeBlocks'> = own => own,
+  removed?: string,
+) {
+  const clock = createManualClock()
+  const asked: string[] = []
+  const served = new Map<string, RpcHandler>()
+  const rpc = (peerId: string): Rpc => ({
+    serve: (_, handler) => void served.set(peerId, handler),
+    async request(peer, _, body) {
+      asked.push(peer)
+      await new Promise<void>(resolve => void clock.after(10, resolve))
+      if (members[peer] === 'silent') throw new GlynError('TIMEOUT', 'no answer')
+      const handler = served.get(peer)
+      if (handler === undefined) throw new GlynError('INVALID_ARGUMENT', 'no such method')
+      return await handler(peerId, body)
+    },
+    close() {},
+  })
+  const create = (peerId: string, store: Pick<LocalStore, 'readBlocks' | 'takeBlocks'>) =>
+    createBlockTransfer({
+      ...{ peerId, rpc: rpc(peerId), store, clock, log: silentLog, nearMax: 20 },
+      maySpeak: peer => peer !== 'stranger' && peer !== removed,
+      isConnected: () => true,
+      isAwake: () => true,
+      guard: action => action(),
+      schedule: () => {},
+    })
+  for (const [peerId, store] of Object.entries(members)) if (typeof store !== 'string') create(peerId, store)
+  const store = createMemoryStore({ blockCharacters: 600 })
+  const raft = createRaft({
+    ...{ id: 'new/s', hardState: { term: 0, vote: null, commit: 0 }, lastIndex: 0, configurations: [] },
+    ...{ log: store.log(partition), formerEnd: null, hashEntry, random: () => 0.5 },
+    options: {
+      ...{ electionTicks: 8, heartbeatTicks: 1, appendBytesMax: 1e5, inflightAppendsMax: 9 },
+      ...{ inflightBytesMax: 1e6, uncommittedBytesMax: 1e6 },
+    },
+  })
+  const group = { partition, raft } as Partial<RaftGroup> as RaftGroup
+  const transfer = create('new', change(store))
+  const append = (commit: number): Append => ({
+    ...{
+      type: 'append',
+      from: 'leader/s',
+      to: 'new/s',
+      term: 1,
+      previousIndex: 0,
+      previousTerm: 0,
+      entries: [],
+      commit,
+    },
+  })
+  return {
+    clock,
+    asked,
+    served,
+    store,
+    raft,
+    transfer,
+    isDropped: (commit: number) => transfer.replaces(group, append(commit)),
+  }
+}
+
+t.test('it takes all blocks, and says to the leader how far it is', async t => {
+  const source = await filled()
+  const { clock, asked, store, raft, transfer, isDropped } = await setting({
+    leader: source,
+    other: source,
+    third: source,
+  })
+  t.notOk(isDropped(20), 'little is missing')
+  t.notOk(isDropped(201), 'nobody has answered yet')
+  await clock.advance(15)
+  t.ok(isDropped(201), 'until it is through')
+  for (let turn = 0; turn < 500 && transfer.isInProgress(partition); turn += 1) await clock.advance(50)
+  t.notOk(isDropped(201))
+  const { lastIndex = 0 } = source.readBlocks?.(partition, { afterIndex: 0, bytesMax: 0 }) ?? {}
+  t.ok(lastIndex > 180)
+  t.match(raft.status(), { lastIndex, commitIndex: lastIndex, configuration: { voters: { length: 3 } } })
+  t.strictSame(store.log(partition).entries(1, 999, 1e9), chain.entries.slice(0, lastIndex))
+  t.strictSame(raft.ready().committed, { from: 1, to: lastIndex })
+  t.equal(asked[0], 'leader', 'nobody else is known')
+  raft.step({
+    ...{ type: 'append', from: 'leader/s', to: 'new/s', term: 1 },
+    ...{ previousIndex: 5, previousTerm: 1 },
+    entries: [],
+    commit: 201,
+  })
+  const { persist, messages } = raft.ready()
+  t.match(
+    [...(persist?.messages ?? []), ...messages],
+    [{ type: 'append-response', accepted: true, index: lastIndex }],
+  )
+})
+
+t.test('where no member has blocks to give, the entries of the leader count again', async t => {
+  const { clock, asked, store, transfer, isDropped } = await setting({ leader: 'older', other: 'silent' })
+  t.notOk(isDropped(201))
+  t.strictSame([transfer.isInProgress(partition), asked], [true, ['leader']])
+  await clock.advance(50)
+  t.notOk(isDropped(201))
+  t.notOk(transfer.isInProgress(partition), 'it does not ask again at once')
+  t.strictSame(store.log(partition).entries(1, 999, 1e9), [])
+  await clock.advance(30_000)
+  t.notOk(isDropped(201))
+  t.ok(transfer.isInProgress(partition))
+})
+
+t.test('a member that does not answer is waited for once, and not before each piece', async t => {
+  const source = await filled()
+  const slices = oneByOne(source)
+  const { clock, asked, raft, transfer, isDropped } = await setting({
+    leader: slices,
+    other: 'silent',
+    third: slices,
+  })
+  t.notOk(isDropped(201))
+  for (let turn = 0; turn < 500 && transfer.isInProgress(partition); turn += 1) await clock.advance(50)
+  t.ok(raft.lastIndex > 160, 'the leader sends the rest')
+  t.ok(asked.filter(peer => peer === 'third').length > 5, 'there were many pieces')
+  t.equal(asked.filter(peer => peer === 'other').length, 1)
+})
+
+t.test('who was removed may have gone on with a history of its own, and is not asked', async t => {
+  const other = createChain({ from: chain.entries.slice(0, 60) })
+  while (other.entries.length < 201) other.command('b')
+  const { clock, asked, store, raft, transfer, isDropped } = await setting(
+    { leader: oneByOne(await filled()), other: await filled(other.entries) },
+    own => own,
+    'other',
+  )
+  t.notOk(isDropped(201))
+  for (let turn = 0; turn < 500 && transfer.isInProgress(partition); turn += 1) await clock.advance(50)
+  t.ok(raft.lastIndex > 160)
+  t.strictSame(
+    store.log(partition).entries(1, raft.lastIndex, 1e9),
+    chain.entries.slice(0, raft.lastIndex),
+    'it has what the leader has',
+  )
+  t.notOk(asked.includes('other'))
+})
+
+t.test('when this node has made a block by itself since it asked, it asks again', async t => {
+  const source = await filled()
+  let isPacked = false
+  const { clock, raft, transfer, isDropped } = await setting({ leader: source }, own => ({
+    ...own,
+    async takeBlocks(one, blocks) {
+      const [first] = blocks
+      if (!isPacked && first !== undefined) {
+        isPacked = true
+        await own.takeBlocks?.(one, [first])
+      }
+      const { lastIndex = 0 } = own.readBlocks?.(one, { afterIndex: 0, bytesMax: 0 }) ?? {}
+      if (first?.firstIndex !== lastIndex + 1) throw new GlynError('STORE_CORRUPT', 'it does not follow')
+      return (await own.takeBlocks?.(one, blocks)) ?? null
+    },
+  }))
+  t.notOk(isDropped(201))
+  for (let turn = 0; turn < 500 && transfer.isInProgress(partition); turn += 1) await clock.advance(50)
+  t.ok(isPacked)
+  t.ok(raft.lastIndex > 160, 'the leader sends the rest')
+})
+
+t.test('damaged blocks are not taken, and strangers get none', async t => {
+  const source = await filled()
+  const damaged: Pick<LocalStore, 'readBlocks'> = {
+    readBlocks(...question) {
+      const { lastIndex, blocks } = source.readBlocks?.(...question) ?? { lastIndex: 0, blocks: [] }
+      return { lastIndex, blocks: blocks.map(block => ({ ...block, text: block.text.slice(0, -9) })) }
+    },
+  }
+  const { clock, served, store, raft, transfer, isDropped } = await setting({ leader: damaged })
+  t.notOk(isDropped(201))
+  for (let turn = 0; turn < 20; turn += 1) await clock.advance(50)
+  t.notOk(transfer.isInProgress(partition))
+  t.strictSame(store.log(partition).entries(1, 999, 1e9), [])
+  t.ok(raft.takeCommitted(), 'it may write again')
+  const question = new TextEncoder().encode(JSON.stringify({ partition, afterIndex: 0 }))
+  t.throws(() => served.get('leader')?.('stranger', question), { code: 'FORBIDDEN' })
+})
