@@ -1,51 +1,51 @@
-// The import directions of the architecture: each folder may import itself and the folders listed for it.
-const base = ['core', 'time', 'raft', 'store']
-const parts = ['plugin', 'mesh', 'query', 'registry', 'pubsub', 'partition', 'cluster', 'erasure', 'reaction']
+// The import rules of docs/ARCHITECTURE.md. A folder may import the folders of earlier layers, and never one of its own or a later layer.
+const layers = [
+  ['core'],
+  ['time', 'raft'],
+  ['store', 'plugin'],
+  ['mesh'],
+  ['platform', 'replication', 'registry'],
+  ['cluster'],
+  ['aggregates'],
+  ['pubsub'],
+  ['readers'],
+  ['api'],
+  ['client', 'server'],
+  ['features'],
+  ['diagnosis'],
+  ['node'],
+  ['cli', 'testing'],
+]
 
-const allowed = {
-  core: [],
-  time: ['core'],
-  raft: ['core'],
-  store: ['core', 'time', 'raft'],
-  plugin: ['core', 'time'],
-  mesh: base,
-  query: [...base, 'plugin'],
-  registry: [...base, 'mesh'],
-  pubsub: [...base, 'mesh'],
-  partition: [...base, 'mesh'],
-  cluster: [...base, 'mesh'],
-  erasure: [...base, 'mesh'],
-  reaction: [...base, 'plugin'],
-  platform: [...base, ...parts],
-  api: [...base, ...parts],
-  client: [...base, ...parts, 'api', 'platform'],
-  server: ['core', 'time', 'api', 'platform'],
-  // They know the types of a running node, and it uses them.
-  backup: [...base, ...parts, 'api', 'platform', 'runtime'],
-  diagnosis: [...base, ...parts, 'api', 'platform', 'runtime'],
-  runtime: [...base, ...parts, 'api', 'platform', 'client', 'server', 'backup', 'diagnosis'],
+/** These folders may import less than their layer allows. The server and the CLI reach a node only through its API. */
+const narrowed = {
+  server: ['core', 'time', 'platform', 'api'],
   cli: [
     'core',
     'time',
     'plugin',
     'mesh',
-    'api',
     'platform',
+    'api',
     'client',
     'server',
-    'backup',
+    'features',
     'diagnosis',
-    'runtime',
+    'node',
   ],
-  testing: [...base, ...parts, 'api', 'platform', 'client', 'backup', 'diagnosis', 'runtime'],
 }
 
-const directions = Object.entries(allowed).map(([folder, targets]) => ({
-  name: `${folder}-imports-only-what-lies-below`,
-  severity: 'error',
-  from: { path: `^src/${folder}/` },
-  to: { path: '^src/', pathNot: `^src/(${[folder, ...targets].join('|')})/` },
-}))
+const directions = layers.flatMap((layer, index) =>
+  layer.map(folder => ({
+    name: `${folder}-imports-only-what-lies-below`,
+    severity: 'error',
+    from: { path: `^src/${folder}/` },
+    to: {
+      path: '^src/',
+      pathNot: `^src/(${[folder, ...(narrowed[folder] ?? layers.slice(0, index).flat())].join('|')})/`,
+    },
+  })),
+)
 
 module.exports = {
   forbidden: [
@@ -63,14 +63,14 @@ module.exports = {
     {
       name: 'adapters-are-private',
       severity: 'error',
-      from: { path: '^src/([^/]+)/', pathNot: '^src/(platform|client|backup|diagnosis|runtime|testing)/' },
+      from: { path: '^src/([^/]+)/', pathNot: '^src/(platform|client|features|diagnosis|node|testing)/' },
       to: { path: '^src/([^/]+)/(memory|sqlite|postgres|libp2p)/', pathNot: '^src/$1/' },
     },
     {
       name: 'threads-of-queries-know-no-host',
       severity: 'error',
-      from: { path: '^src/query/thread/' },
-      to: { path: '^src/query/(host/|query-host)' },
+      from: { path: '^src/readers/query/thread/' },
+      to: { path: '^src/readers/query/(host/|query-host)' },
     },
     { name: 'no-cycles', severity: 'error', from: {}, to: { circular: true } },
     { name: 'no-unresolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },

@@ -17,11 +17,11 @@ export function findTestFiles(ending: string): string[] {
     .sort()
 }
 
-/** The `.test.ts` files of a folder below `test` share a process. All other files run alone. */
+/** The `.test.ts` files of a folder share a process. All other files run alone. */
 export function groupFiles(files: readonly string[]): { alone: string[]; shared: Map<string, string[]> } {
   const isAlone = (file: string): boolean =>
     !file.endsWith('.test.ts') || ownProcess.test(readFileSync(join(checkout, file), 'utf8'))
-  const folderOf = (file: string): string => dirname(file).split('/')[1] ?? 'test'
+  const folderOf = (file: string): string => dirname(file).split('/').slice(1, 3).join('-')
   return {
     alone: files.filter(isAlone),
     shared: Map.groupBy(
