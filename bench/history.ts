@@ -78,7 +78,9 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
   const { rows, blocks } = await fillHistory(historyFolder ?? join(folder, 'bank'), { events, print })
   const histories: HistoryResult['histories'][number][] = [
     {
-      ...{ name: 'bank', events, packMicros: null },
+      name: 'bank',
+      events,
+      packMicros: null,
       rows: await look(rows, nodeName),
       blocks: await look(blocks, nodeName),
     },
@@ -244,23 +246,25 @@ function* invoices(count: number): Generator<FilledEvent> {
     const lines = Array.from({ length: 1 + Math.abs(random(9, 1)) }, (_, line) => {
       const article = Math.abs(random(2000, line + 2))
       return {
-        ...{ sku: `SKU-${article}`, quantity: 1 + Math.abs(random(5, line + 50)), cents: 199 + article * 37 },
+        sku: `SKU-${article}`,
+        quantity: 1 + Math.abs(random(5, line + 50)),
+        cents: 199 + article * 37,
         text: `${pick(article, ['Shelf', 'Lamp', 'Table', 'Chair', 'Carpet'])} ${pick(article >> 2, ['white', 'oak', 'steel'])}, no. ${article}`,
       }
     })
     const customer = Math.abs(random(50_000, 99))
     const data = JSON.stringify({
-      ...{ number: `2026-${number}`, customer: `c-${customer}`, email: `customer.${customer}@example.org` },
+      number: `2026-${number}`,
+      customer: `c-${customer}`,
+      email: `customer.${customer}@example.org`,
       address: {
         street: `${pick(customer, ['Station Road', 'High Street', 'Mill Lane'])} ${customer % 200}`,
         zip: String(10_000 + customer),
       },
-      ...{
-        lines,
-        currency: 'EUR',
-        dueInDays: 14,
-        note: 'Thank you for your order. Please name the number of the invoice when you pay.',
-      },
+      lines,
+      currency: 'EUR',
+      dueInDays: 14,
+      note: 'Thank you for your order. Please name the number of the invoice when you pay.',
     })
     yield {
       ...placeOf('invoice', `2026-${number}`),

@@ -36,7 +36,12 @@ export async function startHere({ path, partitions, writer }: HostInit): Promise
     throw error
   }
   const engine = createRaftEngine({
-    ...{ peerId: mesh.peerId, store, mesh, rpc: createRpc({ mesh, clock }), clock, log: silentLog },
+    peerId: mesh.peerId,
+    store,
+    mesh,
+    rpc: createRpc({ mesh, clock }),
+    clock,
+    log: silentLog,
     random: Math.random,
     timing: defaultTiming,
     clusterId: () => 'bench',

@@ -85,7 +85,9 @@ await runPart<TimersResult>(async (settings, cleanUp) => {
     // Each instance has one: a later one takes the place of the first.
     await areSet(timers + Math.min(count, instances))
     nodes.push({
-      ...{ timers, readySeconds, memoryBytes },
+      timers,
+      readySeconds,
+      memoryBytes,
       setPerSecond: (count * 1000) / (performance.now() - sentAt),
     })
     await client.close()
@@ -103,8 +105,12 @@ function* checkpoints(timers: number, lastIndex: number): Generator<FilledEvent>
     const set = Array.from(
       { length: Math.min(timersPerEntry, timers - first) },
       (_, place): PendingTimer => ({
-        ...{ process: name, instance: `customer-${first + place}`, name: 'due' },
-        ...{ setBy: 1, dueMs: dueMs + first + place, delayMs: monthMs },
+        process: name,
+        instance: `customer-${first + place}`,
+        name: 'due',
+        setBy: 1,
+        dueMs: dueMs + first + place,
+        delayMs: monthMs,
       }),
     )
     const { in: input, timers: own, out } = processKeys(name)

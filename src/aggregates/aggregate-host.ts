@@ -163,12 +163,26 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
   const recordGrouped = init.recordGrouped ?? (() => undefined)
   const claims = createClaims(init.claims, () => clock.wallTime())
   const parts = {
-    ...{ clock, cipher, journal, aggregates, calls, actors, proposals, claims, refusals, recordGrouped },
+    clock,
+    cipher,
+    journal,
+    aggregates,
+    calls,
+    actors,
+    proposals,
+    claims,
+    refusals,
+    recordGrouped,
   }
   const sealsRejections = init.sealsRejections ?? (() => false)
   const mayRemove = init.mayRemove ?? (() => false)
   const execute = createCommandExecutor({
-    ...{ ...parts, log, sealsRejections, mayRemove, timings, traffic },
+    ...parts,
+    log,
+    sealsRejections,
+    mayRemove,
+    timings,
+    traffic,
     whenAllReached: init.whenAllReached,
   })
   const append = createEventAppender({ ...parts, mayRemove })

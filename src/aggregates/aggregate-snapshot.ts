@@ -1,5 +1,6 @@
 // Takes snapshots of aggregates. A snapshot is only a cache; the events are the source of truth.
 import { isDeepStrictEqual } from 'node:util'
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { copyState } from '../core/own-state.ts'
@@ -89,7 +90,7 @@ function textOf({ key, committedState }: Snapped, log: Log): string | undefined 
     throw new TypeError('read back from JSON it is another state')
   } catch (error) {
     log.warn(
-      { aggregate: `${key.type}/${key.id}`, error: String(error) },
+      { aggregate: aggregateName(key), error: String(error) },
       'aggregate: no snapshot, because the state is not JSON',
     )
     return undefined

@@ -1,7 +1,7 @@
 // Runs the host's calls, counts them and refuses them under overload. A call that finds something not ready, or that
 // used stale state, restarts from the beginning.
 import type { Clock } from '../core/clock.ts'
-import { GlynError, hasCode } from '../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import { Conflict, TryAgain } from './journal.ts'
 import type { Leadership, Leaderships } from './leaderships.ts'
@@ -72,7 +72,7 @@ export function createCalls(init: {
         if (wait === undefined) throw last
         deadline ??= clock.now() + waitMsMax
         if (clock.now() >= deadline) {
-          const why = last instanceof Error ? last.message : String(last)
+          const why = messageOf(last)
           throw new GlynError('UNAVAILABLE', `${why}; not within ${waitMsMax} ms`, { cause: last })
         }
         await wait()

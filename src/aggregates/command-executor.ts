@@ -1,6 +1,7 @@
 // Executes commands on their partition's leader. Each command is decided on top of all earlier proposals, and answered
 // once those and its own events are committed. A command id that already has an outcome gets that outcome again.
 
+import { aggregateName } from '../core/aggregate-name.ts'
 import { invariant } from '../core/assert.ts'
 import { claimCommand, claimed, claimedTwice, heldBy, newClaims } from '../core/claims.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
@@ -284,7 +285,7 @@ export function createCommandExecutor(
         proposals.find(leadership, actor, { commandId: envelope.commandId }) !== undefined ||
         journal.keptOutcomeOf(actor, { commandId: envelope.commandId }).length > 0
       if (!isUsed) return { actor, events: withCarryRemoval(actor, events), stateAfter: state }
-      const name = `${aggregate.type}/${aggregate.id}`
+      const name = aggregateName(aggregate)
       const text = `the command id ${envelope.commandId} was sent to ${name} before, which this command changes, too; send it with an id of its own`
       throw new GlynError('INVALID_ARGUMENT', text)
     })

@@ -1,5 +1,7 @@
 // Appends externally decided events on their partition's leader, if the expected sequence matches. They come from an
 // import, or from a client that uses the node as an event store.
+
+import { aggregateName } from '../core/aggregate-name.ts'
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
@@ -96,13 +98,16 @@ export function createEventAppender(init: {
     if (expectedSequence !== sequenceBefore(actor, append))
       return leadership.journal.resolveMismatch(actor, append)
     if (events[0]?.type === removedEventType && !init.mayRemove()) {
-      const text = `${append.aggregate.type}/${append.aggregate.id}: ${removedEventType} has to wait until all members run 0.4.0, and the level of the cluster has risen`
+      const text = `${aggregateName(append.aggregate)}: ${removedEventType} has to wait until all members run 0.4.0, and the level of the cluster has risen`
       throw new GlynError('UNAVAILABLE', text)
     }
     try {
       actor.proposedSequence = expectedSequence
       const proposal = proposals.propose(leadership, actor, {
-        ...{ commandId, timeMs, metadata, events },
+        commandId,
+        timeMs,
+        metadata,
+        events,
         stateAfter: stateAfter(actor.definition, actor.proposedState, events),
         title: `the append ${commandId}`,
         kind: 'events',
@@ -214,7 +219,7 @@ function sequenceBefore({ proposedSequence }: AggregateActor, { aggregate, event
     return Math.max(proposedSequence, through)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${aggregate.type}/${aggregate.id}: ${removedEventType} is written by glyn-node; allowed: as the first event of an aggregate that has none here. To delete this one: glyn-node delete ${aggregate.type} ${aggregate.id}`,
+    `${aggregateName(aggregate)}: ${removedEventType} is written by glyn-node; allowed: as the first event of an aggregate that has none here. To delete this one: glyn-node delete ${aggregate.type} ${aggregate.id}`,
   )
 }
 

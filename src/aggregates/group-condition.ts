@@ -1,6 +1,7 @@
 // Checks a command's `unless` condition. The leader scans the group for events after the position that the caller has
 // read.
 import { reject } from '../core/aggregate.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import type { CommandEnvelope, Unless } from '../core/command.ts'
@@ -109,8 +110,8 @@ export function createGroupCondition({
     const found = events.find(counts)
     if (found !== undefined) {
       const { aggregateType, aggregateId, type, sequence, index } = found
-      const event = `${aggregateType}/${aggregateId}/${sequence}`
-      const text = `${type} of ${aggregateType}/${aggregateId} came at ${partition}:${index}, after ${partition}:${afterIndex}, which the command is based on; load again, and decide anew`
+      const event = `${aggregateName({ type: aggregateType, id: aggregateId })}/${sequence}`
+      const text = `${type} of ${aggregateName({ type: aggregateType, id: aggregateId })} came at ${partition}:${index}, after ${partition}:${afterIndex}, which the command is based on; load again, and decide anew`
       return {
         type: 'rejected',
         rejection: reject(conflictCode, text, { event, position: { partition, index } }),
@@ -125,9 +126,12 @@ export function createGroupCondition({
       const { type: aggregateType, id: aggregateId } = record.aggregate
       if (kind !== 'events' || index <= afterIndex) continue
       if (!record.events.some(({ type }) => counts({ aggregateType, aggregateId, type }))) continue
-      throw new TryAgain(`an event of ${aggregateType}/${aggregateId} waits for its commit`, async () => {
-        await answer
-      })
+      throw new TryAgain(
+        `an event of ${aggregateName({ type: aggregateType, id: aggregateId })} waits for its commit`,
+        async () => {
+          await answer
+        },
+      )
     }
     return undefined
   }

@@ -4,6 +4,8 @@
 //
 // The main difference is that a shared store may have other writers. It then reports `conflict`, and the command is
 // decided again.
+
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
@@ -147,7 +149,7 @@ export class Conflict extends Error {
   override readonly name = 'Conflict'
 
   constructor(actor: AggregateActor) {
-    super(`${actor.key.type}/${actor.key.id}: others write to it faster than this node can decide`)
+    super(`${aggregateName(actor.key)}: others write to it faster than this node can decide`)
     actor.isStale = true
   }
 }

@@ -4,6 +4,7 @@
 // after everything that the decision was based on, so it commits only if all of that does.
 import { createHash } from 'node:crypto'
 import { type AnyAggregate, type Rejection, reject } from '../core/aggregate.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import { invariant } from '../core/assert.ts'
 import type { AggregateKey, CommandEnvelope, Metadata } from '../core/command.ts'
 import type { Decided } from '../core/decide.ts'
@@ -106,7 +107,7 @@ export const retriesPrefix = 'of:'
  */
 export function retriesKey({ type, id }: AggregateKey): AggregateKey {
   // The length prefix disambiguates names that contain a slash.
-  const readable = `${retriesPrefix}${type.length}:${type}/${id}`
+  const readable = `${retriesPrefix}${type.length}:${aggregateName({ type, id })}`
   const fits =
     readable.length * 3 <= limits.nameBytesMax || Buffer.byteLength(readable) <= limits.nameBytesMax
   return {
@@ -139,14 +140,14 @@ export function refuseOtherSequence(
   { aggregate: { type, id }, expectedSequence }: Pick<CommandEnvelope, 'aggregate' | 'expectedSequence'>,
 ): Extract<Decided, { type: 'rejected' }> | undefined {
   if (expectedSequence === undefined || expectedSequence === sequence) return undefined
-  const text = `${type}/${id} is at sequence ${sequence}, and the command expects ${expectedSequence}; load it again, and decide anew`
+  const text = `${aggregateName({ type, id })} is at sequence ${sequence}, and the command expects ${expectedSequence}; load it again, and decide anew`
   return { type: 'rejected', rejection: reject(conflictCode, text, { sequence, expectedSequence }) }
 }
 
 export const aggregateEnded = ({ type, id }: AggregateKey): GlynError =>
   new GlynError(
     'AGGREGATE_ENDED',
-    `${type}/${id} has ended or was deleted, and takes no more commands; allowed: a new id`,
+    `${aggregateName({ type, id })} has ended or was deleted, and takes no more commands; allowed: a new id`,
   )
 
 /** Whether the command's events were removed, in which case the store returns the removal event instead. */
@@ -172,7 +173,7 @@ export function acceptedOnce(
       replayed: true,
     }
   }
-  const text = `${commandId} was accepted by ${aggregate.type}/${aggregate.id} before, and its events are removed: nothing has happened now`
+  const text = `${commandId} was accepted by ${aggregateName(aggregate)} before, and its events are removed: nothing has happened now`
   throw new GlynError('OUTCOME_REMOVED', text)
 }
 

@@ -1,5 +1,7 @@
 // Quarantines aggregates whose history the loaded code cannot read. They are refused until the code changes, while all
 // other aggregates keep working. Aggregates with lost events are reported here too.
+
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -80,10 +82,7 @@ export function createQuarantine(init: { readonly clock: Clock; readonly log: Lo
     }
     if (known.size < rememberedMax) known.set(actorName(key), found)
     const refusal = quarantinedError(found, error)
-    log.error(
-      { aggregate: `${key.type}/${key.id}`, sequence: found.sequence },
-      `aggregate: ${refusal.message}`,
-    )
+    log.error({ aggregate: aggregateName(key), sequence: found.sequence }, `aggregate: ${refusal.message}`)
     return refusal
   }
 

@@ -15,7 +15,9 @@ export interface KeptRejection extends Rejection {
 type CommandRef = Pick<CommandEnvelope, 'aggregate' | 'commandId'>
 
 const sealContextOf = ({ aggregate, commandId }: CommandRef) => ({
-  ...{ aggregate, sequence: 0, definition: `glyn.outcome/${commandId}` },
+  aggregate,
+  sequence: 0,
+  definition: `glyn.outcome/${commandId}`,
 })
 
 /** Returns the rejection unchanged if the aggregate has no subject data yet. */

@@ -1,5 +1,7 @@
 // The journal on a store that all nodes share. Raft elects the leader, but the store has the final say: every append
 // carries its expected sequence, so a deposed leader cannot write on stale state.
+
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -214,7 +216,7 @@ function createLoader(
         if (event.sequence !== before + 1)
           throw new GlynError(
             'EVENT_STORE_ERROR',
-            `the store gave event ${event.sequence} of ${key.type}/${key.id} after ${before}`,
+            `the store gave event ${event.sequence} of ${aggregateName(key)} after ${before}`,
           )
         replayEvent(actor, event)
       }

@@ -1,7 +1,7 @@
 // Parses the JSON form of a command: the body of POST …/commands, or a line of a batch.
 
 import type { Metadata } from '../core/command.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { fromJson, NotJson } from '../core/json.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
@@ -54,7 +54,7 @@ export function parseJson(text: string, where: string, parse = fromJson): unknow
     return parse(text, where)
   } catch (cause) {
     if (cause instanceof NotJson) throw new GlynError('INVALID_ARGUMENT', cause.message, { cause })
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     const shown = `${where}: ${showValue(text)} is not JSON (${reason})${hintOfLostQuotes(text)}`
     throw new GlynError('INVALID_ARGUMENT', shown, { cause })
   }

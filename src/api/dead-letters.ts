@@ -164,7 +164,9 @@ export const deadLetterOwners = {
   },
   consumer: {
     deadLetters: ({ consumers: { parked, retryParked, dropParked } }) => ({
-      ...{ list: parked, retry: retryParked, drop: dropParked },
+      list: parked,
+      retry: retryParked,
+      drop: dropParked,
     }),
     waiting: async ({ status }) => ({
       names: namesOf((await status()).consumers.filter(({ parked }) => parked > 0)),
@@ -172,14 +174,18 @@ export const deadLetterOwners = {
   },
   handler: {
     deadLetters: ({ handlers: { parked, retryParked, dropParked } }) => ({
-      ...{ list: parked, retry: retryParked, drop: dropParked },
+      list: parked,
+      retry: retryParked,
+      drop: dropParked,
     }),
     // Only the leader of each partition knows its parked events.
     waiting: node => reactionsOf(node, 'handler'),
   },
   process: {
     deadLetters: ({ processes: { refused, retryRefused, dropRefused } }) => ({
-      ...{ list: refused, retry: retryRefused, drop: dropRefused },
+      list: refused,
+      retry: retryRefused,
+      drop: dropRefused,
     }),
     waiting: node => reactionsOf(node, 'process'),
   },

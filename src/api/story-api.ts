@@ -1,5 +1,7 @@
 // Types and summaries of a story: the causal trace of a business case, with its events, process steps and pending work.
 // The library, HTTP, the CLI and the dashboard share them.
+
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { parseEventId } from '../core/record.ts'
 
@@ -115,8 +117,6 @@ export const pendingTimers = ({ boxes }: Story): readonly StoryTimer[] =>
     .flatMap(({ timers }) => timers.filter(({ state }) => state === 'waits'))
     .toSorted((a, b) => a.due.localeCompare(b.due))
 
-const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
-
 /** Describes the effect of a timer without commands. */
 export const askedAgain = 'its process is asked again'
 
@@ -138,12 +138,13 @@ export function summarizeStory(story: Story, clock: (time: string) => string): r
     ...pendingTimers(story).map(
       ({ name, due, commands }) =>
         `It waits${name.startsWith('#') ? '' : ` for ${name}`}: at ${clock(due)}, ${
-          commands.map(one => `${one.command} goes to ${nameOf(one.aggregate)}`).join(' and ') || askedAgain
+          commands.map(one => `${one.command} goes to ${aggregateName(one.aggregate)}`).join(' and ') ||
+          askedAgain
         }.`,
     ),
-    ...waiting.map(one => `${one.command} to ${nameOf(one.aggregate)} has no answer yet.`),
+    ...waiting.map(one => `${one.command} to ${aggregateName(one.aggregate)} has no answer yet.`),
     ...refused.map(
-      one => `${nameOf(one.aggregate)} refused ${one.command}: ${one.reason ?? 'without a reason'}.`,
+      one => `${aggregateName(one.aggregate)} refused ${one.command}: ${one.reason ?? 'without a reason'}.`,
     ),
   ]
 }

@@ -11,6 +11,7 @@ import {
 import type { ParkedSelection } from '../api/queries-api.ts'
 import { suggesting } from '../api/suggest.ts'
 import type { ControlClient } from '../client/control-client.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import {
   type CommandContext,
@@ -164,7 +165,7 @@ async function writeLetters(
     (list.elsewhere.length > 0 || new Set(letters.flatMap(({ nodes = [] }) => nodes)).size > 1)
   const rows = letters.map(({ entry, aggregate, what, state, attempts, time, message, nodes = [] }) => [
     showText(entry),
-    showText(`${aggregate.type}/${aggregate.id}`),
+    showText(aggregateName(aggregate)),
     showText(what),
     state === 'failed' ? paint('red', state) : state,
     String(attempts ?? ''),
@@ -226,7 +227,7 @@ function createHandleCommand(
       if (silent.length > 0)
         await writeLine(io.stderr, `${silent.join(', ')} did not answer, and must be asked again`)
       for (const { entry, aggregate, message } of failed)
-        await writeLine(io.stdout, `  ${entry} ${aggregate.type}/${aggregate.id}: ${showText(message ?? '')}`)
+        await writeLine(io.stdout, `  ${entry} ${aggregateName(aggregate)}: ${showText(message ?? '')}`)
     })
   })
 }

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { CsvError, parse } from 'csv-parse'
 import { checkMetadata, parseJson } from '../api/command-request.ts'
 import { decodeText } from '../api/decode-text.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import { GlynError } from '../core/errors.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import { pastIdPrefix } from '../core/system-types.ts'
@@ -108,7 +109,7 @@ export async function* readRecords(
     const aggregate = { type: String(type), id: String(id) }
     checkAggregateKey(aggregate)
     checkName('event', event)
-    const key = `${aggregate.type}/${aggregate.id}`
+    const key = aggregateName(aggregate)
     if (/\P{ASCII}/u.test(key)) {
       const spelled = spellings.get(key.normalize()) ?? key
       if (spelled !== key)
@@ -131,9 +132,16 @@ export async function* readRecords(
     const sequence = before.sequence + 1
     lastRecords.set(key, { sequence, timeMs })
     const envelope = {
-      ...{ id: `${key}/${sequence}`, aggregate, sequence, position: { partition: 1, index: 1 } },
-      ...{ type: String(event), version: Number(version), data, metadata: checkMetadata(metadata, where) },
-      ...{ commandId: `${pastIdPrefix}${sequence}`, time: new Date(timeMs).toISOString() },
+      id: `${key}/${sequence}`,
+      aggregate,
+      sequence,
+      position: { partition: 1, index: 1 },
+      type: String(event),
+      version: Number(version),
+      data,
+      metadata: checkMetadata(metadata, where),
+      commandId: `${pastIdPrefix}${sequence}`,
+      time: new Date(timeMs).toISOString(),
     }
     held.push({ events: [envelope], line })
     if (isForward || held.length === heldMax) isHolding = false
@@ -275,7 +283,10 @@ async function* parseTable(
     delimiter,
     info: true,
     max_record_size: rowCharactersMax,
-    ...{ trim: true, skip_empty_lines: true, relax_column_count: true, relax_quotes: true },
+    trim: true,
+    skip_empty_lines: true,
+    relax_column_count: true,
+    relax_quotes: true,
   })
   const fed = pipeline(async function* () {
     yield beginning

@@ -1,6 +1,6 @@
 // Reports a failed command: the error, the next step and the exit code.
 import { CommanderError } from 'commander'
-import { type ErrorCode, exitCodeOf, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
+import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorBody } from '../core/errors.ts'
 import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
@@ -125,5 +125,3 @@ function exitCodeFor(error: unknown, command: string | undefined): number {
   if (!isGlynError(error)) return 1
   return (runsNode(command) ? exitCodesOfStart[error.code] : undefined) ?? exitCodeOf(error.code)
 }
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

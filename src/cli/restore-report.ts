@@ -1,11 +1,11 @@
 // Describes, for `restore` and `backup verify`, what a restore does not recover.
 
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { formatDuration } from '../core/format.ts'
 import {
   type BackupHeader,
   type LostRange,
-  nameOf,
   removalWarnings,
   restorePointWarnings,
 } from '../features/backup/backup-contents.ts'
@@ -20,7 +20,7 @@ const namedMax = 20
 export function listAggregates(aggregates: readonly AggregateKey[]): readonly string[] {
   const more = aggregates.length - namedMax
   return [
-    ...aggregates.slice(0, namedMax).map(aggregate => `  ${showText(nameOf(aggregate))}`),
+    ...aggregates.slice(0, namedMax).map(aggregate => `  ${showText(aggregateName(aggregate))}`),
     ...(more > 0 ? [`  and ${more} more (--json lists all of them)`] : []),
   ]
 }

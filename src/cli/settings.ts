@@ -263,7 +263,9 @@ export function loadSettings<const Name extends SettingName>(
   // Hide the value, which may be a secret.
   for (const { variable, meant } of stray.misspelt)
     complaints.push({
-      ...{ key: variable, source: 'the environment', value: '…' },
+      key: variable,
+      source: 'the environment',
+      value: '…',
       allowed: `${meant} (did you mean that?), or for a variable of your own a name that is less like it`,
     })
   if (complaints.length > 0) throw toError(complaints)

@@ -35,7 +35,11 @@ const legacyForms: Readonly<Partial<Record<MemberMethod, RequestForm>>> = {
     name: 'client.query',
     jsonMethod: 'queryJson',
     toBody: ({ args: [name, question, parameters], options: { after = null, timeoutMs } }) => ({
-      ...{ name, question, parameters, after, timeoutMs },
+      name,
+      question,
+      parameters,
+      after,
+      timeoutMs,
     }),
     toCall: ({ name, question, parameters, after, timeoutMs }) => ({
       args: [name, question, parameters],

@@ -6,7 +6,7 @@ import { checkOptionNames, type OptionNames } from '../api/check-option-names.ts
 import { controlSocketName } from '../api/control-socket.ts'
 import { type TypedCalls, type TypedInspection, withDefinitions } from '../api/glyn-node.ts'
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
-import { GlynError, hasCode } from '../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { systemClock } from '../platform/system-clock.ts'
@@ -42,16 +42,14 @@ export interface ConnectOptions {
 }
 
 const connectOptions: OptionNames<ConnectOptions> = {
-  ...{
-    token: true,
-    tls: true,
-    scope: true,
-    secret: true,
-    timeoutMs: true,
-    lazy: true,
-    signal: true,
-    log: true,
-  },
+  token: true,
+  tls: true,
+  scope: true,
+  secret: true,
+  timeoutMs: true,
+  lazy: true,
+  signal: true,
+  log: true,
 }
 
 /**
@@ -201,7 +199,7 @@ async function checkMember(target: string): Promise<Kind> {
     else (await import('../mesh/listen-address.ts')).parseContactAddress(target)
     return { type: 'peer' }
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = messageOf(cause)
     const allowed = 'host:port, such as node-1:4001, or a multiaddr'
     throw new GlynError(
       'INVALID_ARGUMENT',

@@ -4,7 +4,7 @@ import { buildConnector, type Dispatcher, Pool } from 'undici'
 import { reachSocket } from '../api/control-socket.ts'
 import { toKeyPair } from '../api/key-pair.ts'
 import { endMark, eventStream, inOrder, ndjson, octets } from '../api/media-types.ts'
-import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
+import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 
@@ -107,7 +107,7 @@ function usableTls(tls: ClientTls): ClientTls {
     createSecureContext(usable)
     return usable
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = messageOf(cause)
     const text = `the certificate of this client cannot be used: ${why}; allowed: a certificate with its own key, both in PEM`
     throw new GlynError('INVALID_CONFIGURATION', text, { cause })
   }
@@ -331,7 +331,7 @@ const notThere = ['ECONNREFUSED', 'ENOENT', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNRE
 function explainFailure(error: unknown, name: string, isSocket: boolean): unknown {
   if (isGlynError(error)) return error
   const code = String((error as { code?: unknown }).code)
-  const message = error instanceof Error ? error.message : String(error)
+  const message = messageOf(error)
   if (notThere.includes(code) || code === 'UND_ERR_CONNECT_TIMEOUT') {
     const hint = isSocket
       ? 'start one with `glyn-node start`, or name its folder with --data-dir'

@@ -134,7 +134,10 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
     stopRouter = () => router.stop()
     /** If this client cannot reach the leader, other members may relay the call. */
     const detours = createDetours({
-      ...{ rpc, mesh, clock, onChange() {} },
+      rpc,
+      mesh,
+      clock,
+      onChange() {},
       isMember: () => false,
       ways: () => members().filter(peerId => mesh.isConnected(peerId)),
     })

@@ -55,7 +55,11 @@ export async function formCluster(
   const { storeMode } = options
   const clusterId = await chooseId()
   const settings: ClusterSettings = {
-    ...{ clusterId, topic, scope, partitions, replicas },
+    clusterId,
+    topic,
+    scope,
+    partitions,
+    replicas,
     ...(options.replaceAfterMs === undefined ? {} : { replaceAfterMs: options.replaceAfterMs }),
     ...(storeMode === undefined ? {} : { store: storeMode }),
   }

@@ -1,7 +1,7 @@
 // Discovers peers at a list of addresses. An address may lack a peer id, and a DNS name may resolve to several hosts
 // that change over time. Names are therefore resolved and dialled repeatedly, and an unresponsive host delays no other.
 import type { Cancel, Clock } from '../core/clock.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { backoffMs, withDeadline, withHardDeadline } from '../time/waiting.ts'
 
@@ -127,4 +127,4 @@ export function createFinder(init: FinderInit): Finder {
   }
 }
 
-const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+const textOf = (error: unknown): string => messageOf(error)

@@ -91,8 +91,14 @@ export function createGatherings(init: {
       const present = (): readonly WaitingReport[] =>
         [...reports.values()].filter(report => report.expect === expect && mesh.isConnected(report.peerId))
       const ownReport = (): WaitingReport => ({
-        ...{ peerId: mesh.peerId, node: init.self(), expect, present: present().length + 1, record },
-        ...{ topic: wanted.topic, scope: wanted.scope, store: wanted.store },
+        peerId: mesh.peerId,
+        node: init.self(),
+        expect,
+        present: present().length + 1,
+        record,
+        topic: wanted.topic,
+        scope: wanted.scope,
+        store: wanted.store,
       })
       const recordReport = (report: WaitingReport): void => {
         if (report.topic !== wanted.topic || report.store !== wanted.store) return

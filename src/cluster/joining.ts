@@ -1,7 +1,7 @@
 // Joins a cluster: discovers members, and asks them until one admits this node. A node that knows how many nodes
 // form the cluster also waits for the other empty nodes.
 import type { Clock } from '../core/clock.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -111,7 +111,7 @@ export function createJoin(init: {
           } catch (error) {
             signal.throwIfAborted()
             if (!isTransientClusterError(error)) throw error
-            refusals.push(error instanceof Error ? error.message : String(error))
+            refusals.push(messageOf(error))
           }
         }
         const reasons = (refusals.length > 0 ? refusals : finder.obstacles()).slice(0, reasonsMax).join('; ')

@@ -1,6 +1,7 @@
 // Decides a command that spans several aggregates of a group. The addressed aggregate may read the others and run
 // commands on them. The combined result is atomic.
 import type { AnyAggregate, Rejection } from './aggregate.ts'
+import { aggregateName } from './aggregate-name.ts'
 import { type AggregateGroup, type AggregateKey, type CommandContext, toJsonCommand } from './command.ts'
 import { checkCarried, type Decided, decide } from './decide.ts'
 import { GlynError } from './errors.ts'
@@ -131,7 +132,7 @@ export function decideInGroup(
   if (decided.type === 'rejected') return decided
   const changed = [...others.values()].filter(({ events }) => events.length > 0)
   if (changed.length > 0 && decided.events.length === 0) {
-    const names = changed.map(({ aggregate }) => `${aggregate.type}/${aggregate.id}`).join(', ')
+    const names = changed.map(({ aggregate }) => aggregateName(aggregate)).join(', ')
     refuse(
       `${definition.type}: handle(${command.type}) changes ${names} and yields no event of its own; allowed: with one, which keeps the id of the command`,
     )

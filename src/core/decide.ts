@@ -2,7 +2,7 @@
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey, Command, CommandContext } from './command.ts'
-import { GlynError } from './errors.ts'
+import { GlynError, messageOf } from './errors.ts'
 import type { DomainEvent } from './event.ts'
 import { showValue } from './format.ts'
 import { toJson } from './json.ts'
@@ -25,7 +25,6 @@ import {
   currentVersion,
   errorLocationOf,
   type Misfit,
-  messageOf,
   misfitOf,
   requireSyncResult,
   upcastEvent,

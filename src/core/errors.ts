@@ -177,6 +177,9 @@ export function fromErrorBody(body: ErrorBody): GlynError {
 /** The number of nested causes to include. */
 const causesMax = 5
 
+/** Returns the message of any thrown value, without its causes. */
+export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+
 /** Returns the message of any thrown value, with its causes. A GlynError's message is already complete. */
 export function fullMessage(error: unknown): string {
   const parts: string[] = []

@@ -1,5 +1,6 @@
 // Converts a Standard Schema to JSON Schema, for documentation and forms.
 import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec'
+import { messageOf } from './errors.ts'
 
 /** Returns undefined if the schema's library does not support the conversion, which is optional in Standard Schema. */
 export function toJsonSchema(schema: StandardSchemaV1): object | undefined {
@@ -13,7 +14,7 @@ export function toJsonSchema(schema: StandardSchemaV1): object | undefined {
     })
     return made
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error)
+    const why = messageOf(error)
     return { description: `Its schema cannot be shown as JSON Schema: ${why}` }
   }
 }

@@ -1,4 +1,6 @@
 // The content of a `command` log entry: the events of one command and everything that readers need with them.
+
+import { aggregateName } from './aggregate-name.ts'
 import type { AggregateKey } from './command.ts'
 import { hash32 } from './hash.ts'
 
@@ -65,7 +67,7 @@ export const eventIdOf = ({
   sequence,
   part = 1,
 }: Pick<StoredEvent, 'aggregateType' | 'aggregateId' | 'sequence' | 'part'>): string =>
-  `${aggregateType}/${aggregateId}/${sequence}${part === 1 ? '' : `#${part}`}`
+  `${aggregateName({ type: aggregateType, id: aggregateId })}/${sequence}${part === 1 ? '' : `#${part}`}`
 
 /** Returns null for a malformed id. An aggregate id may contain slashes. */
 export function parseEventId(id: string): EventLocator | null {

@@ -50,7 +50,8 @@ export const carriedIn = (
 
 /** Returns the tombstone that invalidates an aggregate's earlier events. */
 export const removedEvent = (removed: Removed): RecordedEvent => ({
-  ...{ type: removedEventType, version: 1 },
+  type: removedEventType,
+  version: 1,
   data: JSON.stringify(removed),
 })
 

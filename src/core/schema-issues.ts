@@ -2,8 +2,8 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
-import { GlynError } from './errors.ts'
-import { currentVersion, errorLocationOf, messageOf } from './upcast.ts'
+import { GlynError, messageOf } from './errors.ts'
+import { currentVersion, errorLocationOf } from './upcast.ts'
 
 export interface SchemaIssues {
   readonly issues: readonly { readonly path: string; readonly message: string }[]

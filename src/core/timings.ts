@@ -27,7 +27,10 @@ export interface Timings {
 }
 
 export const noTiming: Timing = {
-  ...{ count: 0, rejected: 0, failed: 0, sumMs: 0 },
+  count: 0,
+  rejected: 0,
+  failed: 0,
+  sumMs: 0,
   counts: new Array<number>(durationsMs.length + 1).fill(0),
 }
 

@@ -1,7 +1,7 @@
 // Upcasts stored events step by step to their current version, following renames and splits.
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
-import { GlynError } from './errors.ts'
+import { GlynError, messageOf } from './errors.ts'
 import type { DomainEvent } from './event.ts'
 import type { RenamedTypes } from './event-filter.ts'
 import { showValue } from './format.ts'
@@ -151,7 +151,9 @@ export function upcastRow(aggregate: AnyAggregate, row: StoredEvent): readonly S
   const events = upcastEvent(aggregate, { type, version, data: JSON.parse(row.data) as unknown })
   return events.map((event, index) => ({
     ...row,
-    ...{ type: event.type, version: event.version, data: JSON.stringify(event.data ?? null) },
+    type: event.type,
+    version: event.version,
+    data: JSON.stringify(event.data ?? null),
     ...(events.length === 1 ? {} : { part: index + 1 }),
   }))
 }
@@ -218,8 +220,6 @@ function misfitError(aggregate: AnyAggregate, event: Required<DomainEvent>, misf
   const text = `${aggregate.type}: the history has ${describeMisfit(aggregate, event)}`
   return new GlynError('AGGREGATE_FAILED', text, { details: { misfit } })
 }
-
-export const messageOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause))
 
 /**
  * Returns the source location of an error in user code, such as ` (counter.ts:12)`, if the stack has one. For an error

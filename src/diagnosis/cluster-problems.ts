@@ -184,7 +184,9 @@ export function toStatus(all: readonly ClusterProblem[]): HealthReport {
     })),
     notes: all.filter(({ tone }) => tone === 'note').map(({ text }) => text),
     promises: healthChecks.map(({ name, holds, severity }) => ({
-      ...{ name, holds, severity },
+      name,
+      holds,
+      severity,
       lost: all.filter(({ promise, tone }) => promise === name && tone === undefined).length,
     })),
   }

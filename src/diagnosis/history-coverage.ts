@@ -2,6 +2,7 @@
 // unknown event is reported before a command encounters it.
 
 import type { AnyAggregate } from '../core/aggregate.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -69,7 +70,7 @@ const remedy = ({ misfit, aggregateType, eventType }: UncoveredKind): string =>
 export const describeFirstOccurrence = ({ first }: UncoveredKind): string =>
   first === null
     ? ''
-    : ` (first: ${first.aggregate.type}/${first.aggregate.id}, sequence ${first.sequence}, partition ${first.partition}, index ${first.index})`
+    : ` (first: ${aggregateName(first.aggregate)}, sequence ${first.sequence}, partition ${first.partition}, index ${first.index})`
 
 const formatEventCount = (events: number): string => `${events} event${events === 1 ? '' : 's'}`
 

@@ -93,7 +93,8 @@ export function speedBetween(samples: readonly ReadonlyMap<string, Timing>[]): r
     const totals = samples.map(each => each.get(key)?.count ?? 0)
     return [
       {
-        ...{ kind: kind as Kind, name: name.join(' ') },
+        kind: kind as Kind,
+        name: name.join(' '),
         perMinute: totals.slice(1).map((count, index) => count - (totals[index] ?? 0)),
         rejected: last.rejected - before.rejected,
         failed: last.failed - before.failed,
@@ -112,13 +113,15 @@ export function addSpeeds(found: readonly OwnSpeed[]): readonly SpeedItem[] {
     if (one === undefined) return []
     const sum = (read: (speed: OwnSpeed) => number): number => same.reduce((all, each) => all + read(each), 0)
     const durations = [...durationsMs, null].map((maxMs, index) => ({
-      ...{ minMs: durationsMs[index - 1] ?? 0, maxMs },
+      minMs: durationsMs[index - 1] ?? 0,
+      maxMs,
       count: sum(({ counts }) => counts[index] ?? 0),
     }))
     const length = Math.max(...same.map(({ perMinute }) => perMinute.length))
     return [
       {
-        ...{ kind: one.kind, name: one.name },
+        kind: one.kind,
+        name: one.name,
         // A node that started recently has no samples for the first minutes.
         perMinute: Array.from({ length }, (_, index) =>
           sum(({ perMinute }) => perMinute[index - length + perMinute.length] ?? 0),

@@ -241,7 +241,11 @@ export function createStatusApi(init: {
     return all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
   }
   const others = createMemberPoller({
-    ...{ self: mesh.peerId, rpc, clock, log, state: parts.state },
+    self: mesh.peerId,
+    rpc,
+    clock,
+    log,
+    state: parts.state,
     isThere: parts.memberContacts.isThere,
     levelOf: peerId =>
       parts.membership.reportedLevel(peerId) ?? levelOf(parts.state().nodes.get(peerId) ?? {}),

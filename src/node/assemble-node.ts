@@ -129,7 +129,13 @@ export function assembleNode(given: NodePartsInit): NodeParts {
   const members = createMemberCalls({ self: mesh.peerId, rpc, router, leaderWait, state, log })
   const remote = createRemoteAggregates(rpc)
   const groupedTypes = createGroupedTypes({
-    ...{ rpc, clock, router, leaderWait, store, state, dataPartitions },
+    rpc,
+    clock,
+    router,
+    leaderWait,
+    store,
+    state,
+    dataPartitions,
     host: () => host,
     aggregates: init.aggregates,
     controller: () => cluster.controller,
@@ -186,7 +192,11 @@ export function assembleNode(given: NodePartsInit): NodeParts {
   })
   const quarantine = createQuarantine({ clock, log })
   const claims = createClaimRegisters({
-    ...{ ...init, ...known, router, remote, host: () => host },
+    ...init,
+    ...known,
+    router,
+    remote,
+    host: () => host,
     controller: () => cluster.controller,
   })
   const claimReservations = createClaimReservations({
@@ -245,7 +255,16 @@ export function assembleNode(given: NodePartsInit): NodeParts {
   const order: EventOrder | undefined =
     sharedFeed === undefined
       ? createEventOrder({
-          ...{ self: mesh.peerId, rpc, clock, log, store, feed, engine, table, router, controller },
+          self: mesh.peerId,
+          rpc,
+          clock,
+          log,
+          store,
+          feed,
+          engine,
+          table,
+          router,
+          controller,
           host: () => host,
           headOf: (partition, signal) => logCopy.head(partition, signal),
           checkMember: lookup.checkMember,
@@ -294,11 +313,27 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     replicasOf,
   })
   const removalMarks = createRemovalMarks({
-    ...{ self: mesh.peerId, rpc, clock, log, store, engine, dataPartitions, replicasOf },
+    self: mesh.peerId,
+    rpc,
+    clock,
+    log,
+    store,
+    engine,
+    dataPartitions,
+    replicasOf,
     checkMember: lookup.checkMember,
   })
   const restorePoints = createRestorePoints({
-    ...{ self: mesh.peerId, rpc, clock, log, host, reactions, engine, table, router, leaderWait },
+    self: mesh.peerId,
+    rpc,
+    clock,
+    log,
+    host,
+    reactions,
+    engine,
+    table,
+    router,
+    leaderWait,
     checkMember: lookup.checkMember,
   })
 
@@ -361,17 +396,15 @@ export function assembleNode(given: NodePartsInit): NodeParts {
     duplicateClaims: claimReservations.duplicateClaims,
     ...lifecycleOf({
       ...parts,
-      ...{
-        mesh,
-        claimReservations,
-        reactionLeadership,
-        departures,
-        leftReplicas,
-        levelRaiser,
-        memberReplacing,
-        changeLog,
-        isolationWarning,
-      },
+      mesh,
+      claimReservations,
+      reactionLeadership,
+      departures,
+      leftReplicas,
+      levelRaiser,
+      memberReplacing,
+      changeLog,
+      isolationWarning,
       topic: init.topic,
       topicGate: pubsub.topicGate,
       recordRules: records.rules,

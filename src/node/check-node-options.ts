@@ -47,12 +47,19 @@ const nodeOptions: OptionNames<NodeOptions> = {
   signal: true,
 }
 const httpOptions: OptionNames<HttpOptions> = {
-  ...{ host: true, port: true, token: true, tls: true, origins: true, accessLog: true },
-  ...{ keepAliveMs: true },
+  host: true,
+  port: true,
+  token: true,
+  tls: true,
+  origins: true,
+  accessLog: true,
+  keepAliveMs: true,
 }
 const tlsFiles: OptionNames<TlsFiles> = { cert: true, key: true, clientCa: true }
 const timing: OptionNames<NonNullable<NodeOptions['timing']>> = {
-  ...{ tickMs: true, electionTicks: true, heartbeatTicks: true },
+  tickMs: true,
+  electionTicks: true,
+  heartbeatTicks: true,
 }
 
 /** Matches a path with leftover quotes, a trailing newline or an unexpanded `~`. */

@@ -198,7 +198,11 @@ export function createNodeApi(init: {
   }
 
   const { deleteAggregate, blocked } = startRetention({
-    ...{ ...init, self: mesh.peerId, store: isShared ? null : store, consumersApi: consumers, copies },
+    ...init,
+    self: mesh.peerId,
+    store: isShared ? null : store,
+    consumersApi: consumers,
+    copies,
     here: {
       queries: (partition, wanted) => progressOfQueries(queries.host, partition, wanted),
       unclaimed: () => queries.host.unclaimedReadModels(),
@@ -244,9 +248,14 @@ export function createNodeApi(init: {
 
   const timings = { command: parts.host.timings, query: questions, handler: parts.reactions.timings }
   const { speed, traffic } = createSpeed({
-    ...{ self: mesh.peerId, rpc, clock, log: init.log, state: parts.state },
+    self: mesh.peerId,
+    rpc,
+    clock,
+    log: init.log,
+    state: parts.state,
     timings: { ...timings, ...parts.host.traffic, sentByHandler: parts.reactions.sentByHandlers },
-    ...{ isThere: parts.memberContacts.isThere, closed: init.closed },
+    isThere: parts.memberContacts.isThere,
+    closed: init.closed,
   })
 
   return {
@@ -288,19 +297,30 @@ export function createNodeApi(init: {
     }),
     speed,
     flow: createFlow({
-      ...{ traffic, aggregates, queries: queries.host, reactions: parts.reactions },
+      traffic,
+      aggregates,
+      queries: queries.host,
+      reactions: parts.reactions,
       eventKinds: gate === undefined ? () => store.eventKinds() : () => [],
       consumers: () => consumers.list({ timeoutMs: consumersTimeoutMs }),
     }),
     activity: createActivity({
-      ...{ self: mesh.peerId, rpc, clock, log: init.log, state: parts.state },
+      self: mesh.peerId,
+      rpc,
+      clock,
+      log: init.log,
+      state: parts.state,
       isThere: parts.memberContacts.isThere,
       counts: counts.commands,
       closed: init.closed,
     }),
     ...statusApi,
     ...createStoryApi({
-      ...{ parts, clock, store, loadEvents: aggregateApi.loadEvents, explain: statusApi.explain },
+      parts,
+      clock,
+      store,
+      loadEvents: aggregateApi.loadEvents,
+      explain: statusApi.explain,
       types: () => [...aggregates.keys()],
       closed: init.closed,
     }),
@@ -319,8 +339,16 @@ export function createNodeApi(init: {
       createCommandId,
     }),
     failures: createFailuresApi({
-      ...{ self: mesh.peerId, rpc, clock, log: init.log, parts, refusedCounts, closed: init.closed },
-      ...{ queries: queries.host, consumerList: list, node: parkedByAll },
+      self: mesh.peerId,
+      rpc,
+      clock,
+      log: init.log,
+      parts,
+      refusedCounts,
+      closed: init.closed,
+      queries: queries.host,
+      consumerList: list,
+      node: parkedByAll,
     }),
     tokens: createTokensApi({ tokens: () => parts.state().tokens, controller: parts.controller, clock }),
     archive: init.archiveApi,

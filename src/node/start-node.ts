@@ -126,7 +126,11 @@ export async function startNode(
       archive === undefined
         ? undefined
         : connectOffloadedHistory({
-            ...{ archive, clock, log, store, closed: readable.signal },
+            archive,
+            clock,
+            log,
+            store,
+            closed: readable.signal,
             cluster: () => settings?.clusterId ?? '',
           })
     checkSettings(options, settings)
@@ -253,7 +257,12 @@ export async function startNode(
     log.info({ peerId: mesh.peerId, clusterId, addresses: mesh.addresses() }, 'node: ready')
     const { keepLocalMs } = options
     const boundOf = createOffloadBounds({
-      ...{ self: mesh.peerId, rpc: parts.rpc, parts, store, queries, newestEntries: pace.newestEntries },
+      self: mesh.peerId,
+      rpc: parts.rpc,
+      parts,
+      store,
+      queries,
+      newestEntries: pace.newestEntries,
       clock,
       consumers: () => api.consumers.list(),
       offloads: keepLocalMs !== undefined,
@@ -283,7 +292,12 @@ export async function startNode(
     let tellProcess = (_: string): void => {}
     if (options.configDirectory !== null) {
       const stop = watchCode({
-        ...{ options, configDirectory: options.configDirectory, clock, parts, store, bindings: aggregates },
+        options,
+        configDirectory: options.configDirectory,
+        clock,
+        parts,
+        store,
+        bindings: aggregates,
         loaded: { aggregates: loaded.parts, processes: reacting.parts, handlers: reacting.handlers },
         check: bindings => checkShareable(bindings, shared),
         onProcess: process => tellProcess(process),
@@ -307,27 +321,35 @@ export async function startNode(
     const { isServing } = ending
     const isStoreDown = (): boolean => gate !== undefined && gate.problem() !== null
     const watch = watchReadiness({
-      ...{ clock, log, store, parts, queries: queries.status, isServing, isStoreDown },
+      clock,
+      log,
+      store,
+      parts,
+      queries: queries.status,
+      isServing,
+      isStoreDown,
       unknownHeads: () => heads?.unknown() ?? 0,
     })
     ending.onClose(watch.stop)
     const { readiness } = watch
     const api: NodeApi = createNodeApi({
-      ...{
-        mesh,
-        rpc: parts.rpc,
-        clock,
-        log,
-        parts,
-        directory,
-        gate,
-        queries,
-        aggregates,
-        settings,
-        name,
-        startedAt,
-      },
-      ...{ historyProblems, pluginProblems, ending, readiness, closed: closed.signal },
+      mesh,
+      rpc: parts.rpc,
+      clock,
+      log,
+      parts,
+      directory,
+      gate,
+      queries,
+      aggregates,
+      settings,
+      name,
+      startedAt,
+      historyProblems,
+      pluginProblems,
+      ending,
+      readiness,
+      closed: closed.signal,
       certificateEnds: options.certificateEnds ?? (() => null),
       archive: backups.state,
       archiveApi: backups.api,

@@ -3,7 +3,7 @@
 import { createRequire } from 'node:module'
 import type * as Api from '@opentelemetry/api'
 import type { CommandEnvelope } from '../core/command.ts'
-import { isGlynError } from '../core/errors.ts'
+import { isGlynError, messageOf } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { packageVersion } from './version.ts'
 
@@ -62,7 +62,7 @@ export function traced<Result>(
     try {
       return await act(formatTraceparent(span.spanContext()))
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error)
+      const text = messageOf(error)
       if (isGlynError(error)) span.setAttribute('error.type', error.code)
       span.setStatus({ code: SpanStatusCode.ERROR, message: text })
       throw error

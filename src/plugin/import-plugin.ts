@@ -1,7 +1,7 @@
 // Imports a plugin file with a deadline, once per version of its content.
 import { basename } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { errorLocationOf } from '../core/upcast.ts'
 import { realTimers, withHardDeadline } from '../time/waiting.ts'
@@ -68,7 +68,7 @@ export function checkDefinition<Definition>(file: string, kind: string, check: (
   try {
     return check()
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = messageOf(cause)
     throw new GlynError('PLUGIN_FAILED', `${file}: the default export is not a valid ${kind}: ${why}`, {
       cause,
     })

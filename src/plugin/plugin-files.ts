@@ -1,6 +1,7 @@
 // Lists the files of a folder, and decides which are plugins and why the others are not.
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, extname, join, resolve } from 'node:path'
+import { messageOf } from '../core/errors.ts'
 import { hashBytes } from './plugin-parts.ts'
 
 export interface PluginFile {
@@ -94,7 +95,7 @@ export const stemOf = (file: string): string => basename(file, extname(file))
 
 /** Creates a failure with the message `<file>: <what>: <cause>`. */
 export function failureOf(file: string, what: string, error: unknown): FailedFile {
-  const cause = error instanceof Error ? error.message : String(error)
+  const cause = messageOf(error)
   return { file, message: `${file}: ${what}: ${cause}`, stack: plainStack(error) }
 }
 

@@ -4,6 +4,7 @@ import { type FSWatcher, watch } from 'node:fs'
 import { readFile, realpath, stat } from 'node:fs/promises'
 import { basename, dirname, resolve } from 'node:path'
 import type { Cancel, Clock } from '../core/clock.ts'
+import { messageOf } from '../core/errors.ts'
 import { listPluginFiles, type PluginFiles } from './plugin-files.ts'
 import { hashBytes } from './plugin-parts.ts'
 
@@ -98,7 +99,7 @@ export function watchPluginFolder(init: WatchInit): FolderWatch {
 
   const fallBackToPolling = (error: unknown): void => {
     if (isClosed) return
-    const why = error instanceof Error ? error.message : String(error)
+    const why = messageOf(error)
     if (!isPolling) init.onTrouble(`${directory}: ${why}; it is looked at every ${pollIntervalMs / 1000} s`)
     if (isPolling) return
     isPolling = true

@@ -1,4 +1,6 @@
 // A batch of events with cached representations. Each representation is computed once, however many readers want it.
+
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
 import type { EventBatch, EventEnvelope } from '../core/event.ts'
 import { formatOpen } from '../core/event-cursor.ts'
@@ -96,7 +98,7 @@ export function createFeedBatch(init: FeedBatchInit): FeedBatch {
           before: new Map([[partition, before.get(partition) ?? 0]]),
           after: new Map([[partition, after.get(partition) ?? 0]]),
         })
-      const all = batch.form(`of ${type}/${id}`, () => from(1))
+      const all = batch.form(`of ${aggregateName({ type, id })}`, () => from(1))
       return (all.events[0]?.sequence ?? fromSequence) >= fromSequence ? all : from(fromSequence)
     },
   })
@@ -144,7 +146,11 @@ function withForms(
       batch.form(`select ${selectionOf(filter)}`, () => {
         const chosen = batch.events.flatMap((event, at) => (passesFilter(filter, event, renamed) ? [at] : []))
         return withForms({
-          ...{ isShared, before, after, order, ofAggregate },
+          isShared,
+          before,
+          after,
+          order,
+          ofAggregate,
           events: () => chosen.flatMap(at => batch.events[at] ?? []),
           places: () => chosen.flatMap(at => batch.places[at] ?? []),
           end: () => batch.end,

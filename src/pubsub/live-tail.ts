@@ -3,6 +3,8 @@
 //
 // A follower of one aggregate is woken only for that aggregate's events. While all followers are of that kind, only
 // their partitions are read. Followers of the global order use a separate tail.
+
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
@@ -76,7 +78,8 @@ interface KeptBatch {
 const sizeOf = (rows: readonly StoredEvent[]): number =>
   rows.reduce((sum, { data }) => sum + data.length + eventBytes, 0)
 
-const keyOf = (aggregateType: string, aggregateId: string): string => `${aggregateType}/${aggregateId}`
+const keyOf = (aggregateType: string, aggregateId: string): string =>
+  aggregateName({ type: aggregateType, id: aggregateId })
 
 export function createLiveTail(init: {
   readonly feed: Feed
@@ -245,8 +248,13 @@ export function createLiveTail(init: {
     const { size, order: name = '' } = end
     const after = new Map([...positions, ...end.after])
     const batchInit = {
-      ...{ rows, before: positions, after, order: name, isShared: true },
-      ...{ isPacked: init.isPacked(), hasParts: init.hasParts?.() ?? false },
+      rows,
+      before: positions,
+      after,
+      order: name,
+      isShared: true,
+      isPacked: init.isPacked(),
+      hasParts: init.hasParts?.() ?? false,
     }
     const make = (): FeedBatch => createFeedBatch(batchInit)
     const hasAggregateFollowers = followers.size > Number(followers.has(undefined))

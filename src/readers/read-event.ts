@@ -26,7 +26,8 @@ export async function readEvent(
   const partition = parts.partitionOf(aggregate)
   const range = { fromSequence: sequence, limit: 1 }
   const found = await router.route({
-    ...{ partition, ...options },
+    partition,
+    ...options,
     here: () => host.loadEvents(partition, aggregate, range),
     there: async (peerId, { timeoutMs }) =>
       (await remote.loadEvents(peerId, partition, { aggregate, ...range }, timeoutMs)).events,

@@ -3,11 +3,13 @@
 // they ask for upcasting.
 
 import type { AggregateBinding } from '../aggregates/aggregate-host.ts'
+import { aggregateNameOfRow } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
+import { messageOf } from '../core/errors.ts'
 import type { RenamedTypes } from '../core/event-filter.ts'
 import type { Log } from '../core/log.ts'
 import type { StoredEvent } from '../core/record.ts'
-import { messageOf, renamedTypes, upcastRow } from '../core/upcast.ts'
+import { renamedTypes, upcastRow } from '../core/upcast.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import { nextTurn } from '../time/waiting.ts'
 
@@ -62,7 +64,7 @@ export function createEventUpcaster(init: {
       const kind = `${row.aggregateType}/${row.type} v${row.version}`
       if (!warned.has(kind) && warned.size < warnedMax) {
         warned.add(kind)
-        const fields = { aggregate: `${row.aggregateType}/${row.aggregateId}`, sequence: row.sequence }
+        const fields = { aggregate: aggregateNameOfRow(row), sequence: row.sequence }
         log.warn(
           { ...fields, error: messageOf(error) },
           `history: ${kind} cannot be upcast; queries and reactions see it as it is stored`,

@@ -214,7 +214,14 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   })
   const commitNotifier = createCommitIndexNotifier({ clock, outbox, guard, schedule })
   const blocks = createBlockTransfer({
-    ...{ peerId, rpc: init.rpc, store, clock, log, maySpeak, guard, schedule },
+    peerId,
+    rpc: init.rpc,
+    store,
+    clock,
+    log,
+    maySpeak,
+    guard,
+    schedule,
     nearMax: init.caughtUpEntriesMax ?? caughtUpEntriesMaxDefault,
     isConnected: peer => mesh.isConnected(peer),
     isAwake: group => awake.get(group.partition) === group,

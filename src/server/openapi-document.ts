@@ -217,7 +217,10 @@ function moveReferences(value: unknown, root: string): unknown {
 }
 
 const describeParameter = ({ name, in: location, description, schema }: Parameter): object => ({
-  ...{ in: location ?? 'query', name, description, schema },
+  in: location ?? 'query',
+  name,
+  description,
+  schema,
 })
 
 function contentOf(body: Body): { readonly content: object } {

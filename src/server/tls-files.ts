@@ -5,7 +5,7 @@ import type { Server } from 'node:https'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { decodeFile } from '../api/decode-text.ts'
 import { toKeyPair } from '../api/key-pair.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { realTimers, repeat } from '../time/waiting.ts'
 
@@ -121,4 +121,3 @@ export function watchTlsFiles(
 const endOf = ({ cert }: SecureContextOptions): Date => new Date(new X509Certificate(String(cert)).validTo)
 
 const waiting = 'it may just be written'
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

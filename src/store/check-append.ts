@@ -1,5 +1,6 @@
 // Validates appends for every shared store adapter. It refuses names and strings that would not survive a round trip.
 
+import { aggregateName } from '../core/aggregate-name.ts'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { limits } from '../core/limits.ts'
@@ -71,8 +72,8 @@ export function rolledBack(
   const { type, id } = append.aggregate
   const reason =
     result.type === 'conflict'
-      ? `it expects ${type}/${id} at sequence ${append.expectedSequence}, which would be at ${result.sequence}`
-      : `command ${append.commandId} of ${type}/${id} has taken effect already`
+      ? `it expects ${aggregateName({ type, id })} at sequence ${append.expectedSequence}, which would be at ${result.sequence}`
+      : `command ${append.commandId} of ${aggregateName({ type, id })} has taken effect already`
   return new GlynError(
     'TRANSACTION_ROLLED_BACK',
     `store ${location}: nothing was written, because append ${number} is refused: ${reason}`,

@@ -3,7 +3,7 @@
 import { randomInt } from 'node:crypto'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import { makeDirectory } from './make-directory.ts'
 
 export interface DirectoryLock {
@@ -133,7 +133,7 @@ function explain(
 ): GlynError {
   const { directory, path, holder } = context
   const code = String((error as { code?: unknown } | null)?.code)
-  const text = error instanceof Error ? error.message : String(error)
+  const text = messageOf(error)
   if (isBusy(error)) {
     const message = `data directory ${directory} is in use by ${describeHolder(holder)}; stop it, or use another --data-dir`
     return new GlynError('ALREADY_RUNNING', message, { cause: error, details: { directory, pid: holder } })

@@ -8,6 +8,7 @@ import {
   hash,
   randomBytes,
 } from 'node:crypto'
+import { aggregateNameOfRow } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import type { CommandRecord, RecordedEvent, StoredEvent } from '../core/record.ts'
@@ -58,7 +59,7 @@ export function openRow(keys: Pick<KeyReader, 'find'>, row: StoredEvent): Stored
   const sealed = parseSealed(row.data)
   const id = sealed?.keys[0]
   if (sealed === undefined || id === undefined) return row
-  const name = `${row.aggregateType}/${row.aggregateId}/${row.sequence}`
+  const name = `${aggregateNameOfRow(row)}/${row.sequence}`
   const key = keys.find(id)
   if (key === undefined) {
     throw new GlynError('KEY_UNAVAILABLE', `event ${name}: its key ${id} is not on this node`, {

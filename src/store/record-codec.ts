@@ -1,6 +1,6 @@
 // The deterministic protobuf encoding of a `command` entry's payload, as specified in proto/store/record.proto.
 import { PbfReader, PbfWriter } from 'pbf'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import type { CommandRecord, RecordedEvent } from '../core/record.ts'
 import { pooledBytes } from './pooled-bytes.ts'
 
@@ -71,7 +71,7 @@ export function decodeRecord(bytes: Uint8Array): CommandRecord {
     if (!(draft.firstSequence >= 1)) throw new Error('it has no first sequence')
     if (draft.events.length === 0) throw new Error('it has no events')
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = messageOf(cause)
     throw new GlynError('INVALID_ARGUMENT', `record of ${bytes.length} bytes is not readable: ${why}`, {
       cause,
     })

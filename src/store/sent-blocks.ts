@@ -1,7 +1,7 @@
 // Encodes and verifies blocks that one replica sends to another. Blocks hold only committed entries. The hash chain
 // from the last local hash to the hash that was sent proves that they are unchanged.
 import { type PbfReader, PbfWriter } from 'pbf'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import { decodeConfiguration } from '../raft/configuration.ts'
 import { type Entry, genesisHash } from '../raft/entry.ts'
 import type { CommittedEnd, HardState } from '../raft/raft.ts'
@@ -83,7 +83,7 @@ export function openSentBlock(
     if (last !== undefined && Buffer.compare(last.hash, block.hash) === 0) return { opened, entries }
     why = 'its entries do not fit its hash, or not the log here'
   } catch (error) {
-    why = error instanceof Error ? error.message : String(error)
+    why = messageOf(error)
   }
   throw new GlynError(
     'STORE_CORRUPT',

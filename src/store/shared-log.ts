@@ -2,6 +2,8 @@
 // standby or the restore of an older copy. It then reuses their indexes, and a reader that knew only its index would
 // skip the new entries. Each read therefore starts with the last entry read and compares it, like Raft's consistency
 // check.
+
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
@@ -205,7 +207,7 @@ export function createSharedLog(init: {
     for (const row of rows) {
       if (row.offset !== 0 || row.index <= newest) continue
       const { aggregateType: type, aggregateId: id, sequence } = row
-      const event = isSystemType(type) ? null : `${type}/${id}/${sequence}`
+      const event = isSystemType(type) ? null : `${aggregateName({ type, id })}/${sequence}`
       known.push({ ...entryRefOf(row), readMs: clock.wallTime(), event })
     }
     if (known.length > 2 * rememberedMax) known.splice(0, known.length - rememberedMax)

@@ -1,5 +1,5 @@
 // Verifies a partition's hash chain and reports the first damaged entry.
-import { isGlynError } from '../core/errors.ts'
+import { isGlynError, messageOf } from '../core/errors.ts'
 import { HistoryOffloaded, type OffloadedBlock } from '../core/history-offloaded.ts'
 import { type Entry, genesisHash, type HashEntry, unknownHash } from '../raft/entry.ts'
 import type { LogReader } from '../raft/raft.ts'
@@ -81,7 +81,7 @@ function readStep(log: LogReader, range: { readonly from: number; readonly to: n
     } catch (cause) {
       const [block] = cause instanceof HistoryOffloaded ? cause.blocks : []
       if (block !== undefined) return { type: 'elsewhere', block }
-      return { type: 'fault', index: from, reason: cause instanceof Error ? cause.message : String(cause) }
+      return { type: 'fault', index: from, reason: messageOf(cause) }
     }
   }
 }

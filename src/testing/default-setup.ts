@@ -114,7 +114,11 @@ export const witness = defineHandler<Added>({
 
 /** Parks the events that it fails on and continues with other aggregates. */
 export const clerk = defineHandler<Added>({
-  ...{ name: 'clerk', filter: witness.filter ?? {}, startFrom: 'beginning', onError: 'park', attempts: 2 },
+  name: 'clerk',
+  filter: witness.filter ?? {},
+  startFrom: 'beginning',
+  onError: 'park',
+  attempts: 2,
   handle() {},
 })
 

@@ -1,6 +1,7 @@
 // The simulator's application for seeds that remove history: tickets that end, books that carry their balance forward,
 // and their readers.
 import { defineAggregate, reject } from '../core/aggregate.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { Command } from '../core/command.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { removedEventType } from '../core/system-types.ts'
@@ -55,12 +56,14 @@ const filter = { aggregateTypes: [ticket.type, book.type, daybook.type] }
 
 /** Tracks the events that have not been removed, so every rebuild gives the same result. */
 export const current = defineQuery({
-  ...{ name: 'current', filter, needsEnded: false },
+  name: 'current',
+  filter,
+  needsEnded: false,
   init: db =>
     void db.exec('create table if not exists current (event text primary key, aggregate text not null)'),
   handle(_id, events, { db }) {
     for (const { id, type, aggregate } of events) {
-      const name = `${aggregate.type}/${aggregate.id}`
+      const name = aggregateName(aggregate)
       if (type === removedEventType) db.prepare('delete from current where aggregate = ?').run(name)
       else db.prepare('insert into current values (?, ?)').run(id, name)
     }

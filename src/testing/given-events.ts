@@ -1,8 +1,9 @@
 // Tests a query against a real in-memory read model, using the same code as a node.
 import type { AnyAggregate } from '../core/aggregate.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { EventOf } from '../core/aggregate-types.ts'
 import type { AggregateKey, Metadata } from '../core/command.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { type Forgotten, forgottenEventType } from '../core/system-types.ts'
 import { assertNodeVersion } from '../platform/version.ts'
@@ -173,7 +174,7 @@ async function handleAll(
     const { index, failure } = await applyBatch(run, { partition, events, throughIndex })
     if (failure === null) continue
     const event = events.find(({ position }) => position.index > index)
-    const why = failure.error instanceof Error ? failure.error.message : String(failure.error)
+    const why = messageOf(failure.error)
     throw new GlynError('QUERY_FAILED', `query ${query.name}: handle failed at ${event?.id}: ${why}`, {
       cause: failure.error,
     })
@@ -244,7 +245,7 @@ export function toEnvelopes(events: readonly QueryEvent[]): readonly EventEnvelo
   let before: QueryEvent | undefined
   return events.map((event, eventIndex) => {
     const { aggregate, type, data, version = 1, metadata = {} } = event
-    const key = `${aggregate.type}/${aggregate.id}`
+    const key = aggregateName(aggregate)
     const sequence = (sequences.get(key) ?? 0) + 1
     sequences.set(key, sequence)
     const isSameCommand =

@@ -1,6 +1,7 @@
 // Tests a process manager without a node and without waiting for its timers. Instances run the same code as on a node.
 import { isDeepStrictEqual } from 'node:util'
 import type { Rejection } from '../core/aggregate.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { Command } from '../core/command.ts'
 import { type Decided, decide } from '../core/decide.ts'
 import { noGroup } from '../core/decide-in-group.ts'
@@ -80,14 +81,12 @@ export function givenProcess<Process extends AnyProcess>(
 ): GivenProcess<Process> {
   checkProcess(process)
   const start: Scenario = {
-    ...{
-      nowMs: Date.parse(givenTime),
-      events: [],
-      instances: new Map(),
-      timers: [],
-      sent: [],
-      sentBefore: 0,
-    },
+    nowMs: Date.parse(givenTime),
+    events: [],
+    instances: new Map(),
+    timers: [],
+    sent: [],
+    sentBefore: 0,
   }
   return createGiven(process, deliverEvents(process, start, events))
 }
@@ -179,8 +178,12 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
   const aggregate = processAggregate(process)
   const before = (scenario.instances.get(instance) ?? aggregate.emptyState) as InstanceState
   const context = {
-    ...{ id: instance, sequence: before.sequence, time: new Date(scenario.nowMs).toISOString() },
-    ...{ commandId: 'given', metadata: {}, group: noGroup },
+    id: instance,
+    sequence: before.sequence,
+    time: new Date(scenario.nowMs).toISOString(),
+    commandId: 'given',
+    metadata: {},
+    group: noGroup,
   }
   const ask = (access: StateAccess): Decided => decide(aggregate, before, command, context, access)
   let decided: Decided
@@ -225,7 +228,7 @@ function describeCommand({ type, data }: Command): string {
 }
 
 const shown = ({ aggregate: { type, id }, command }: Pick<Send, 'aggregate' | 'command'>): unknown => ({
-  to: `${type}/${id}`,
+  to: aggregateName({ type, id }),
   command: command.type,
   data: throughJson(command.data),
 })

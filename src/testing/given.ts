@@ -2,6 +2,7 @@
 
 import { AssertionError } from 'node:assert'
 import { type AnyAggregate, checkAggregate, type Rejection } from '../core/aggregate.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { CodeOf, CommandOf, EventOf, StateOf } from '../core/aggregate-types.ts'
 import { invariant } from '../core/assert.ts'
 import { claimed, claimedTwice, isAmong, newClaims } from '../core/claims.ts'
@@ -179,7 +180,7 @@ function createWhen<Definition extends AnyAggregate>(
   const changes = result.type === 'accepted' ? (result.others ?? []) : []
   const others = new Map(before.others)
   for (const { aggregate: key, definition, events, state } of changes) {
-    const name = `${key.type}/${key.id}`
+    const name = aggregateName(key)
     const sequence = sequenceAfter(definition, others.get(name)?.sequence ?? 0, events)
     others.set(name, { definition, state: deepFreeze(state), sequence })
   }
@@ -296,12 +297,12 @@ function findOther(
   { type, id }: AggregateKey,
   named?: AnyAggregate,
 ): Member {
-  const given = others.get(`${type}/${id}`)
+  const given = others.get(aggregateName({ type, id }))
   if (given !== undefined) return given
   const known = [definition, ...[...others.values()].map(other => other.definition)]
   const other = named ?? known.find(one => one.type === type)
   if (other !== undefined) return memberAfter(other, [])
-  const text = `${type}/${id} is not known here; say given(…).and(${type}, '${id}'), with the definition of ${type}`
+  const text = `${aggregateName({ type, id })} is not known here; say given(…).and(${type}, '${id}'), with the definition of ${type}`
   throw new GlynError('AGGREGATE_FAILED', text)
 }
 

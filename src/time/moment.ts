@@ -38,7 +38,14 @@ const withNumbers = (text: string): string =>
 
 /** The UTC offsets, in hours, of the zone names used in e-mail headers. */
 const zones: Readonly<Record<string, number>> = {
-  ...{ EST: -5, EDT: -4, CST: -6, CDT: -5, MST: -7, MDT: -6, PST: -8, PDT: -7 },
+  EST: -5,
+  EDT: -4,
+  CST: -6,
+  CDT: -5,
+  MST: -7,
+  MDT: -6,
+  PST: -8,
+  PDT: -7,
 }
 
 /**

@@ -55,7 +55,10 @@ t.test('a leader that cannot check a condition is never given the command', asyn
   } as unknown as Rpc)
   const command = {
     aggregate: { type: 'counter', id: 'a' },
-    ...{ command: { type: 'Add', data: {} }, commandId: 'c', metadata: {}, expectedSequence: 3 },
+    command: { type: 'Add', data: {} },
+    commandId: 'c',
+    metadata: {},
+    expectedSequence: 3,
   }
   await t.rejects(remote.execute('leader', 1, command, 1000), {
     code: 'UNAVAILABLE',

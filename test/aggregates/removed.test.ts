@@ -77,7 +77,12 @@ t.test('what was decided on the events of before is refused, and so are events f
   const append = (commandId: string, expectedSequence: number, type = 'Added') =>
     solo.host.append(partition, [
       {
-        ...{ partition, aggregate: key, expectedSequence, commandId, timeMs: 1, metadata: '{}' },
+        partition,
+        aggregate: key,
+        expectedSequence,
+        commandId,
+        timeMs: 1,
+        metadata: '{}',
         events: [{ type, version: 1, data: '{"by":1,"through":1}' }],
       },
     ])
@@ -86,8 +91,12 @@ t.test('what was decided on the events of before is refused, and so are events f
   await solo.add('b', 1)
   const forged = await solo.host.append(partition, [
     {
-      ...{ partition, aggregate: { type: 'counter', id: 'b' }, expectedSequence: 1, commandId: 'x' },
-      ...{ timeMs: 1, metadata: '{}' },
+      partition,
+      aggregate: { type: 'counter', id: 'b' },
+      expectedSequence: 1,
+      commandId: 'x',
+      timeMs: 1,
+      metadata: '{}',
       events: [{ type: removedEventType, version: 1, data: '{"through":1}' }],
     },
   ])
@@ -124,8 +133,12 @@ t.test('what is left of one is not imported while a member would take it for dam
   t.teardown(() => solo.stop())
   const answers = await solo.host.append(partition, [
     {
-      ...{ partition, aggregate: key, expectedSequence: 2, commandId: `${removeIdPrefix}2` },
-      ...{ timeMs: 1, metadata: '{}' },
+      partition,
+      aggregate: key,
+      expectedSequence: 2,
+      commandId: `${removeIdPrefix}2`,
+      timeMs: 1,
+      metadata: '{}',
       events: [{ type: removedEventType, version: 1, data: '{"through":2}' }],
     },
   ])

@@ -111,7 +111,12 @@ export async function createChaosArchive(folder: string): Promise<ChaosArchive> 
   }
 
   return {
-    ...{ path, delayFile, store, open, increments, mended },
+    path,
+    delayFile,
+    store,
+    open,
+    increments,
+    mended,
     async begin(kind, random) {
       switch (kind) {
         case 'archive-slow': {

@@ -10,7 +10,12 @@ import { createSmallRun } from './small-history.ts'
 const { lines, dump } = createSmallRun()
 const events = dump.nodes[0]?.events ?? []
 const call = (id: string, op: ParcelCall['op'], invokedAt: number, end: ParcelCall['end']): ParcelCall => ({
-  ...{ id, op, invokedAt, end, endedAt: invokedAt + 10, node: 'n1' },
+  id,
+  op,
+  invokedAt,
+  end,
+  endedAt: invokedAt + 10,
+  node: 'n1',
   commandId: op === 'pack' || op === 'close' ? `${id}/${op}` : null,
 })
 const packed = (id: string): ParcelEvent => ({ id, sequence: 1, type: 'Packed', commandId: `${id}/pack` })
@@ -21,17 +26,22 @@ const calls = [
   call('gone', 'delete', 900, { type: 'deleted' }),
 ]
 const told: Told = {
-  ...{ lines, calls: pairCalls(lines), truth: new Map([[1, events]]), deleted: new Set(['gone']) },
+  lines,
+  calls: pairCalls(lines),
+  truth: new Map([[1, events]]),
+  deleted: new Set(['gone']),
   parcelCalls: Map.groupBy(calls, ({ id }) => id),
 }
 /** After c1 was acknowledged, and before c2 was sent. */
 const right: Restored = {
-  ...{ madeAt: 'then', atMs: 440, beforeMs: 420, isPartial: false, mayLackEnded: false },
-  ...{
-    events: events.slice(0, 3),
-    parcels: [packed('kept'), removed('gone')],
-    balances: { 'acc-0': [10, 10] },
-  },
+  madeAt: 'then',
+  atMs: 440,
+  beforeMs: 420,
+  isPartial: false,
+  mayLackEnded: false,
+  events: events.slice(0, 3),
+  parcels: [packed('kept'), removed('gone')],
+  balances: { 'acc-0': [10, 10] },
 }
 
 t.test('a restore that is not as it was then is found', async t => {

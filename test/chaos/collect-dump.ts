@@ -80,7 +80,8 @@ export async function collectDisk(
   const tally = readTally(join(dataDirectory, 'queries', 'tally.db'))
   const isOfParcel = ({ aggregate }: SeenEvent): boolean => aggregate.startsWith(parcelType)
   const dump = {
-    ...{ node: node.name, isMember: status.isMember },
+    node: node.name,
+    isMember: status.isMember,
     ...disk,
     feed: status.live?.feed ?? null,
     answers: status.live?.answers ?? null,
@@ -103,8 +104,13 @@ export async function readDisk(
     if (archive !== null && store.archivable !== undefined) {
       const { cluster } = await archive.open()
       const { fetch } = createBlockFetch({
-        ...{ archive: archive.store, clock: systemClock, log: silentLog, cluster: () => cluster },
-        ...{ blocks: store.archivable, closed: closed.signal, waitMsMax: feedMsMax },
+        archive: archive.store,
+        clock: systemClock,
+        log: silentLog,
+        cluster: () => cluster,
+        blocks: store.archivable,
+        closed: closed.signal,
+        waitMsMax: feedMsMax,
       })
       store.archivable.fetchWith(fetch)
     }

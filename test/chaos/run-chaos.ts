@@ -165,7 +165,12 @@ async function runIn(
       load.push(parcels.run(seededRandom(options.seed * 1000 - number), stopped.signal))
     const founders = cluster.members()
     const nemesis = createNemesis({
-      ...{ ...options, history, cluster, network, archive, random },
+      ...options,
+      history,
+      cluster,
+      network,
+      archive,
+      random,
       onUntold: text => violations.push({ guarantee: 'run', text }),
     })
     try {
@@ -188,13 +193,20 @@ async function runIn(
       if (archive !== null && options.archive !== null) {
         print('the archive is restored to its restore points')
         const told = {
-          ...{ lines: history.lines, calls: pairCalls(history.lines) },
+          lines: history.lines,
+          calls: pairCalls(history.lines),
           parcelCalls: Map.groupBy(parcels.calls, ({ id }) => id),
           truth: Map.groupBy(committedEvents(dump), ({ partition }) => partition),
           deleted: new Set(kept[0]?.feed.filter(({ isDeletion }) => isDeletion).map(({ id }) => id)),
         }
         const { violations: wrong, ...restores } = await restorePoints({
-          ...{ ...options.archive, ...files, archive, folder, accounts, told, signal },
+          ...options.archive,
+          ...files,
+          archive,
+          folder,
+          accounts,
+          told,
+          signal,
           beganAtMs: history.beganAtMs,
         })
         violations.push(...wrong)
@@ -316,7 +328,8 @@ async function dumpCluster(
       ?.partitions.every(({ id, voters }) => id === 0 || voters.includes(node.peerId() ?? ''))
     if (live !== null)
       parcels.push({
-        ...{ node: node.name, ...live.parcels },
+        node: node.name,
+        ...live.parcels,
         disk: hasAll === true ? disk.parcels : null,
         tally: known.founders.includes(node) ? disk.parcelTally : null,
       })

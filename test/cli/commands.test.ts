@@ -299,12 +299,28 @@ t.test('who removes a member is warned before something gets worse', async t => 
   const see = (reachable: string): Parameters<typeof removalWarnings>[0] => ({
     cluster: { ...status.cluster, replicas: 3 },
     members: names.map(name => ({
-      ...{ peerId: name, name, state: 'active', role: 'full', addresses: [], level: 2 },
-      ...{ reachable: reachable.includes(name), unreachableSince: null, lastWords: null },
-      ...{ noContactWith: [], zone: null, isMissing: false, clockOffsetMs: null, leads: 0 },
+      peerId: name,
+      name,
+      state: 'active',
+      role: 'full',
+      addresses: [],
+      level: 2,
+      reachable: reachable.includes(name),
+      unreachableSince: null,
+      lastWords: null,
+      noContactWith: [],
+      zone: null,
+      isMissing: false,
+      clockOffsetMs: null,
+      leads: 0,
     })),
     partitions: ['abcd', 'abc', 'bcd'].map((voters, id) => ({
-      ...{ id, leader: null, term: 1, voters: [...voters], learners: [], commitIndex: 1 },
+      id,
+      leader: null,
+      term: 1,
+      voters: [...voters],
+      learners: [],
+      commitIndex: 1,
     })),
   })
   t.strictSame(removalWarnings(see('abc'), 'd'), [], 'a dead one, and enough others')

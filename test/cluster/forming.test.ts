@@ -185,7 +185,10 @@ t.test('nobody forms a cluster beside a node that has not said yet whether it ha
     addresses: [],
   } as const
   const gathering = createGatherings({
-    ...{ mesh: mesh as Mesh, rpc: rpc as Rpc, self: () => node, settings: () => undefined },
+    mesh: mesh as Mesh,
+    rpc: rpc as Rpc,
+    self: () => node,
+    settings: () => undefined,
   }).begin(
     { expect: 1, record: noPromise, write: async () => {} },
     { topic: 'test', scope: 'default' },

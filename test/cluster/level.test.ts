@@ -30,7 +30,12 @@ import {
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const nodeOf = (peerId: string, level?: number): ClusterNode => ({
-  ...{ peerId, storageId: `${peerId}-disk`, name: peerId, role: 'full', state: 'active', addresses: [] },
+  peerId,
+  storageId: `${peerId}-disk`,
+  name: peerId,
+  role: 'full',
+  state: 'active',
+  addresses: [],
   ...(level === undefined ? {} : { level }),
 })
 const put = (peerId: string, level?: number): ControllerCommand => ({
@@ -89,7 +94,10 @@ function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, n
   let state = fold(...listed.map((node): ControllerCommand => ({ type: 'put-node', node })))
   const submitted: string[] = []
   const raiser = createLevelRaiser({
-    ...{ self: 'a', release, clock, log: silentLog },
+    self: 'a',
+    release,
+    clock,
+    log: silentLog,
     controller: {
       state: () => state,
       isLeader: () => true,

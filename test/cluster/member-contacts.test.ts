@@ -54,7 +54,9 @@ function start(names: string, { notMet = '', older = '' } = {}) {
     listeners.get(b)?.(a, isConnected)
   }
   return {
-    ...{ clock, silent, asked: () => asked },
+    clock,
+    silent,
+    asked: () => asked,
     of(name: string): MemberContacts {
       const found = all[name]
       if (found === undefined) throw new Error(`there is no ${name}`)

@@ -83,7 +83,11 @@ for (const [title, ids, secondSize] of [
 }
 
 const nodeOf = (peerId: string): ClusterNode => ({
-  ...{ peerId, storageId: 's', name: peerId, role: 'full', state: 'active' },
+  peerId,
+  storageId: 's',
+  name: peerId,
+  role: 'full',
+  state: 'active',
   addresses: [`/memory/${peerId}/p2p/${peerId}`],
 })
 const stateOf = (...names: readonly string[]): ClusterState => ({
@@ -108,7 +112,11 @@ function oneSide(
     },
   }
   const others = createOtherClusters({
-    ...{ mesh: mesh as Mesh, clock, log: silentLog, state: init.state, hasFormedAlone: () => true },
+    mesh: mesh as Mesh,
+    clock,
+    log: silentLog,
+    state: init.state,
+    hasFormedAlone: () => true,
     secondCluster: { reason: () => undefined, remember: async () => {}, keep: async () => {} },
     settings: () => ({ clusterId, topic: 'test', scope: 'default', partitions: 1, replicas: 3 }),
     onReplaced: init.onReplaced ?? (async () => true),

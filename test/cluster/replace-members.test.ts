@@ -27,15 +27,13 @@ import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 const partitions = 16
 const node = (name: string, more: Partial<ClusterNode> = {}): ClusterNode => ({
-  ...{
-    peerId: `peer-of-${name}`,
-    storageId: 's',
-    name,
-    role: 'full',
-    state: 'active',
-    addresses: [],
-    level: 3,
-  },
+  peerId: `peer-of-${name}`,
+  storageId: 's',
+  name,
+  role: 'full',
+  state: 'active',
+  addresses: [],
+  level: 3,
   ...more,
 })
 const idOf = (name: string): string => `peer-of-${name}`

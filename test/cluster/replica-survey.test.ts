@@ -7,7 +7,11 @@ import { silentLog } from '../../src/core/log.ts'
 
 /** `isSure`: it leads. Otherwise it knows of no leader, and has what it had when it last heard one. */
 const seating = (partition: number, voters: readonly string[], isSure: boolean): GroupConfiguration => ({
-  ...{ partition, isSure, term: 1, index: 1, leader: isSure ? (voters[0] ?? null) : null },
+  partition,
+  isSure,
+  term: 1,
+  index: 1,
+  leader: isSure ? (voters[0] ?? null) : null,
   configuration: { voters: voters.map(peerId => `${peerId}/s` as const), learners: [] },
 })
 

@@ -42,8 +42,18 @@ const order: AnyAggregate = defineAggregate({
 
 const event = (type: string, data: unknown, version = 1) => ({ type, version, data })
 const row = (type: string, data: unknown, version = 1): StoredEvent => ({
-  ...{ partition: 1, index: 7, offset: 0, aggregateType: 'order', aggregateId: 'o/1', sequence: 3 },
-  ...{ type, version, data: JSON.stringify(data), metadata: '{}', commandId: 'c', timeMs: 0 },
+  partition: 1,
+  index: 7,
+  offset: 0,
+  aggregateType: 'order',
+  aggregateId: 'o/1',
+  sequence: 3,
+  type,
+  version,
+  data: JSON.stringify(data),
+  metadata: '{}',
+  commandId: 'c',
+  timeMs: 0,
 })
 
 t.test('an event becomes its parts, each in its newest version and under its name of now', async t => {
@@ -138,7 +148,8 @@ t.test('what split returns is checked', async t => {
     ],
   ] as const)
     t.throws(() => upcastEvent(returning(split), event('Old', {})), {
-      ...{ code: 'AGGREGATE_FAILED', message },
+      code: 'AGGREGATE_FAILED',
+      message,
       details: { misfit: 'upcast-failed' },
     })
 })

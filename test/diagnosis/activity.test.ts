@@ -12,7 +12,12 @@ import type { RpcHandler } from '../../src/mesh/rpc.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 const step = (at: number, partial: Partial<ActivityStep>): ActivityStep => ({
-  ...{ at, accepted: 0, rejected: 0, failed: 0, errors: {}, durations: [] },
+  at,
+  accepted: 0,
+  rejected: 0,
+  failed: 0,
+  errors: {},
+  durations: [],
   ...partial,
 })
 const last = <Item>(items: readonly Item[], count: number): readonly Item[] => items.slice(-count)
@@ -63,7 +68,11 @@ t.test('any member answers for all, and names those that do not', async t => {
   const start = (self: string) => {
     const counts = createCallCounts()
     const read = createActivity({
-      ...{ self, clock, log: silentLog, counts: counts.commands, closed: closing.signal },
+      self,
+      clock,
+      log: silentLog,
+      counts: counts.commands,
+      closed: closing.signal,
       state: () => ({ ...emptyClusterState, nodes }),
       isThere: peerId => peerId !== 'c',
       rpc: {

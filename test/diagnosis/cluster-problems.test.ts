@@ -35,9 +35,14 @@ t.test('a problem that several nodes have is told once, with those who have it a
     return problems
   }
   const told = (name: string, given: Parameters<typeof sources>[0]): MemberReport => ({
-    ...{ peerId: `peer-${name}`, name, runs: [] },
+    peerId: `peer-${name}`,
+    name,
+    runs: [],
     problems: seen({ self: `peer-${name}`, ...given }).map(({ promise, ...problem }) => ({
-      ...{ ...problem, promise: promise.name, kind: promise.kind, severity: promise.severity },
+      ...problem,
+      promise: promise.name,
+      kind: promise.kind,
+      severity: promise.severity,
     })),
   })
   const failing = { queries: [query({ name: 'sum', state: 'failed' })] }
@@ -115,7 +120,11 @@ t.test('members are asked together and seldom, and silence is no answer', async 
     },
   }
   const ask = createMemberPoller({
-    ...{ self: 'peer-a', clock, log: silentLog, state: () => state, here: () => nothing },
+    self: 'peer-a',
+    clock,
+    log: silentLog,
+    state: () => state,
+    here: () => nothing,
     isThere: peerId => peerId !== 'peer-e',
     levelOf: peerId => (peerId === 'peer-c' ? 3 : 4),
     rpc: {
@@ -146,7 +155,11 @@ t.test('a node answers members only, from one look a second', async t => {
   let looks = 0
   let answer: RpcHandler = () => new Uint8Array()
   createMemberPoller({
-    ...{ self: 'peer-a', clock, log: silentLog, state: () => state, levelOf: () => 4 },
+    self: 'peer-a',
+    clock,
+    log: silentLog,
+    state: () => state,
+    levelOf: () => 4,
     isThere: () => true,
     here() {
       looks += 1

@@ -19,7 +19,11 @@ const account = defineAggregate({
 })
 const order = defineAggregate({ ...account, type: 'order', events: ['Placed'], upcast: {} })
 const stored: EventKind = {
-  ...{ aggregateType: 'customer', eventType: 'Moved', version: 1, events: 1, aggregates: 1 },
+  aggregateType: 'customer',
+  eventType: 'Moved',
+  version: 1,
+  events: 1,
+  aggregates: 1,
   first: { partition: 1, index: 1 },
 }
 const aggregates = new Map([account, order].map(definition => [definition.type, { definition }]))

@@ -18,9 +18,14 @@ t.test('old records that were imported since say nothing about how far back that
     const isCommand = place === 100
     const isPast = place > 200
     return {
-      ...{ partition: 1, index: place + 1, aggregateType: 'order', aggregateId: `${place}`, sequence: 1 },
+      partition: 1,
+      index: place + 1,
+      aggregateType: 'order',
+      aggregateId: `${place}`,
+      sequence: 1,
       commandId: isCommand ? commandId : isPast ? 'glyn:past/1' : `${place}`,
-      ...{ metadata: '{}', timeMs: isPast ? 0 : nowMs - 3_600_000 + place },
+      metadata: '{}',
+      timeMs: isPast ? 0 : nowMs - 3_600_000 + place,
     }
   })
   const finder = createEventFinder({
@@ -59,13 +64,14 @@ function setUp() {
   })
   const happen = (metadata: object = {}): void =>
     void rows.push({
-      ...{ partition: 1, index: rows.length + 1, aggregateType: 'order', aggregateId: `${rows.length + 1}` },
-      ...{
-        sequence: 1,
-        commandId: `c${rows.length}`,
-        metadata: JSON.stringify(metadata),
-        timeMs: wallTime(),
-      },
+      partition: 1,
+      index: rows.length + 1,
+      aggregateType: 'order',
+      aggregateId: `${rows.length + 1}`,
+      sequence: 1,
+      commandId: `c${rows.length}`,
+      metadata: JSON.stringify(metadata),
+      timeMs: wallTime(),
     })
   return {
     finder,

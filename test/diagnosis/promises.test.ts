@@ -81,8 +81,13 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       first: [
         {
           aggregate: { type: 'account', id: 'a' },
-          ...{ partition: 1, sequence: 1, eventType: 'Opened', version: 2, reason: 'it is newer' },
-          ...{ misfit: 'unknown-version', since: new Date(nowMs).toISOString() },
+          partition: 1,
+          sequence: 1,
+          eventType: 'Opened',
+          version: 2,
+          reason: 'it is newer',
+          misfit: 'unknown-version',
+          since: new Date(nowMs).toISOString(),
         },
       ],
     },
@@ -121,8 +126,18 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
 
 function reaction(partial: object) {
   return {
-    ...{ name: 'letters', kind: 'handler' as const, file: null, state: 'running' as const, partitions: 1 },
-    ...{ lag: 0, lagSeconds: 0, timers: 0, refused: 0, passedOver: 0, lost: [], lastError: null },
+    name: 'letters',
+    kind: 'handler' as const,
+    file: null,
+    state: 'running' as const,
+    partitions: 1,
+    lag: 0,
+    lagSeconds: 0,
+    timers: 0,
+    refused: 0,
+    passedOver: 0,
+    lost: [],
+    lastError: null,
     ...partial,
   }
 }

@@ -11,7 +11,12 @@ import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 const node = (peerId: string): ClusterNode => ({
-  ...{ peerId, storageId: 's', name: peerId, role: 'full', state: 'active', addresses: [] },
+  peerId,
+  storageId: 's',
+  name: peerId,
+  role: 'full',
+  state: 'active',
+  addresses: [],
 })
 
 const partitions = 8

@@ -107,7 +107,11 @@ const cases: readonly (readonly [
     'a move stands still, and another one waits for a node that is gone',
     {
       stalledMoves: [3, 7].map(partition => ({
-        ...{ partition, peerId: 'peer-b', step: 'promote', waitsFor: 'copy', standsMs: 720_000 },
+        partition,
+        peerId: 'peer-b',
+        step: 'promote',
+        waitsFor: 'copy',
+        standsMs: 720_000,
       })),
     },
     /^the move of partition 3, 7 has stood still for 12 min: node b is to get a vote, and does not catch up: look at its log/,
@@ -182,7 +186,10 @@ const cases: readonly (readonly [
     {
       disk: { path: '/data', freeBytes: 1024 ** 4, totalBytes: 2 * 1024 ** 4, daysLeft: 29 },
       store: {
-        ...{ type: 'local', location: '/data/glyn.db', bytes: 1024 ** 3, problem: null },
+        type: 'local',
+        location: '/data/glyn.db',
+        bytes: 1024 ** 3,
+        problem: null,
         savesBytes: savedBytes({ bytes: 1000 * 1024 ** 2, events: 5_000_000 }),
       },
     },
@@ -198,7 +205,11 @@ const cases: readonly (readonly [
     'a shared store lost entries, today and the week before',
     {
       truncations: [0, 7].map(days => ({
-        ...{ partition: 1, keptIndex: 3, lostIndex: 5, events: [], knownMs: 0 },
+        partition: 1,
+        keptIndex: 3,
+        lostIndex: 5,
+        events: [],
+        knownMs: 0,
         timeMs: nowMs - days * 86_400_000,
       })),
     },
@@ -295,7 +306,12 @@ t.test('explain names the problems of one partition', async t => {
 
 t.test('a brief status counts partitions in place of listing them', t => {
   const about = {
-    ...{ peerId: 'peer-a', name: 'a', version: '', addresses: [], dataDirectory: null, uptimeSeconds: 0 },
+    peerId: 'peer-a',
+    name: 'a',
+    version: '',
+    addresses: [],
+    dataDirectory: null,
+    uptimeSeconds: 0,
     certificateEnds: null,
     state: 'ready',
   } as const
@@ -364,7 +380,10 @@ const record = (seconds: number, partial: object) => ({
 })
 
 const refusal = (second: number) => ({
-  ...{ commandId: `c-${second}`, command: 'Withdraw', code: 'too_much', message: 'at most 7' },
+  commandId: `c-${second}`,
+  command: 'Withdraw',
+  code: 'too_much',
+  message: 'at most 7',
   time: new Date(nowMs + second * 1000).toISOString(),
 })
 

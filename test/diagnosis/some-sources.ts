@@ -130,16 +130,16 @@ export function sources(
 
 /** What a member says of its archive; a copies. Null: it has none. */
 export const archiving = (name: string, partial: Partial<ArchiveState> | null = {}): MemberWorkload => ({
-  ...{ peerId: `peer-${name}`, name, runs: [] },
+  peerId: `peer-${name}`,
+  name,
+  runs: [],
   archive: partial && {
-    ...{
-      location: 'file:///mnt/archive',
-      isWriter: name === 'a',
-      copying: null,
-      problem: null,
-      increments: 200,
-      keys: null,
-    },
+    location: 'file:///mnt/archive',
+    isWriter: name === 'a',
+    copying: null,
+    problem: null,
+    increments: 200,
+    keys: null,
     restorePoint: new Date(nowMs - 5000).toISOString(),
     completeUntil: new Date(nowMs - 5000).toISOString(),
     ...partial,

@@ -36,7 +36,10 @@ const lines = ({ boxes, lanes }: Story): readonly string[] =>
 t.test('an order tells what became of it, and what comes next', async t => {
   let node: GlynNode | undefined
   node = await createNode({
-    ...{ topic: 'test', dataDirectory: null, partitions: 3, timing: testTiming },
+    topic: 'test',
+    dataDirectory: null,
+    partitions: 3,
+    timing: testTiming,
     configDirectory: join(repository, 'examples/orders/config'),
     handlers: [
       defineHandler({
@@ -135,8 +138,15 @@ t.test('an order tells what became of it, and what comes next', async t => {
 t.test('what a process does says nothing of events that somebody may not read', t => {
   const kind: Story['boxes'][number]['kind'] = 'step'
   const box = {
-    ...{ time: '2026-01-31T08:00:00.000Z', kind, data: null, because: null, reason: null },
-    ...{ commands: [], isEnd: false, isTimer: false, timers: [] },
+    time: '2026-01-31T08:00:00.000Z',
+    kind,
+    data: null,
+    because: null,
+    reason: null,
+    commands: [],
+    isEnd: false,
+    isTimer: false,
+    timers: [],
   } satisfies Partial<Story['boxes'][number]>
   const timer = { name: 'reminder', due: '2026-01-31T09:00:00.000Z', state: 'waits', commands: [] } as const
   const process = (id: string) => {
@@ -172,13 +182,16 @@ t.test('of an event that led to thousands, only what is told is read', async t =
   const effects = Array.from({ length: 20_000 }, (_, place) => `mail/${place}/1`)
   let read = 0
   const event = (type: string, id: string) => ({
-    ...{ id: `${type}/${id}/1`, aggregate: { type, id }, sequence: 1, type: 'Sent', version: 1, data: {} },
-    ...{
-      position: { partition: 1, index: 1 },
-      metadata: {},
-      commandId: 'c',
-      time: '2026-01-31T08:00:00.000Z',
-    },
+    id: `${type}/${id}/1`,
+    aggregate: { type, id },
+    sequence: 1,
+    type: 'Sent',
+    version: 1,
+    data: {},
+    position: { partition: 1, index: 1 },
+    metadata: {},
+    commandId: 'c',
+    time: '2026-01-31T08:00:00.000Z',
   })
   const sources: StorySources = {
     async events({ type, id }) {
@@ -214,14 +227,15 @@ t.test('where nobody leads, the rest is told, and who could not be asked', async
     return Promise.reject(new GlynError('UNAVAILABLE', `partition 2 of ${id} has no leader`))
   }
   const event = {
-    ...{
-      id: 'order/a/1',
-      aggregate: { type: 'order', id: 'a' },
-      sequence: 1,
-      type: 'OrderPlaced',
-      version: 1,
-    },
-    ...{ data: {}, position: { partition: 1, index: 1 }, commandId: 'c', time: '2026-01-31T08:00:00.000Z' },
+    id: 'order/a/1',
+    aggregate: { type: 'order', id: 'a' },
+    sequence: 1,
+    type: 'OrderPlaced',
+    version: 1,
+    data: {},
+    position: { partition: 1, index: 1 },
+    commandId: 'c',
+    time: '2026-01-31T08:00:00.000Z',
     metadata: { 'glyn.causationId': 'stock/gadget/7' },
   }
   const sources = () =>

@@ -237,8 +237,13 @@ t.test('the packed tarball works in an empty directory', async t => {
     ]
     writeFileSync(join(home, 'check.ts'), `${lines.join('\n')}\n`)
     const compilerOptions = {
-      ...{ strict: true, exactOptionalPropertyTypes: true, noEmit: true },
-      ...{ target: 'es2024', module: 'nodenext', moduleResolution: 'nodenext', types: [] },
+      strict: true,
+      exactOptionalPropertyTypes: true,
+      noEmit: true,
+      target: 'es2024',
+      module: 'nodenext',
+      moduleResolution: 'nodenext',
+      types: [],
       // What our own declarations name must be there too.
       skipLibCheck: false,
     }

@@ -26,9 +26,14 @@ t.test('old events leave to a bucket, are refused while it is away, and come bac
   // While the server makes itself ready for the first object.
   installS3Client(folder)
   const options = {
-    ...{ topic: 'old', dataDirectory: join(folder, 'node'), aggregates: [counter], partitions: 1 },
-    ...{ archive: `s3://glyn/old?endpoint=${server.endpoint}`, compressAfter: 0 },
-    ...{ keepLocalMs: 1, archiveAlone: true },
+    topic: 'old',
+    dataDirectory: join(folder, 'node'),
+    aggregates: [counter],
+    partitions: 1,
+    archive: `s3://glyn/old?endpoint=${server.endpoint}`,
+    compressAfter: 0,
+    keepLocalMs: 1,
+    archiveAlone: true,
   }
   let node = await startNode(options, pace)
   t.teardown(() => node.close())

@@ -21,7 +21,10 @@ async function start(t: Test, { ways = ['c'] }: { readonly ways?: readonly strin
     await mesh.start()
     const rpc = createRpc({ mesh, clock })
     const detours = createDetours({
-      ...{ rpc, mesh, clock, onChange() {} },
+      rpc,
+      mesh,
+      clock,
+      onChange() {},
       isMember: peer => peer !== 'x',
       ways: () => ways,
     })
@@ -42,7 +45,7 @@ async function start(t: Test, { ways = ['c'] }: { readonly ways?: readonly strin
     await clock.advance(timeoutMs + 10)
     return await outcome
   }
-  return { ...{ clock, network, asked, ask }, peer: (name: string) => peers.get(name) as Detours }
+  return { clock, network, asked, ask, peer: (name: string) => peers.get(name) as Detours }
 }
 
 t.test('a request to a peer that is not reached comes to it as if there were no detour', async t => {

@@ -24,7 +24,10 @@ t.test('events that were compressed count as before', async t => {
   const dataDirectory = t.testdir()
   const start = (compressAfter?: number) =>
     createNode({
-      ...{ topic: 'compressed', dataDirectory, aggregates: [account], partitions: 1 },
+      topic: 'compressed',
+      dataDirectory,
+      aggregates: [account],
+      partitions: 1,
       ...(compressAfter === undefined ? {} : { compressAfter }),
     })
   const blocks = (): number => {

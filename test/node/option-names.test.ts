@@ -40,7 +40,12 @@ t.test('a misspelt condition of a call is refused, and what is none of ours is i
   const own = { tenant: 'north' }
   const node = await createNode(
     asJavaScript({
-      ...{ topic: 'bank', dataDirectory: null, partitions: 1, aggregates: [bankAccount], log, ...own },
+      topic: 'bank',
+      dataDirectory: null,
+      partitions: 1,
+      aggregates: [bankAccount],
+      log,
+      ...own,
     }),
   )
   t.teardown(() => node.close())

@@ -41,7 +41,10 @@ t.test('the state of an aggregate is read as it was, from everywhere', async t =
   t.teardown(() => node.close())
   const append = (expectedSequence: number, time: string, type: string, data = {}) => ({
     aggregate: { type: 'bank_account', id: 'acc-1' },
-    ...{ expectedSequence, commandId: `c-${expectedSequence}`, timeMs: Date.parse(time), metadata: '{}' },
+    expectedSequence,
+    commandId: `c-${expectedSequence}`,
+    timeMs: Date.parse(time),
+    metadata: '{}',
     events: [{ type, version: 1, data: JSON.stringify(data) }],
   })
   await node.append([
@@ -83,7 +86,9 @@ t.test('records of the past have their dates, and nobody acts on them', async t 
   const cwd = await createFolder(t)
   const handled: string[] = []
   const node = await createNode({
-    ...{ ...settings, dataDirectory: join(cwd, 'data'), control: true },
+    ...settings,
+    dataDirectory: join(cwd, 'data'),
+    control: true,
     aggregates: [bankAccount],
     queries: [
       defineQuery({
@@ -101,7 +106,9 @@ t.test('records of the past have their dates, and nobody acts on them', async t 
     ],
     processes: [
       defineProcess({
-        ...{ name: 'present', startFrom: 'beginning', emptyState: null },
+        name: 'present',
+        startFrom: 'beginning',
+        emptyState: null,
         filter: { aggregates: [bankAccount], eventTypes: ['AccountOpened'] },
         correlate: ({ aggregate }) => aggregate.id,
         react: (_state, { aggregate }) => [

@@ -73,7 +73,12 @@ t.test('everything is announced again when a member comes, and not for clients',
       partition === 3
         ? undefined
         : {
-            ...{ clusterId: 'c1', partition, term: 3, leader: 'a', addresses: [], replicas: ['a'] },
+            clusterId: 'c1',
+            partition,
+            term: 3,
+            leader: 'a',
+            addresses: [],
+            replicas: ['a'],
             issuedAtMs: 1,
           },
   })

@@ -57,7 +57,12 @@ async function setting(
   })
   const create = (peerId: string, store: Pick<LocalStore, 'readBlocks' | 'takeBlocks'>) =>
     createBlockTransfer({
-      ...{ peerId, rpc: rpc(peerId), store, clock, log: silentLog, nearMax: 20 },
+      peerId,
+      rpc: rpc(peerId),
+      store,
+      clock,
+      log: silentLog,
+      nearMax: 20,
       maySpeak: peer => peer !== 'stranger' && peer !== removed,
       isConnected: () => true,
       isAwake: () => true,
@@ -67,26 +72,34 @@ async function setting(
   for (const [peerId, store] of Object.entries(members)) if (typeof store !== 'string') create(peerId, store)
   const store = createMemoryStore({ blockCharacters: 600 })
   const raft = createRaft({
-    ...{ id: 'new/s', hardState: { term: 0, vote: null, commit: 0 }, lastIndex: 0, configurations: [] },
-    ...{ log: store.log(partition), formerEnd: null, hashEntry, random: () => 0.5 },
+    id: 'new/s',
+    hardState: { term: 0, vote: null, commit: 0 },
+    lastIndex: 0,
+    configurations: [],
+    log: store.log(partition),
+    formerEnd: null,
+    hashEntry,
+    random: () => 0.5,
     options: {
-      ...{ electionTicks: 8, heartbeatTicks: 1, appendBytesMax: 1e5, inflightAppendsMax: 9 },
-      ...{ inflightBytesMax: 1e6, uncommittedBytesMax: 1e6 },
+      electionTicks: 8,
+      heartbeatTicks: 1,
+      appendBytesMax: 1e5,
+      inflightAppendsMax: 9,
+      inflightBytesMax: 1e6,
+      uncommittedBytesMax: 1e6,
     },
   })
   const group = { partition, raft } as Partial<RaftGroup> as RaftGroup
   const transfer = create('new', change(store))
   const append = (commit: number): Append => ({
-    ...{
-      type: 'append',
-      from: 'leader/s',
-      to: 'new/s',
-      term: 1,
-      previousIndex: 0,
-      previousTerm: 0,
-      entries: [],
-      commit,
-    },
+    type: 'append',
+    from: 'leader/s',
+    to: 'new/s',
+    term: 1,
+    previousIndex: 0,
+    previousTerm: 0,
+    entries: [],
+    commit,
   })
   return {
     clock,
@@ -119,8 +132,12 @@ t.test('it takes all blocks, and says to the leader how far it is', async t => {
   t.strictSame(raft.ready().committed, { from: 1, to: lastIndex })
   t.equal(asked[0], 'leader', 'nobody else is known')
   raft.step({
-    ...{ type: 'append', from: 'leader/s', to: 'new/s', term: 1 },
-    ...{ previousIndex: 5, previousTerm: 1 },
+    type: 'append',
+    from: 'leader/s',
+    to: 'new/s',
+    term: 1,
+    previousIndex: 5,
+    previousTerm: 1,
     entries: [],
     commit: 201,
   })

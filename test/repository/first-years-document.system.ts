@@ -40,7 +40,9 @@ t.test('the page is true', { timeout: 60_000 }, async t => {
       {
         aggregate: { type: 'account', id },
         expectedSequence: sequence - 1,
-        ...{ commandId: `${id}-${sequence}`, timeMs: Date.parse(time), metadata: '{}' },
+        commandId: `${id}-${sequence}`,
+        timeMs: Date.parse(time),
+        metadata: '{}',
         events: [{ type, version: 1, data: '{"cents":100}' }],
       },
     ])

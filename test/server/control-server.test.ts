@@ -109,7 +109,10 @@ t.test('a command is refused where the aggregate has moved on since it was read'
   const ask = async (headers: Record<string, string>, expectedSequence?: number) => {
     const body = JSON.stringify({ command: 'Add', data: { by: 1 }, expectedSequence })
     const answer = await request('http://glyn/v1/aggregates/counter/a/commands', {
-      ...{ method: 'POST', headers: { 'content-type': 'application/json', ...headers }, body, dispatcher },
+      method: 'POST',
+      headers: { 'content-type': 'application/json', ...headers },
+      body,
+      dispatcher,
     })
     return { status: answer.statusCode, body: (await answer.body.json()) as object }
   }

@@ -66,8 +66,16 @@ t.test('the state of a node, and nothing of what is gone or unknown', async t =>
   const [member] = known.members
   if (sum === undefined || member === undefined) throw new Error('the node has no query or no member')
   const reaction = {
-    ...{ name: 'letters', file: null, partitions: 1, lag: 5, lagSeconds: 61.5, timers: 2, refused: 1 },
-    ...{ passedOver: 0, lost: [], lastError: null },
+    name: 'letters',
+    file: null,
+    partitions: 1,
+    lag: 5,
+    lagSeconds: 61.5,
+    timers: 2,
+    refused: 1,
+    passedOver: 0,
+    lost: [],
+    lastError: null,
   }
   let status: NodeStatus = {
     ...known,

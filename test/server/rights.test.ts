@@ -101,7 +101,8 @@ t.test('a token opens what it has a right to, and events have its name', async t
     message: /glyn-node token allow billing 'execute counter\/a AddTwice'$/,
   })
   await t.rejects(client.execute('counter', '*', add), {
-    ...{ code: 'FORBIDDEN', details: { token: 'billing', missing: null } },
+    code: 'FORBIDDEN',
+    details: { token: 'billing', missing: null },
     message: /has no right to this; no right is for this alone/,
   })
   await t.rejects(client.query('sum', 'echo', {}), refused('query sum echo'))
@@ -177,13 +178,19 @@ t.test('each line of a batch is looked at', async t => {
   t.match(answers.sort(), [/"key":1,"outcome"/, /"key":2,"error":{"code":"FORBIDDEN"/, /"key":3,"outcome"/])
 
   const append = (id: string, expectedSequence: number, metadata: object) => ({
-    ...{ type: 'counter', id, expectedSequence, commandId: `${id}${expectedSequence}`, metadata },
-    ...{ time: '2026-01-01T00:00:00Z', events: [{ type: 'Added', data: { by: 1 } }] },
+    type: 'counter',
+    id,
+    expectedSequence,
+    commandId: `${id}${expectedSequence}`,
+    metadata,
+    time: '2026-01-01T00:00:00Z',
+    events: [{ type: 'Added', data: { by: 1 } }],
   })
   const ann = { user: 'ann' }
   const byBoss = { user: 'ann', 'glyn.by': 'boss' }
   const appended = await ask('POST /v1/append', {
-    ...{ as, type },
+    as,
+    type,
     body: lines(append('b', 0, ann), append('a', 2, ann), append('a', 3, byBoss)),
   })
   t.match(appended.text.trim().split('\n').sort(), [

@@ -49,14 +49,17 @@ t.test(
 
 t.test('the status of a node tells the end of its certificate beforehand', async t => {
   const of = (name: string) => ({
-    ...{ cert: join(certificates, `${name}.crt`), key: join(certificates, `${name}.key`) },
+    cert: join(certificates, `${name}.crt`),
+    key: join(certificates, `${name}.key`),
   })
   for (const [name, pattern] of [
     ['server', undefined],
     ['expired', /^the certificate of the HTTP API ended .* ago, and callers refuse it then: renew its files/],
   ] as const) {
     const node = await createNode({
-      ...{ topic: 'test', dataDirectory: null, partitions: 1 },
+      topic: 'test',
+      dataDirectory: null,
+      partitions: 1,
       http: { port: 0, tls: of(name) },
     })
     t.teardown(() => node.close())

@@ -196,7 +196,12 @@ export async function testConformance(t: Test, subject: ConformanceSubject): Pro
       const hardState = { term: 3, vote: 'a/1', commit: 5 }
       const snapshot = (id: string, index: number): Snapshot => ({
         aggregate: { type: 'bank_account', id },
-        ...{ sequence: 1, index, partition: 1, state: '{}', definition: 'v1', timeMs: 1 },
+        sequence: 1,
+        index,
+        partition: 1,
+        state: '{}',
+        definition: 'v1',
+        timeMs: 1,
       })
       await store.write(
         batchOf({
@@ -438,15 +443,23 @@ export async function testConformance(t: Test, subject: ConformanceSubject): Pro
     chain.command('b')
     chain.command('c', { events: 3 })
     const carrying = encodeRecord({
-      ...{ aggregate: { type: 'bank_account', id: 'c' }, commandId: 'carry', firstSequence: 4 },
-      ...{ timeMs: 1, metadata: '{}' },
+      aggregate: { type: 'bank_account', id: 'c' },
+      commandId: 'carry',
+      firstSequence: 4,
+      timeMs: 1,
+      metadata: '{}',
       events: ['glyn.Removed', 'Carried'].map(type => ({ type, version: 1, data: '{}' })),
     })
     const carried = chain.append('command', carrying)
     const aggregateOf = (id: string) => ({ type: 'bank_account', id })
     const snapshot = (id: string, sequence: number): Snapshot => ({
       aggregate: aggregateOf(id),
-      ...{ sequence, index: 1, partition: 1, state: '{}', definition: 'v1', timeMs: 1 },
+      sequence,
+      index: 1,
+      partition: 1,
+      state: '{}',
+      definition: 'v1',
+      timeMs: 1,
     })
     const hardState = { term: 1, vote: null, commit: 7 }
     await store.write(

@@ -144,7 +144,7 @@ t.test('what is not so is said, with the difference', async t => {
 
 t.test('code that is not pure, or throws, is found', async t => {
   const process = (react: (state: { seen: number }) => { state: { seen: number } }) =>
-    defineProcess({ ...{ name: 'p', correlate: () => 'one', emptyState: { seen: 0 } }, react })
+    defineProcess({ name: 'p', correlate: () => 'one', emptyState: { seen: 0 }, react })
   let calls = 0
   const counting = process(() => ({ state: { seen: ++calls } }))
   t.throws(() => givenProcess(counting, happened('Lent')), {
@@ -253,7 +253,9 @@ t.test('a timer asks react again, with the state of then', async t => {
     .then([send('visit', 'b', { type: 'RemindBooked' })])
 
   const weekly = defineProcess<{ readonly left: number }>({
-    ...{ name: 'weekly', correlate: ({ aggregate: { id } }) => id, emptyState: { left: 2 } },
+    name: 'weekly',
+    correlate: ({ aggregate: { id } }) => id,
+    emptyState: { left: 2 },
     react({ left }, { aggregate: { id } }, timer) {
       if (timer === undefined) return [every('7d', again(), { name: 'week' })]
       const remind = send('visit', id, { type: 'Remind' })

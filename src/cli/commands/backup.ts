@@ -1,7 +1,7 @@
 // `backup` writes the history of a running cluster to one file. `backup verify` checks the integrity of such a file.
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
 import type { BackupHeader, BackupSummary } from '../../features/backup/backup-contents.ts'
 import { type BackupName, nameBackup, pruneBackups } from '../../features/backup/backup-series.ts'
@@ -68,7 +68,7 @@ export function createBackupCommand(context: CommandContext): Command {
           await client
             .noteBackup({ cluster: cluster.clusterId, takenAt, isRepeated })
             .catch((error: unknown) => {
-              const why = error instanceof Error ? error.message : String(error)
+              const why = messageOf(error)
               problems.push(
                 `the cluster could not be told of this backup, and may say that the next one is late: ${why}`,
               )

@@ -4,6 +4,7 @@ import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { executeRetrying } from '../../client/retrying.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { claimCommand, takenIn } from '../../core/claims.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -103,14 +104,11 @@ async function claimAll(client: ControlClient, type: string, signal: AbortSignal
 async function printResult(io: Io, type: string, { aggregates, conflicts, failed }: Found): Promise<void> {
   const paint = createPaint(io, io.stdout)
   for (const { claim, aggregates: both } of conflicts) {
-    const names = both.map(one => `${one.type}/${one.id}`).join(' and ')
+    const names = both.map(aggregateName).join(' and ')
     await writeLine(io.stdout, `${paint('red', 'taken twice')}  ${claim}: ${names}`)
   }
   for (const { aggregate, message } of failed)
-    await writeLine(
-      io.stdout,
-      `${paint('red', 'not reserved')} ${aggregate.type}/${aggregate.id}: ${message}`,
-    )
+    await writeLine(io.stdout, `${paint('red', 'not reserved')} ${aggregateName(aggregate)}: ${message}`)
   const problems = [
     ...(conflicts.length === 0 ? [] : [`${conflicts.length} taken twice`]),
     ...(failed.length === 0 ? [] : [`${failed.length} not reserved`]),

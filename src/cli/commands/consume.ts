@@ -6,6 +6,7 @@ import type { HandlerContext } from '../../api/consumers-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { consumeEvents } from '../../client/consume.ts'
 import { createRetryingCalls } from '../../client/http-client.ts'
+import { messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { type CommandContext, type Io, isGone, writeData, writeJson, writeLine } from '../io.ts'
 import { parseCount, parseDuration } from '../parse-arguments.ts'
@@ -53,7 +54,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
             onError(error, event) {
               // The reader of stdout has exited.
               if (isGone(error)) stop.abort()
-              const text = error instanceof Error ? error.message : String(error)
+              const text = messageOf(error)
               void writeLine(io.stderr, event === null ? text : `${event.id}: ${text}`)
             },
           })

@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import type { Deletion } from '../../api/deletion.ts'
 import { suggesting } from '../../api/suggest.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
@@ -46,7 +47,7 @@ export function createDeleteCommand({ io, setExitCode }: CommandContext): Comman
       if (flags.yes !== true) {
         requireTerminal(io, deleting)
         const { events } = await suggesting({ UNKNOWN_AGGREGATE_TYPE: type }, client.aggregateStats(type, id))
-        const what = `${events} event${events === 1 ? '' : 's'} of ${type}/${id}`
+        const what = `${events} event${events === 1 ? '' : 's'} of ${aggregateName({ type, id })}`
         await confirm(io, id, `${showText(what)} will be gone, on every node and for ever.`, deleting)
       }
       const deletion = await client.deleteAggregate(type, id, { timeoutMs })
@@ -65,7 +66,7 @@ async function show(
     for (const { text, nodes } of items)
       await writeLine(io.stdout, `- ${asCalled(io, showText(text))} (on ${nodes.join(', ')})`)
   }
-  const name = showText(`${type}/${id}`)
+  const name = showText(aggregateName({ type, id }))
   if (isDeleted) {
     await writeLine(io.stdout, `${name} is deleted`)
     await writeLine(io.stdout, '\nIts data can remain in these places:')

@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import { fromSent, streamOptions } from '../../api/subscribe-options.ts'
 import { suggesting } from '../../api/suggest.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import type { SubscriptionFilter } from '../../core/event-filter.ts'
@@ -128,6 +129,6 @@ async function print(io: Io, flags: EventsFlags, event: EventEnvelope): Promise<
   const paint = createPaint(io, io.stdout)
   const { partition, index } = event.position
   const prefix = paint('dim', `${event.time} ${partition}:${index}`)
-  const name = `${event.aggregate.type}/${event.aggregate.id} ${event.id.slice(event.id.lastIndexOf('/') + 1)}`
+  const name = `${aggregateName(event.aggregate)} ${event.id.slice(event.id.lastIndexOf('/') + 1)}`
   await writeLine(io.stdout, `${prefix} ${name} ${paint('bold', event.type)} ${JSON.stringify(event.data)}`)
 }

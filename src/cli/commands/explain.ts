@@ -1,6 +1,7 @@
 // `explain` shows where an aggregate is placed, why, and the lag of its replicas and queries.
 import { Command } from 'commander'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../api/explanation.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatTable } from '../table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
@@ -44,7 +45,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
   )
   const since = elected === undefined ? '' : `, since ${clockTime(elected.time)}`
   const lines = [
-    paint('bold', `${aggregate.type}/${aggregate.id}`),
+    paint('bold', aggregateName(aggregate)),
     `partition  ${partition} of ${partitions}, by its hash`,
     leader === null
       ? `leader     ${paint('red', 'none')}, term ${term}`
@@ -53,7 +54,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
     `pending    ${formatPending(pending)}`,
     ...pending.oldest.map(
       ({ aggregate: of, commandId, index }) =>
-        `           index ${index}: ${of.type}/${of.id}, command ${commandId}`,
+        `           index ${index}: ${aggregateName(of)}, command ${commandId}`,
     ),
   ]
   const parts = [

@@ -1,6 +1,7 @@
 // `forget` destroys a subject's keys on every node and shows which members have confirmed.
 import { Command } from 'commander'
 import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../../api/node-api.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
@@ -114,7 +115,7 @@ function describeLostKeys({ keys, events, aggregates, notAsked }: LostKeys): str
       ? ''
       : `${notAsked.join(', ')} did not say which keys they have: start them first, or remove those that never come back\n`
   if (keys === 0) return `no key is missing\n${silent}`
-  const named = aggregates.map(({ type, id }) => `${type}/${id}`).join(', ')
+  const named = aggregates.map(aggregateName).join(', ')
   return `${keys} keys are missing, and ${events} events cannot be read without them, of ${showText(named)}${aggregates.length < keys ? ' and others' : ''}\n${silent}`
 }
 

@@ -2,11 +2,11 @@
 import { Command } from 'commander'
 import type { ControlClient } from '../../client/control-client.ts'
 import { executeRetrying } from '../../client/retrying.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { acceptLossCommand, type Lost } from '../../core/lost-events.ts'
 import { lossAcceptedEventType, lostEventType, removedEventType } from '../../core/system-types.ts'
-import { nameOf } from '../../features/backup/backup-contents.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
 import { createProgressBar } from '../progress-bar.ts'
 import { showText } from '../show-value.ts'
@@ -51,7 +51,7 @@ export function createLostEventsCommand(context: CommandContext): Command {
         const { lostEvents } = aggregate
         const what =
           lostEvents === 0 ? 'unconfirmed: its last events may be lost' : `lost events: ${lostEvents}`
-        await writeLine(io.stdout, `${showText(nameOf(aggregate))}  ${what}`)
+        await writeLine(io.stdout, `${showText(aggregateName(aggregate))}  ${what}`)
       }
       await writeLine(io.stdout, `Aggregates in quarantine because of lost events: ${aggregates.length}`)
     }),
@@ -113,7 +113,7 @@ async function findAffected(client: ControlClient, signal: AbortSignal): Promise
     filter,
     signal,
   })) {
-    const name = nameOf(aggregate)
+    const name = aggregateName(aggregate)
     const lostEvents = affected.get(name)?.lostEvents ?? 0
     if (type === lostEventType)
       affected.set(name, {

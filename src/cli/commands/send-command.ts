@@ -5,6 +5,7 @@ import { executeOptions } from '../../api/execute-options.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
@@ -152,7 +153,7 @@ async function printOutcome(io: Io, outcome: Outcome): Promise<void> {
   }
   const { aggregate, sequence, replicas, replayed, token, events, commandId } = outcome
   const again = replayed ? ', decided before' : ''
-  const head = `${paint('green', 'accepted')} ${aggregate.type}/${aggregate.id} is at sequence ${sequence}`
+  const head = `${paint('green', 'accepted')} ${aggregateName(aggregate)} is at sequence ${sequence}`
   await writeLine(io.stdout, `${head}, on ${replicas} ${replicas === 1 ? 'replica' : 'replicas'}${again}`)
   for (const event of events) {
     await writeLine(

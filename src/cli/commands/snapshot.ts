@@ -3,6 +3,7 @@ import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { SnapshotRebuildProgress, SnapshotRebuildSummary } from '../../api/inspection.ts'
 import { suggesting } from '../../api/suggest.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -44,7 +45,7 @@ export function createSnapshotCommand(context: CommandContext): Command {
       const paint = createPaint(io, io.stdout)
       const { sequence, position, time, bytes, isCurrent, definition } = snapshot
       const details = `sequence ${sequence}, partition ${position.partition}, index ${position.index}, ${time}, ${bytes} bytes`
-      await writeLine(io.stdout, `${paint('bold', `${type}/${id}`)}  ${paint('dim', details)}`)
+      await writeLine(io.stdout, `${paint('bold', aggregateName({ type, id }))}  ${paint('dim', details)}`)
       if (!isCurrent)
         await writeLine(
           io.stdout,
@@ -107,7 +108,7 @@ function createSnapshotRebuildCommand({ io, setExitCode }: CommandContext): Comm
 async function printSummary(io: Io, type: string, summary: SnapshotRebuildSummary): Promise<void> {
   const paint = createPaint(io, io.stdout)
   const { rebuilt, failed, busy, failures, differences, differencesTotal } = summary
-  const nameOf = ({ id }: { readonly id: string }): string => `${type}/${id}`
+  const nameOf = ({ id }: { readonly id: string }): string => aggregateName({ type, id })
   for (const { aggregate, error } of failures)
     await writeLine(io.stdout, `${paint('red', 'failed')}   ${nameOf(aggregate)}: ${error}`)
   for (const { aggregate, where, sequence, found, replayed } of differences) {

@@ -1,6 +1,7 @@
 // `state` shows the current or a past state of an aggregate.
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -50,7 +51,7 @@ export function createStateCommand({ io }: CommandContext): Command {
         const paint = createPaint(io, io.stdout)
         const { partition, index } = loaded.position
         const details = paint('dim', `sequence ${loaded.sequence}, partition ${partition}, index ${index}`)
-        await writeLine(io.stdout, `${paint('bold', `${type}/${id}`)}  ${details}`)
+        await writeLine(io.stdout, `${paint('bold', aggregateName({ type, id }))}  ${details}`)
         await writeLine(io.stdout, JSON.stringify(loaded.state, null, 2))
       })
     },

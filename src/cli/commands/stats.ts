@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import type { AggregateStats, SystemStats } from '../../api/inspection.ts'
 import { suggesting } from '../../api/suggest.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatCount } from '../queries-table.ts'
@@ -100,7 +101,7 @@ function ofAggregate(io: Io, stats: AggregateStats): string {
   } = stats
   const size = bytes === null ? 'too many to count their bytes' : inBytes(bytes)
   const lines = [
-    paint('bold', `${aggregate.type}/${aggregate.id}`),
+    paint('bold', aggregateName(aggregate)),
     `events     ${formatCount(sequence)}, ${size}`,
     `first      ${firstTime ?? ''}`,
     `last       ${lastTime ?? ''}`,

@@ -1,6 +1,7 @@
 // `story` shows the causal history of a business case as a chronological list.
 import { Command } from 'commander'
 import { askedAgain, type Story, type StoryBox, summarizeStory } from '../../api/story-api.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { showText } from '../show-value.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
@@ -24,7 +25,7 @@ export function createStoryCommand({ io }: CommandContext): Command {
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string, id: string | undefined, flags: TargetFlags & { readonly json?: boolean }) => {
       await withMemberClient(io, flags, async client => {
-        const story = await client.story(id === undefined ? type : `${type}/${id}`)
+        const story = await client.story(id === undefined ? type : aggregateName({ type, id }))
         if (flags.json === true) await writeJson(io.stdout, story)
         else await write(io.stdout, formatStory(io, story))
       })
@@ -67,14 +68,12 @@ function linesOf(
   }
   const decided = [
     ...commands.map(({ aggregate, command, state, reason: why }) => {
-      const sent = showText(`→ ${command} ${aggregate.type}/${aggregate.id}`)
+      const sent = showText(`→ ${command} ${aggregateName(aggregate)}`)
       if (state === 'refused') return paint('red', `${sent} was refused: ${showText(why ?? '')}`)
       return state === 'waits' ? paint('yellow', `${sent} has no answer yet`) : sent
     }),
     ...timers.map(({ name, due, state, commands: later }) => {
-      const what = later
-        .map(({ aggregate, command }) => `${command} ${aggregate.type}/${aggregate.id}`)
-        .join(', ')
+      const what = later.map(({ aggregate, command }) => `${command} ${aggregateName(aggregate)}`).join(', ')
       const when = { waits: `at ${clockTime(due)}`, fired: 'ran out', cancelled: 'was cancelled' }[state]
       return paint(
         state === 'waits' ? 'yellow' : 'dim',

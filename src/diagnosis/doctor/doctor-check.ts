@@ -1,4 +1,5 @@
 // The result of one `doctor` check, and helpers that build results.
+import { messageOf } from '../../core/errors.ts'
 
 export interface DoctorCheck {
   /** The subject of the check, such as `history` or `disk`. */
@@ -60,4 +61,4 @@ export const skipped = (name: string, text: string, remedy: string | null = null
 
 export const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? '' : 's'}`
 
-export const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+export const textOf = (error: unknown): string => messageOf(error)

@@ -6,6 +6,7 @@ import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { SnapshotDifference } from '../../api/inspection.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import { copyState } from '../../core/own-state.ts'
@@ -319,7 +320,7 @@ function replayChecks(
   const named = misfits.slice(0, listedMax)
   const lines = named.map(
     ({ aggregate, sequence, eventType, version, reason }) =>
-      `${aggregate.type}/${aggregate.id}, event ${sequence} (${eventType} v${version}): ${reason}`,
+      `${aggregateName(aggregate)}, event ${sequence} (${eventType} v${version}): ${reason}`,
   )
   const more = misfits.length > named.length ? `; and ${misfits.length - named.length} more` : ''
   return [
@@ -342,7 +343,7 @@ function snapshotChecks(
   const named = differences.slice(0, listedMax)
   const lines = named.map(
     ({ aggregate, sequence, found: was, replayed }) =>
-      `${aggregate.type}/${aggregate.id}, sequence ${sequence}: ${was}, the events say ${replayed}`,
+      `${aggregateName(aggregate)}, sequence ${sequence}: ${was}, the events say ${replayed}`,
   )
   return [
     notOk('snapshots', `${differences.length} are not what the events say: ${lines.join('; ')}`, {

@@ -9,6 +9,7 @@ import type { NodeStatus } from '../../api/node-api.ts'
 import type { ClusterNode } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings, readRemoval } from '../../cluster/node-settings.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { packageVersion } from '../../platform/version.ts'
@@ -149,7 +150,7 @@ function checkRunningNode(options: DoctorOptions, running: NodeStatus | Error | 
     checks.push(
       notOk(
         'quarantine',
-        `${counted(count, 'aggregate')}: ${first.map(({ aggregate, sequence, reason }) => `${aggregate.type}/${aggregate.id}, event ${sequence}: ${reason}`).join('; ')}`,
+        `${counted(count, 'aggregate')}: ${first.map(({ aggregate, sequence, reason }) => `${aggregateName(aggregate)}, event ${sequence}: ${reason}`).join('; ')}`,
         {
           remedy: 'correct the file of the type, or bring the newer one, and start the node again',
           details: quarantined,

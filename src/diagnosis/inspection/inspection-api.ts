@@ -10,7 +10,7 @@ import type {
 import { type ClusterState, checkMember } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { GlynError, isGlynError } from '../../core/errors.ts'
+import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import { checkAggregateKey } from '../../core/names.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
@@ -134,7 +134,7 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
       const answer = await rpc.request(peerId, listMethod, encodeJson(request), { timeoutMs: listTimeoutMs })
       return decodeJson(answer)
     } catch (cause) {
-      const why = cause instanceof Error ? cause.message : String(cause)
+      const why = messageOf(cause)
       throw new GlynError(
         'UNAVAILABLE',
         `node ${name} (${peerId}) did not say which aggregates it leads: ${why}`,

@@ -4,6 +4,7 @@
 
 import type { Refusal } from '../../aggregates/refusals.ts'
 import type { Story, StoryBox, StoryCommand, StoryLane, StoryTimer } from '../../api/story-api.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
@@ -55,8 +56,6 @@ export interface StorySources {
   /** The aggregates whose partition has no reachable leader, by display name. */
   readonly unreachable: Map<string, AggregateKey>
 }
-
-const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
 /**
  * Finds the step that sent a process's command. Returns null for other commands, and if the id holds only a hash of its
@@ -161,7 +160,7 @@ export function skippingLeaderless(
     }
     const process = processOf(aggregate.type)
     unreachable.set(
-      process === undefined ? nameOf(aggregate) : `${sources.nameOf(process)} for ${aggregate.id}`,
+      process === undefined ? aggregateName(aggregate) : `${sources.nameOf(process)} for ${aggregate.id}`,
       aggregate,
     )
     return nothing
@@ -201,7 +200,7 @@ export async function buildStory(
 
   function stepsOf({ stored, id }: Pick<Instance, 'stored' | 'id'>): Promise<readonly EventEnvelope[]> {
     const aggregate = { type: instanceType(stored), id }
-    const known = instances.get(nameOf(aggregate))
+    const known = instances.get(aggregateName(aggregate))
     if (known !== undefined) return known
     const loading = (async () => {
       const from = Math.max(1, (await sources.sequenceOf(aggregate)) - eventsMax + 1)
@@ -209,7 +208,7 @@ export async function buildStory(
         ({ type }) => type === reactedType,
       )
     })()
-    instances.set(nameOf(aggregate), loading)
+    instances.set(aggregateName(aggregate), loading)
     return loading
   }
 
@@ -221,9 +220,19 @@ export async function buildStory(
     const because =
       step === null ? (cause ?? null) : `${instanceType(step.process)}/${step.instance}/${step.sequence}`
     boxes.set(id, {
-      ...{ id, kind: 'event', title: event.type, time: event.time, data: event.data, because, told: null },
-      ...{ reason: null, commands: [], timers: [], isEnd: false, isTimer: false },
-      of: { kind: 'aggregate', name: nameOf(aggregate), aggregate },
+      id,
+      kind: 'event',
+      title: event.type,
+      time: event.time,
+      data: event.data,
+      because,
+      told: null,
+      reason: null,
+      commands: [],
+      timers: [],
+      isEnd: false,
+      isTimer: false,
+      of: { kind: 'aggregate', name: aggregateName(aggregate), aggregate },
     })
     const caused = effects.of(id).filter(effect => !boxes.has(effect))
     // An event may have many effects, such as one per customer.
@@ -272,9 +281,16 @@ export async function buildStory(
     const ids = sends.map((_, ordinal) => outputId(instance.stored, instance.id, { sequence, ordinal }))
     if (boxes.has(step.id)) return
     const box = {
-      ...{ id: step.id, kind: 'step' as const, time, data: null, because: null },
-      ...{ title: titleOf(data), told: input.type === 'event' ? input.id : null },
-      ...{ reason: data.why?.message ?? null, isEnd: data.ended === true, isTimer: input.type === 'timer' },
+      id: step.id,
+      kind: 'step' as const,
+      time,
+      data: null,
+      because: null,
+      title: titleOf(data),
+      told: input.type === 'event' ? input.id : null,
+      reason: data.why?.message ?? null,
+      isEnd: data.ended === true,
+      isTimer: input.type === 'timer',
       timers: timersOf(step, reacted),
       of: {
         kind: 'process' as const,
@@ -284,7 +300,11 @@ export async function buildStory(
     }
     const waiting = sends.map(
       ({ aggregate, command }): StoryCommand => ({
-        ...{ aggregate, command: command.type, data: command.data, state: 'waits', reason: null },
+        aggregate,
+        command: command.type,
+        data: command.data,
+        state: 'waits',
+        reason: null,
       }),
     )
     boxes.set(step.id, { ...box, commands: waiting })
@@ -335,11 +355,21 @@ export async function buildStory(
     for (const refusal of await sources.refusalsOf(aggregate)) {
       // The refusals of process commands are shown at the step that sent them.
       if (refusal.commandId.startsWith(ownIdPrefix) || Date.parse(refusal.time) > nowMs) continue
-      const id = `${nameOf(aggregate)} refused ${refusal.commandId}`
+      const id = `${aggregateName(aggregate)} refused ${refusal.commandId}`
       boxes.set(id, {
-        ...{ id, kind: 'refusal', title: refusal.command, time: refusal.time, reason: refusal.message },
-        ...{ data: null, told: null, because: null, commands: [], timers: [], isEnd: false, isTimer: false },
-        of: { kind: 'aggregate', name: nameOf(aggregate), aggregate },
+        id,
+        kind: 'refusal',
+        title: refusal.command,
+        time: refusal.time,
+        reason: refusal.message,
+        data: null,
+        told: null,
+        because: null,
+        commands: [],
+        timers: [],
+        isEnd: false,
+        isTimer: false,
+        of: { kind: 'aggregate', name: aggregateName(aggregate), aggregate },
       })
     }
   if (sources.unreachable.size > 0)
@@ -389,9 +419,13 @@ export function arrange(
   }
   for (const box of found.toSorted((a, b) => a.time.localeCompare(b.time))) addAfterCauses(box)
   const lanes = new Map<string, StoryLane>()
-  for (const { of } of ordered) lanes.set(`${of.kind} ${nameOf(of.aggregate)}`, of)
+  for (const { of } of ordered) lanes.set(`${of.kind} ${aggregateName(of.aggregate)}`, of)
   const rankOf = ({ kind, aggregate: own }: StoryLane): number =>
-    kind === 'process' ? 0 : aggregate !== undefined && nameOf(own) === nameOf(aggregate) ? 1 : 2
+    kind === 'process'
+      ? 0
+      : aggregate !== undefined && aggregateName(own) === aggregateName(aggregate)
+        ? 1
+        : 2
   const columns = [...lanes.values()].toSorted((a, b) => rankOf(a) - rankOf(b))
   const boxes = [...ordered].map(
     ({ of, ...box }): StoryBox => ({
@@ -399,7 +433,7 @@ export function arrange(
       // The cause may be missing from the story. `told` stays, because it determines who may read the step.
       because: box.because !== null && known.has(box.because) ? box.because : null,
       lane: columns.findIndex(
-        lane => lane.kind === of.kind && nameOf(lane.aggregate) === nameOf(of.aggregate),
+        lane => lane.kind === of.kind && aggregateName(lane.aggregate) === aggregateName(of.aggregate),
       ),
     }),
   )

@@ -37,7 +37,10 @@ export async function findText(
     ...kinds
       .filter(({ eventType }) => wanted !== '' && eventType.toLowerCase().includes(wanted))
       .map(({ aggregateType, eventType, events }) => ({
-        ...{ kind: 'type' as const, aggregateType, eventType, events },
+        kind: 'type' as const,
+        aggregateType,
+        eventType,
+        events,
       })),
   ]
   const notAsked = [...sources.unreachable.values()]

@@ -60,7 +60,9 @@ export function createStoryApi(init: {
   ): Promise<Answer> => {
     const partition = partitionOf(aggregate)
     return router.route({
-      ...{ partition, timeoutMs: options.timeoutMs, signal: options.signal },
+      partition,
+      timeoutMs: options.timeoutMs,
+      signal: options.signal,
       here: () => here(partition),
       there: (peerId, { timeoutMs }) => there(peerId, partition, timeoutMs),
     })

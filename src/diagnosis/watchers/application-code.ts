@@ -2,6 +2,7 @@
 // definition.
 
 import { remedyOf } from '../../aggregates/quarantine.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { cutsPartition } from '../../core/event-order.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
@@ -220,12 +221,12 @@ export function checkQuarantinedAggregates({ quarantined: { count, first } }: St
   const named = first.slice(0, quarantinedNamedMax)
   const names = named.map(
     ({ aggregate, sequence, eventType, version }) =>
-      `${aggregate.type}/${aggregate.id} (event ${sequence}, ${eventType} v${version})`,
+      `${aggregateName(aggregate)} (event ${sequence}, ${eventType} v${version})`,
   )
   const more = count > named.length ? ` and ${count - named.length} more` : ''
   return [
     {
-      id: `${one.aggregate.type}/${one.aggregate.id}`,
+      id: aggregateName(one.aggregate),
       what: `${count === 1 ? '1 aggregate is' : `${count} aggregates are`} quarantined, and takes no commands`,
       because: `${names.join(', ')}${more}. ${one.reason}`,
       todo: `${remedyOf(one)}. ${one.misfit === 'events-lost' ? 'glyn-node lost-events lists all of them' : 'glyn-node doctor --deep finds others on this node, up to their first encrypted event'}`,
@@ -268,9 +269,7 @@ const holdersNamedMax = 3
 
 export const checkDuplicateClaims = ({ duplicateClaims }: StatusSources): Finding[] =>
   duplicateClaims.map(({ type, count, holders }) => {
-    const named = holders
-      .slice(0, holdersNamedMax)
-      .map(pair => pair.map(one => `${one.type}/${one.id}`).join(' and '))
+    const named = holders.slice(0, holdersNamedMax).map(pair => pair.map(aggregateName).join(' and '))
     const more = count > named.length ? `, and ${count - named.length} more` : ''
     return {
       id: type,

@@ -22,7 +22,9 @@ const rightsMax = 100
 const secretBytes = 32
 
 const toStatus = ({ name, may, created, expires }: AccessToken): TokenStatus => ({
-  ...{ name, may, created },
+  name,
+  may,
+  created,
   expires: expires ?? null,
 })
 
@@ -83,7 +85,10 @@ export function createTokensApi(init: {
         )
       const secret = `${secretPrefix}${randomBytes(secretBytes).toString('base64url')}`
       const token: AccessToken = {
-        ...{ name, hash: hashOfToken(secret), may: [...may], created },
+        name,
+        hash: hashOfToken(secret),
+        may: [...may],
+        created,
         ...(expires === undefined || expires === null ? {} : { expires: checkExpires(expires, created) }),
       }
       await change(

@@ -88,8 +88,11 @@ export function tombstonePayload(
   if (last === undefined || isDeletion(last)) return null
   const through = last.sequence
   return encodeRecord({
-    ...{ aggregate, commandId: `${removeIdPrefix}${through}`, firstSequence: through + 1 },
-    ...{ timeMs, metadata: '{}' },
+    aggregate,
+    commandId: `${removeIdPrefix}${through}`,
+    firstSequence: through + 1,
+    timeMs,
+    metadata: '{}',
     events: [removedEvent({ through })],
   })
 }

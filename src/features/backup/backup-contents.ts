@@ -119,9 +119,6 @@ export type BackupPart =
   | { readonly type: 'gap'; readonly gap: Gap }
   | { readonly type: 'end'; readonly summary: BackupSummary }
 
-/** `<type>/<id>`. It is unambiguous, because a type cannot contain a slash. */
-export const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
-
 /** Returns warnings about aggregates that were removed after the restore point and may be restored incorrectly. */
 export function removalWarnings({ removedLater }: Pick<BackupHeader, 'removedLater'>): readonly string[] {
   const { unreadable = null, writtenAgainAt } = removedLater ?? {}

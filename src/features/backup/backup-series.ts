@@ -3,7 +3,7 @@
 import { createReadStream, existsSync, statSync } from 'node:fs'
 import { open, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import type { BackupHeader } from './backup-contents.ts'
 import { readBackup } from './read-backup.ts'
@@ -91,7 +91,7 @@ export async function pruneBackups(
       if (isPartial) partialFiles.push(path)
       else found.push({ path, header, hasGaps: await hasGaps(path) })
     } catch (error) {
-      problems.push(`${path} stays: ${error instanceof Error ? error.message : String(error)}`)
+      problems.push(`${path} stays: ${messageOf(error)}`)
     }
   }
   found.sort((one, other) => (one.header.takenAt < other.header.takenAt ? 1 : -1))
@@ -104,7 +104,7 @@ export async function pruneBackups(
       await rm(path)
       removed.push(path)
     } catch (error) {
-      problems.push(`${path} could not be removed: ${error instanceof Error ? error.message : String(error)}`)
+      problems.push(`${path} could not be removed: ${messageOf(error)}`)
     }
   }
   if (removed.length > 0) syncDirectory(folder)

@@ -1,9 +1,10 @@
 // Checks that an aggregate that `restore --undelete` brings back is complete. An archive lacks its events if they were
 // copied after the deletion.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { nameOf } from './backup-contents.ts'
 
 const pageEvents = 1000
 
@@ -15,7 +16,7 @@ export function checkUndeleted(
 ): void {
   const { partition, throughIndex, lastRemovedIndex } = location
   const refuse = (why: string, cause?: unknown): GlynError =>
-    new GlynError('INVALID_ARGUMENT', `--undelete ${nameOf(aggregate)}: ${why}`, { cause })
+    new GlynError('INVALID_ARGUMENT', `--undelete ${aggregateName(aggregate)}: ${why}`, { cause })
   const incomplete =
     'the archive does not have all of its events, because a part of it was written after the deletion. Choose another --at, or restore from an older backup'
   let sequence = 0

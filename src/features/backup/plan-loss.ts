@@ -1,6 +1,8 @@
 // Plans the restore of a history with gaps, in a first pass over it. Every lost log index gets a replacement entry, so that all other events keep
 // their positions. Some of these entries hold placeholders for lost events, so that every aggregate keeps its sequence numbers. The placeholders
 // precede the events that reveal them, which is why the history is read twice.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { limits } from '../../core/limits.ts'
 import { lostEvent } from '../../core/lost-events.ts'
@@ -16,7 +18,7 @@ import {
 import { reactedType } from '../../readers/process/process-aggregate.ts'
 import { checkpointKey, checkpointType } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
-import { type BackupHeader, type BackupSummary, type Gap, nameOf } from './backup-contents.ts'
+import type { BackupHeader, BackupSummary, Gap } from './backup-contents.ts'
 import { type BackupProgress, readToEnd } from './save-backup.ts'
 
 export interface AffectedAggregate extends AggregateKey {
@@ -116,8 +118,8 @@ export async function planLoss(
 
 /** Aggregates that the restore deletes anyway need no quarantine. */
 function affectedIn({ removedLater }: BackupHeader): (stream: Stream) => boolean {
-  const deleted = new Set(removedLater?.aggregates.map(nameOf))
-  return ({ aggregate }) => !isSystemType(aggregate.type) && !deleted.has(nameOf(aggregate))
+  const deleted = new Set(removedLater?.aggregates.map(aggregateName))
+  return ({ aggregate }) => !isSystemType(aggregate.type) && !deleted.has(aggregateName(aggregate))
 }
 
 const mayLackEnd = ({ gaps }: Survey, { hasEnded, index }: Stream): boolean =>
@@ -132,7 +134,7 @@ function addRecord(
 ): void {
   /** Notes that the aggregate had all sequences before `nextSequence`. Without a gap in between, the missing ones were removed on purpose. */
   function expect(key: AggregateKey, nextSequence: number): Stream {
-    const name = nameOf(key)
+    const name = aggregateName(key)
     const stream = survey.streams.get(name) ?? {
       aggregate: key,
       sequence: 0,
@@ -156,7 +158,7 @@ function addRecord(
   // Checkpoints are stored in numbered parts, and the search for the newest part relies on there being no missing number.
   if (aggregate.type === checkpointType)
     for (let part = Number(aggregate.id.split('.')[1]) - 1; part > 0; part -= 1) {
-      if (survey.streams.has(nameOf(checkpointKey(partition, part)))) break
+      if (survey.streams.has(aggregateName(checkpointKey(partition, part)))) break
       expect(checkpointKey(partition, part), 2)
     }
   const stream = expect(aggregate, firstSequence)

@@ -9,10 +9,11 @@ import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate
 import { type ClaimsInit, claimAggregate } from '../../aggregates/claims.ts'
 import type { RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { claimCommand, heldBy, isAmong, type TakenClaim, takenIn } from '../../core/claims.ts'
 import type { Clock, Random } from '../../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
@@ -116,7 +117,9 @@ export function createClaimReservations(init: {
   const load = (key: AggregateKey) => {
     const partition = partitionOf(key)
     return router.route({
-      ...{ partition, timeoutMs: askTimeoutMs, signal },
+      partition,
+      timeoutMs: askTimeoutMs,
+      signal,
       here: () => init.host().load(partition, key),
       there: (peerId, { timeoutMs }) => remote.load(peerId, partition, key, timeoutMs),
     })
@@ -125,7 +128,9 @@ export function createClaimReservations(init: {
   const sequenceOf = (key: AggregateKey) => {
     const partition = partitionOf(key)
     return router.route({
-      ...{ partition, timeoutMs: askTimeoutMs, signal },
+      partition,
+      timeoutMs: askTimeoutMs,
+      signal,
       here: () => init.host().sequenceOf(partition, key),
       there: (peerId, { timeoutMs }) => remote.sequenceOf(peerId, partition, key, timeoutMs),
     })
@@ -383,7 +388,7 @@ export function createClaimReservations(init: {
         })
       } catch (cause) {
         if (hasCode(cause, 'UNAVAILABLE')) throw cause
-        const text = cause instanceof Error ? cause.message : String(cause)
+        const text = messageOf(cause)
         throw new GlynError('UNAVAILABLE', `${why()}; it failed and is tried again: ${text}`, { cause })
       }
     },
@@ -393,4 +398,4 @@ export function createClaimReservations(init: {
   }
 }
 
-const nameOf = (pair: Pair): string => pair.map(({ type, id }) => `${type}/${id}`).join(' and ')
+const nameOf = (pair: Pair): string => pair.map(aggregateName).join(' and ')

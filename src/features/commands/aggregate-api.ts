@@ -21,6 +21,7 @@ import type {
 import { suggesting, withSuggestion } from '../../api/suggest.ts'
 import { toEnvelope } from '../../api/to-envelope.ts'
 import { levelForClaims } from '../../cluster/cluster-state.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { claimCommand } from '../../core/claims.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey, Command, CommandEnvelope } from '../../core/command.ts'
@@ -69,7 +70,7 @@ export function createAggregateApi(init: {
     return async page => {
       const left = Math.ceil(until - clock.now())
       if (left <= 0) {
-        const text = `the events of ${aggregate.type}/${aggregate.id} could not be read within ${timeoutMs} ms`
+        const text = `the events of ${aggregateName(aggregate)} could not be read within ${timeoutMs} ms`
         throw new GlynError('TIMEOUT', `${text}; a longer timeoutMs allows more`)
       }
       return await router.route({
@@ -123,7 +124,7 @@ export function createAggregateApi(init: {
       }
       if (isCut || events.length === replayPageEvents) continue
       if ('timeMs' in point || loaded.sequence === last) return loaded
-      const text = `at is ${last}, and ${type}/${id} is at sequence ${loaded.sequence}`
+      const text = `at is ${last}, and ${aggregateName({ type, id })} is at sequence ${loaded.sequence}`
       throw new GlynError('INVALID_ARGUMENT', `${text}; allowed: 1 to that one, or a moment`)
     }
   }
@@ -207,7 +208,7 @@ const isCarryTombstone = ({ type, data }: StoredEvent): boolean =>
 const removedBefore = ({ aggregateType, aggregateId, timeMs }: StoredEvent, first: number): GlynError =>
   new GlynError(
     'INVALID_ARGUMENT',
-    `at names a state of ${aggregateType}/${aggregateId} whose events are removed; allowed: from ${first} on, or from ${new Date(timeMs).toISOString()}`,
+    `at names a state of ${aggregateName({ type: aggregateType, id: aggregateId })} whose events are removed; allowed: from ${first} on, or from ${new Date(timeMs).toISOString()}`,
   )
 
 async function sendAfter(

@@ -12,6 +12,7 @@ import type {
 } from '../../api/failures-api.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import { askMembers, type MembersInit } from '../../cluster/ask-members.ts'
+import { aggregateName, aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { type EventFilter, toStoredFilter } from '../../core/event-filter.ts'
@@ -134,7 +135,9 @@ export function createFailuresApi(init: {
       )
       const listed = parked + held === 0 ? [] : await parkedIn(name, limit)
       return {
-        ...{ kind: 'query', name, total: now.flat().length + parked + held },
+        kind: 'query',
+        name,
+        total: now.flat().length + parked + held,
         failures: [...now.flat(), ...listed.map(asFailure)],
       }
     })
@@ -178,11 +181,14 @@ export function createFailuresApi(init: {
     filter: EventFilter | undefined,
   ): Promise<OwnFailure> => ({
     entry: `${row.partition}:${row.index}`,
-    event: `${row.aggregateType}/${row.aggregateId}/${row.sequence}`,
+    event: `${aggregateNameOfRow(row)}/${row.sequence}`,
     aggregate: { type: row.aggregateType, id: row.aggregateId },
     what: row.type,
     state: 'failing',
-    ...{ message: why.message, stack: why.stack, time: why.time, attempts: why.attempts },
+    message: why.message,
+    stack: why.stack,
+    time: why.time,
+    attempts: why.attempts,
     behind: await countBlocked(row, filter),
   })
 
@@ -203,7 +209,10 @@ export function createFailuresApi(init: {
       [...owners].flatMap(([partition, owner]) =>
         owner.failing().map(async ({ index, event, type, stopsAll, ...rest }) => ({
           ...rest,
-          ...{ entry: event, event, what: type, state: 'failing' as const },
+          entry: event,
+          event,
+          what: type,
+          state: 'failing' as const,
           behind: stopsAll ? await countBlocked({ partition, index }, filter) : [],
         })),
       ),
@@ -212,7 +221,9 @@ export function createFailuresApi(init: {
     const lists = kind === 'process' ? [] : [...owners.values()].map(owner => owner.parked())
     const parked = deadLettersIn((await Promise.all(lists)).flat()).map(asFailure)
     return {
-      ...{ kind, name, total: now.length + parked.length },
+      kind,
+      name,
+      total: now.length + parked.length,
       failures: [...now, ...parked].slice(0, limit),
     }
   }
@@ -285,7 +296,11 @@ export function createFailuresApi(init: {
         if (row === undefined) continue
         const { aggregateType: type, aggregateId: id, index } = row
         const entry = `${partition}:${index}`
-        const one = { event: `${type}/${id}/${row.sequence}`, aggregate: { type, id }, entry }
+        const one = {
+          event: `${aggregateName({ type, id })}/${row.sequence}`,
+          aggregate: { type, id },
+          entry,
+        }
         if (isChosen(one) && queries.skipBackoff(name, partition, action)) count += 1
       }
       return count
@@ -382,7 +397,10 @@ const bare = ({
   message,
   stack = null,
 }: Pick<Failure, 'entry' | 'aggregate' | 'message'> & { readonly stack?: string | null }) => ({
-  ...{ entry, aggregate, message, stack },
+  entry,
+  aggregate,
+  message,
+  stack,
 })
 
 const kinds: readonly FailureKind[] = ['query', 'handler', 'process', 'consumer']

@@ -1,4 +1,6 @@
 // Finds failure reasons that earlier releases stored unencrypted. The log is immutable, so `forget` reports them.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { reasonNotKept } from '../../core/outcome.ts'
 import { partitionOf } from '../../core/partition-of.ts'
@@ -26,7 +28,7 @@ export function findUnencryptedReasons(
   partitions: number,
 ): readonly string[] {
   const isPlain = ({ aggregate, message }: Reason): boolean =>
-    message !== reasonNotKept && about.has(`${aggregate.type}/${aggregate.id}`)
+    message !== reasonNotKept && about.has(aggregateName(aggregate))
   const found = new Set<string>()
   for (const key of listsOf(store, parkedType)) {
     const { owner, partition } = parseParkedListId(key.id)

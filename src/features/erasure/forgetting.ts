@@ -1,7 +1,7 @@
 // Erases a subject on every member and reports which members have confirmed. A member that is down learns of the
 // erasure when it returns.
 import type { Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import { checkName } from '../../core/names.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
@@ -187,7 +187,7 @@ export function createForgetting(init: {
       return { ...member, ...decodeJson<Answer>(body), error: null }
     } catch (error) {
       signal?.throwIfAborted()
-      const why = error instanceof Error ? error.message : String(error)
+      const why = messageOf(error)
       return { ...member, state: 'unknown', keys: null, untold: null, error: why }
     }
   }

@@ -4,8 +4,9 @@
 import { keptOutcomeType } from '../../aggregates/outcomes.ts'
 import type { ConsumerStatus } from '../../api/consumers-api.ts'
 import { type ClusterState, checkMember } from '../../cluster/cluster-state.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { isGlynError } from '../../core/errors.ts'
+import { isGlynError, messageOf } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
@@ -80,7 +81,7 @@ export async function listLocalRemainingCopies({
     aggregateTypes === undefined || aggregateTypes.some(type => types.has(type))
   const receivesForgotten = ({ eventTypes }: EventFilter): boolean =>
     eventTypes === undefined || eventTypes.includes(forgottenEventType)
-  const keys = new Set(aggregates.map(nameOf))
+  const keys = new Set(aggregates.map(aggregateName))
   const states = new Map(queries.status().map(status => [status.name, status]))
   const lines: string[] = []
   const notified: string[] = []
@@ -115,7 +116,7 @@ export async function listLocalRemainingCopies({
     lines.push(
       `read models of ${notified.join(', ')}: each gets ${forgottenEventType}, and its handle deletes what it has. Check that this is everything`,
     )
-  const notNotified = (await ended(aggregates)).map(nameOf)
+  const notNotified = (await ended(aggregates)).map(aggregateName)
   if (notNotified.length > 0)
     lines.push(
       `deleted or ended, and so without ${forgottenEventType}: ${notNotified.join(', ')}. On every node, readers keep what they have not deleted on ${removedEventType}: rebuild such queries, and tell other systems yourself`,
@@ -149,11 +150,11 @@ export async function listLocalRemainingCopies({
   async function parkedOf(name: string): Promise<readonly string[]> {
     const options = { kind: 'parked', timeoutMs: askTimeoutMs, signal: undefined } as const
     const { entries } = (await queries.ask(name, 'parked', { limit: parkedMax }, options)) as ParkedList
-    return [...new Set(entries.map(({ aggregate }) => nameOf(aggregate)))].filter(each => keys.has(each))
+    return [...new Set(entries.map(({ aggregate }) => aggregateName(aggregate)))].filter(each =>
+      keys.has(each),
+    )
   }
 }
-
-const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
 /** Asks every connected member. The report already names the disconnected ones. */
 export function createRemainingCopies(init: {
@@ -183,7 +184,7 @@ export function createRemainingCopies(init: {
     const nodes = new Map<string, string[]>()
     const answers = members.map(async ({ peerId, name }) => {
       const lines = await ask(peerId, reference).catch((error: unknown) => [
-        `what its queries, handlers and processes keep is not known: ${error instanceof Error ? error.message : String(error)}`,
+        `what its queries, handlers and processes keep is not known: ${messageOf(error)}`,
       ])
       return { name, lines }
     })

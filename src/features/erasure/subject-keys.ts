@@ -1,4 +1,6 @@
 // The cipher of a node. It finds or creates a subject's key, and blocks proposals until that key is durable.
+
+import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -87,7 +89,7 @@ export function createSubjectKeys(init: {
     if (exchange.isReady() && store.find(id) !== undefined) return openRow(store, row)
     // The key is fetched in the background, for the caller's retry.
     fetch(id).catch(() => undefined)
-    const name = `${row.aggregateType}/${row.aggregateId}/${row.sequence}`
+    const name = `${aggregateNameOfRow(row)}/${row.sequence}`
     throw new GlynError('KEY_UNAVAILABLE', `event ${name}: its key ${id} is not on this node yet`, {
       details: { key: id },
     })

@@ -1,5 +1,7 @@
 // CloudEvents 1.0 in the JSON event format, one per line: https://github.com/cloudevents/spec. Envelope fields without
 // a standard attribute become extension attributes, so that an import loses nothing.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { Metadata } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { parseEnvelope } from '../../core/json.ts'
@@ -68,7 +70,7 @@ function toCloudEvent(event: EventEnvelope, source: string): CloudEvent {
     id,
     source,
     type,
-    subject: `${aggregate.type}/${aggregate.id}`,
+    subject: aggregateName(aggregate),
     time,
     datacontenttype: 'application/json',
     sequence: String(sequence).padStart(sequenceDigits, '0'),

@@ -33,7 +33,10 @@ export function parseHeader(fields: Fields): ExportHeader {
     if (typeof value !== 'string') throw new Error(`${field} is ${JSON.stringify(value)}; allowed: a text`)
   if (!Number.isSafeInteger(partitions)) throw new Error(`partitions is ${JSON.stringify(partitions)}`)
   return {
-    ...{ ...texts, version, partitions, types },
+    ...texts,
+    version,
+    partitions,
+    types,
     ...(upcast === true ? { upcast } : {}),
     ...(order === 'cluster' ? { order } : {}),
   } as ExportHeader

@@ -1,7 +1,7 @@
 // Reads and verifies an export. It yields a block of events only after verifying the block's control line, and reports
 // which line is damaged.
 import { otherKindOf } from '../../api/decode-text.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { checkAggregateKey, checkName } from '../../core/names.ts'
 import { eventIdOf, isBefore, type PartPosition, parseEventId, partIn } from '../../core/record.ts'
@@ -57,7 +57,7 @@ export async function* readExport(
     try {
       return action()
     } catch (cause) {
-      throw damaged(line, cause instanceof Error ? cause.message : String(cause), cause)
+      throw damaged(line, messageOf(cause), cause)
     }
   }
 
@@ -259,7 +259,7 @@ function toRecordedCommands(
     try {
       checkEvent(event)
     } catch (cause) {
-      throw errorAt(index, cause instanceof Error ? cause.message : String(cause))
+      throw errorAt(index, messageOf(cause))
     }
     if (last !== undefined && isSameEntry(last, event)) {
       const why = whyNotNext(last, event, isUpcast)

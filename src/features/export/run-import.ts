@@ -2,6 +2,7 @@
 // repeated.
 import type { GivenAppend, GivenAppendResult, NodeApi } from '../../api/node-api.ts'
 import { withSuggestion } from '../../api/suggest.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { formatToken } from '../../core/token.ts'
@@ -203,7 +204,7 @@ function conflictError(name: string, conflicts: readonly [Conflict, ...Conflict[
     found === null
       ? `command ${commandId} is there already with other events`
       : `expected at sequence ${expected}, and is at ${found}`
-  const text = `${name}, line ${line}: ${aggregate.type}/${aggregate.id} in the store is not as in the file: ${what}${more}. Nothing of this command and what follows it was written there`
+  const text = `${name}, line ${line}: ${aggregateName(aggregate)} in the store is not as in the file: ${what}${more}. Nothing of this command and what follows it was written there`
   return new GlynError('SEQUENCE_CONFLICT', text, {
     details: { conflicts: conflicts.slice(0, listedConflictsMax), count: conflicts.length },
   })

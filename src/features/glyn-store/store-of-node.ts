@@ -3,6 +3,7 @@
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { collectPages, type RemoteAggregates, readPage } from '../../aggregates/remote-aggregates.ts'
 import type { NodeApi } from '../../api/node-api.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -258,7 +259,7 @@ function atomically(appends: readonly Append[], results: readonly AppendResult[]
   const [result] = results
   if (result === undefined || result.type === 'appended') return results
   const [{ aggregate, commandId } = { aggregate: { type: '', id: '' }, commandId: '' }] = appends
-  const text = `nothing was written: command ${commandId} of ${aggregate.type}/${aggregate.id} is a ${result.type}`
+  const text = `nothing was written: command ${commandId} of ${aggregateName(aggregate)} is a ${result.type}`
   throw new GlynError('TRANSACTION_ROLLED_BACK', text, {
     details: { append: 0, aggregate, commandId, result },
   })

@@ -2,7 +2,7 @@
 // barrier) has covered it, so anything committed later falls into a later cut. The wait is bounded: if cuts stop, work
 // continues without them and `status` reports that.
 import type { Cancel, Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../core/event-order.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
@@ -138,7 +138,9 @@ export function createCutWaits(init: {
       const asked = wanted()
       try {
         const found = await router.route({
-          ...{ partition: cutsPartition, timeoutMs: askMsMax, signal },
+          partition: cutsPartition,
+          timeoutMs: askMsMax,
+          signal,
           here: () => writer.reach(asked),
           there: async (peerId, { timeoutMs }) =>
             decodeJson<readonly Reach[] | null>(
@@ -150,7 +152,7 @@ export function createCutWaits(init: {
         else for (const [partition, index] of found) learn(partition, index)
       } catch (error) {
         if (signal.aborted) continue
-        why = error instanceof Error ? error.message : String(error)
+        why = messageOf(error)
         await pause(clock, retryDelayMs, signal)
       }
     }

@@ -7,7 +7,7 @@ import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import { gatherAggregates, type LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
 import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
 import type { Clock } from '../../core/clock.ts'
-import { hasCode } from '../../core/errors.ts'
+import { hasCode, messageOf } from '../../core/errors.ts'
 import type { CompleteNodeOptions } from '../../node/node-options.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
 import type { CodePart } from '../../plugin/plugin-parts.ts'
@@ -69,7 +69,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
     try {
       init.check(next.bindings)
     } catch (error) {
-      log.error({}, `the former code stays: ${error instanceof Error ? error.message : String(error)}`)
+      log.error({}, `the former code stays: ${messageOf(error)}`)
       return next.parts
     }
     await nameLinkedCode(next, init.store)
@@ -158,7 +158,7 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
         log.info({}, `process ${name}: the code of its file is live`)
         init.onProcess(name)
       } catch (error) {
-        log.error({}, error instanceof Error ? error.message : String(error))
+        log.error({}, messageOf(error))
       }
     }
     parts.reactions.setUnloadedProcesses(unloaded)

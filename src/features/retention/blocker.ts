@@ -1,5 +1,4 @@
 // The reasons why events cannot be removed yet.
-import type { AggregateKey } from '../../core/command.ts'
 import type { LastEvent } from '../../readers/reactions/pending-readers.ts'
 import type { NotReached } from '../erasure/forgetting.ts'
 
@@ -28,5 +27,3 @@ export interface Blocker extends NotReached, Reason {}
 
 /** Returns what blocks the removal of one aggregate's events. */
 export type BlockerCheck = (last: LastEvent) => readonly string[]
-
-export const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`

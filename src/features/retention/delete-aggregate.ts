@@ -4,6 +4,7 @@ import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { RemoveCommandData } from '../../aggregates/system-decisions.ts'
 import type { Deletion } from '../../api/deletion.ts'
 import { checkMember, levelForRemovals } from '../../cluster/cluster-state.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -13,7 +14,7 @@ import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../.
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
 import { pause, within } from '../../time/waiting.ts'
-import { type Blocker, nameOf } from './blocker.ts'
+import type { Blocker } from './blocker.ts'
 import { askTimeoutMs, type BlockerFinder, blockingCopies, type MemberAnswers } from './find-blockers.ts'
 import { remainingDataOf, withStoreLine } from './remaining-data.ts'
 import type { RunningCopies } from './running-copies.ts'
@@ -77,7 +78,10 @@ export function createDeleteAggregate(init: {
     const replyByMs = clock.now() + leftMs - replyMs
     const sequence = await host.sequenceOf(partition, aggregate)
     if (sequence === 0)
-      throw new GlynError('ENTITY_NOT_FOUND', `${nameOf(aggregate)} has no events; look at how it is written`)
+      throw new GlynError(
+        'ENTITY_NOT_FOUND',
+        `${aggregateName(aggregate)} has no events; look at how it is written`,
+      )
     const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
     const ask = (aggregates: readonly AggregateKey[]): Promise<MemberAnswers> =>
       blockerFinder.ask(partition, { isDeleting: true, aggregates, timeoutMs: askMs })

@@ -1,6 +1,8 @@
 // The last line of defence against a copy that holds only part of an aggregate. Deletions wait for copies (see `running-copies.ts`), but that fails if
 // the deleting node is unreachable at the wrong moment, and the archive never blocks a deletion. So a copy also checks, after reading, whether a
 // deletion was committed beyond its end. Retention needs no such check: it removes events only after every copy has their `glyn.Removed`.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Positions } from '../../core/position.ts'
@@ -11,7 +13,6 @@ import type { Entry } from '../../raft/entry.ts'
 import { keyOf } from '../../readers/dead-letters/parked-events.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
-import { nameOf } from './blocker.ts'
 
 /** An export remembers this many aggregates. Beyond that, every overlapping deletion counts. */
 const trackedMax = 100_000
@@ -20,7 +21,7 @@ const pageEvents = 100
 const overlapError = (aggregate: AggregateKey, copy: string): GlynError =>
   new GlynError(
     'UNAVAILABLE',
-    `${nameOf(aggregate)} was deleted during the ${copy}, which could therefore hold only some of its events. Run the ${copy} again`,
+    `${aggregateName(aggregate)} was deleted during the ${copy}, which could therefore hold only some of its events. Run the ${copy} again`,
   )
 
 /** Returns the first aggregate that was deleted after the entry `end`, or null. Throws what `copy` throws. */
@@ -68,14 +69,14 @@ export function checkExport(feed: Pick<Feed, 'heads' | 'read'>, start: Positions
   let isFull = false
 
   function mayBePartial(deletion: StoredEvent): boolean {
-    const last = lastSequences.get(nameOf(keyOf(deletion)))
+    const last = lastSequences.get(aggregateName(keyOf(deletion)))
     return last === undefined ? isFull : last < deletion.sequence - 1
   }
 
   return {
     add(events) {
       for (const event of events) {
-        const name = nameOf(keyOf(event))
+        const name = aggregateName(keyOf(event))
         if (lastSequences.size < trackedMax || lastSequences.has(name))
           lastSequences.set(name, event.sequence)
         else isFull = true

@@ -3,13 +3,13 @@
 import type { ArchiveState } from '../../api/archive-status.ts'
 import type { ConsumersApi } from '../../api/consumers-api.ts'
 import { checkMember } from '../../cluster/cluster-state.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { hasCode } from '../../core/errors.ts'
+import { hasCode, messageOf } from '../../core/errors.ts'
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../core/event-filter.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import { parseToken } from '../../core/token.ts'
-import { messageOf } from '../../core/upcast.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
 import type { StoredConsumer } from '../../readers/consumer/consumer.ts'
@@ -18,14 +18,7 @@ import { processOf } from '../../readers/process/process-aggregate.ts'
 import type { QueryReads } from '../../readers/query/define-query.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { isOnlyLag, type LastEvent, mayRead, readsType } from '../../readers/reactions/pending-readers.ts'
-import {
-  type Blocker,
-  type BlockerCheck,
-  type NodeReason,
-  nameOf,
-  type Purpose,
-  type Reason,
-} from './blocker.ts'
+import type { Blocker, BlockerCheck, NodeReason, Purpose, Reason } from './blocker.ts'
 import { createProcessBlockers } from './process-blockers.ts'
 import type { RunningCopies, RunningCopy } from './running-copies.ts'
 
@@ -162,7 +155,7 @@ export function createBlockerFinder(init: BlockerFinderInit): BlockerFinder {
           const answer = await rpc.request(peerId, method, encodeJson(request), { timeoutMs })
           return { node, answer: decodeJson<MemberAnswer>(answer) }
         } catch (error) {
-          return { node, answer: error instanceof Error ? error.message : String(error) }
+          return { node, answer: messageOf(error) }
         }
       }),
     )
@@ -180,10 +173,10 @@ export function createBlockerFinder(init: BlockerFinderInit): BlockerFinder {
           const { aggregate, partition, index } = last
           if (!mayRead(filter, last)) return []
           if ((parseToken(token).get(partition) ?? 0) < index)
-            return [`consumer ${name} has not handled all events of ${nameOf(aggregate)}`]
+            return [`consumer ${name} has not handled all events of ${aggregateName(aggregate)}`]
           if (!parkedEvents.some(one => isSameAggregateKey(one.aggregate, aggregate))) return []
           return [
-            `consumer ${name} has put events of ${nameOf(aggregate)} aside: glyn-node consumers parked ${name}, then retry or drop them`,
+            `consumer ${name} has put events of ${aggregateName(aggregate)} aside: glyn-node consumers parked ${name}, then retry or drop them`,
           ]
         }
       }),
@@ -404,7 +397,7 @@ const unionOf = (one: EventFilter, other: EventFilter): EventFilter => ({
 /** An aggregate that cannot be loaded must not block the others. Rethrows every other error. */
 export function describeLoadFailure(aggregate: AggregateKey, error: unknown): string {
   if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'AGGREGATE_FAILED', 'KEY_UNAVAILABLE')) throw error
-  return `${nameOf(aggregate)}: ${error.message}`
+  return `${aggregateName(aggregate)}: ${error.message}`
 }
 
 export const groupByText = (lines: readonly NodeReason[]): readonly Blocker[] =>

@@ -1,4 +1,6 @@
 // Finds the instances of process managers that still need the events of an aggregate.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventLocator } from '../../core/record.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
@@ -7,7 +9,7 @@ import { type RefusedCommands, refusedKey } from '../../readers/dead-letters/ref
 import { type InstanceState, instanceType } from '../../readers/process/process-aggregate.ts'
 import type { LastEvent } from '../../readers/reactions/pending-readers.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
-import { type BlockerCheck, nameOf, type Purpose, type Reason } from './blocker.ts'
+import type { BlockerCheck, Purpose, Reason } from './blocker.ts'
 
 const loadTimeoutMs = 5000
 const pageEvents = 1000
@@ -67,7 +69,7 @@ export function createProcessBlockers(
       const what =
         aggregate.type === type
           ? `something of its instance ${aggregate.id}`
-          : `events of ${nameOf(aggregate)}`
+          : `events of ${aggregateName(aggregate)}`
       return [
         `process ${name} has put ${what} aside: glyn-node processes refused ${name}, then retry or drop them`,
       ]
@@ -106,14 +108,14 @@ export function createProcessBlockers(
       if (waiting.some(one => one.type === 'event' && isRemoved(one)))
         return [
           {
-            text: `process ${name} has not handled all events of ${nameOf(aggregate)}: they wait in ${key.id}`,
+            text: `process ${name} has not handled all events of ${aggregateName(aggregate)}: they wait in ${key.id}`,
           },
         ]
       for (const [timer, { again }] of Object.entries(timers))
         if (purpose !== 'delete' && again !== undefined && isRemoved(again))
           return [
             {
-              text: `process ${name} needs an event of ${nameOf(aggregate)} for the timer ${timer} of ${key.id}`,
+              text: `process ${name} needs an event of ${aggregateName(aggregate)} for the timer ${timer} of ${key.id}`,
               wait: 'planned',
             },
           ]

@@ -194,7 +194,9 @@ export function createRetentionRules(init: RetentionRulesInit): () => readonly R
         through: free.map(({ aggregateId, sequence }) => [aggregateId, sequence - 1]),
       }
       const outcome = await host.execute(partition, {
-        ...{ aggregate: retentionKey(partition), command: { type: releasedEventType, data }, metadata: {} },
+        aggregate: retentionKey(partition),
+        command: { type: releasedEventType, data },
+        metadata: {},
         // The id includes the head, because a retry may release other aggregates.
         commandId: `${ownIdPrefix}release/${first.index}/${await host.head(partition)}`,
       })
@@ -208,7 +210,10 @@ export function createRetentionRules(init: RetentionRulesInit): () => readonly R
     reason: NonNullable<Removed['reason']>,
     keepMs: number | null,
   ): RetentionRule => ({
-    ...{ key: `${reason}/${type}`, owner, keepMs, act: releaseAction },
+    key: `${reason}/${type}`,
+    owner,
+    keepMs,
+    act: releaseAction,
     filter: { aggregateTypes: [type], eventTypes: [removedEventType] },
     matches: event =>
       event.type === removedEventType && (JSON.parse(event.data) as Removed).reason === reason,
@@ -221,11 +226,9 @@ export function createRetentionRules(init: RetentionRulesInit): () => readonly R
     const carried = carry === undefined ? [] : [release(own, 'carried', durationMs(carry.keepFor))]
     if (ends === undefined) return carried
     const end: RetentionRule = {
-      ...{
-        key: `ends/${type}/${ends.events.toSorted().join()}`,
-        owner: type,
-        keepMs: durationMs(ends.keepFor),
-      },
+      key: `ends/${type}/${ends.events.toSorted().join()}`,
+      owner: type,
+      keepMs: durationMs(ends.keepFor),
       filter: { aggregateTypes: [type] },
       matches: event => currentTypes(definition, event.type).some(now => ends.events.includes(now)),
       act: endAction(event => lastOfAggregate(definition, event)),
@@ -238,7 +241,9 @@ export function createRetentionRules(init: RetentionRulesInit): () => readonly R
     if (keepFor === 'forever') return []
     const own = { type: instanceType(formerly), owner: `process ${name}` }
     const end: RetentionRule = {
-      ...{ key: `ends/${own.type}`, owner: own.owner, keepMs: durationMs(keepFor) },
+      key: `ends/${own.type}`,
+      owner: own.owner,
+      keepMs: durationMs(keepFor),
       filter: { aggregateTypes: [own.type] },
       matches: ({ type, data }) => type === reactedType && (JSON.parse(data) as Reacted).ended === true,
       act: endAction(lastOfInstance),

@@ -29,7 +29,9 @@ export function startRetention(
   const { clock, store } = init
   const blockerFinder = createBlockerFinder(init)
   const rules = createRetentionRules({
-    ...{ ...init, blockerFinder, compresses: store?.compresses === true },
+    ...init,
+    blockerFinder,
+    compresses: store?.compresses === true,
     eventKinds: () => store?.eventKinds() ?? [],
   })
   return {

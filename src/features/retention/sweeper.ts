@@ -2,10 +2,10 @@
 // and are retried every round. Progress is recorded in the log, so that the next leader resumes there.
 import { levelForRemovals } from '../../cluster/cluster-state.ts'
 import { type Clock, runningTime } from '../../core/clock.ts'
+import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
-import { messageOf } from '../../core/upcast.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -291,7 +291,9 @@ export function startSweeper(init: {
   }
 
   const blockedByFailure = (owner: string, text: string, sinceMs: number): BlockedRemoval => ({
-    ...{ owner, id: null, by: [{ text, nodes: [] }] },
+    owner,
+    id: null,
+    by: [{ text, nodes: [] }],
     sinceMs: toWallTime(sinceMs),
   })
   const toWallTime = (atMs: number): number => clock.wallTime() - (clock.now() - atMs)
@@ -324,7 +326,9 @@ export const blockedBySharedStore = (
   clock: Clock,
 ): readonly BlockedRemoval[] =>
   [...new Set(rules.map(({ owner }) => owner))].map(owner => ({
-    ...{ owner, id: null, sinceMs: clock.wallTime() },
+    owner,
+    id: null,
+    sinceMs: clock.wallTime(),
     by: [{ text: 'nothing is removed from a shared store, so leave out keepFor', nodes: [] }],
   }))
 
@@ -343,5 +347,10 @@ const failureOf = (partition: number, error: unknown): string => `partition ${pa
 const stepMsOf = ({ keepMs }: RetentionRule): number => Math.max(roundMsMin, (keepMs ?? 0) * precision)
 
 const newScan = ({ owner }: RetentionRule, { through }: RuleProgress): Scan => ({
-  ...{ owner, scanned: through, covered: through, blocked: [], failure: null, blockedAt: null },
+  owner,
+  scanned: through,
+  covered: through,
+  blocked: [],
+  failure: null,
+  blockedAt: null,
 })

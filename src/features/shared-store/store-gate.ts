@@ -1,6 +1,6 @@
 // Guards a shared store: it rejects calls until the store is connected, gives each call a deadline and tracks failures.
 import type { Clock } from '../../core/clock.ts'
-import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
+import { GlynError, hasCode, isGlynError, messageOf } from '../../core/errors.ts'
 import type { SharedStore, StoreBinding } from '../../store/shared-store.ts'
 import { backoffMs, pause, withHardDeadline } from '../../time/waiting.ts'
 
@@ -88,7 +88,7 @@ export function createStoreGate(init: {
   /** A custom store may throw anything. */
   function knownError(error: unknown): GlynError {
     if (isGlynError(error)) return error
-    const text = error instanceof Error ? error.message : String(error)
+    const text = messageOf(error)
     return new GlynError('EVENT_STORE_ERROR', `store ${location}: ${text}`, { cause: error })
   }
 

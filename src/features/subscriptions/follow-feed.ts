@@ -161,7 +161,10 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
         order === undefined
           ? undefined
           : createOrderedPages(order, {
-              ...{ from: resumeAt?.token ?? '', signal: ended, yieldTurn, onFailure },
+              from: resumeAt?.token ?? '',
+              signal: ended,
+              yieldTurn,
+              onFailure,
               read: (partition, range) =>
                 feed.read(partition, { ...range, filter: stored }, { signal: ended }),
             })

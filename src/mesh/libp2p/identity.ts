@@ -5,7 +5,7 @@ import { dirname } from 'node:path'
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 
 export interface Identity {
@@ -89,5 +89,3 @@ async function createDurably(path: string, bytes: Uint8Array): Promise<boolean> 
 
 const isFileError = (cause: unknown, code: string): boolean =>
   (cause as { code?: unknown } | null)?.code === code
-
-const messageOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause))

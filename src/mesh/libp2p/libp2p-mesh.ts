@@ -4,7 +4,7 @@ import type { Connection, PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Clock, Random } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import { type Log, silentLog } from '../../core/log.ts'
 import { parseListenAddress } from '../listen-address.ts'
 import type { Channel, Mesh, PeerAddress } from '../mesh.ts'
@@ -269,7 +269,7 @@ async function resolveHosts(address: string): Promise<readonly string[]> {
   }
 }
 
-const textOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause))
+const textOf = (cause: unknown): string => messageOf(cause)
 
 /** Explains a failed dial. It adds the likely cause, because a peer with another secret cannot report the mismatch. */
 function reasonOf(cause: unknown, signal: AbortSignal): string {

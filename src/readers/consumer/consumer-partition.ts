@@ -10,7 +10,7 @@
 import { blame } from '../../core/blame.ts'
 import { runningTime } from '../../core/clock.ts'
 import type { Metadata } from '../../core/command.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Positions } from '../../core/position.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { createErrorMemory, type LastError } from '../../plugin/error-text.ts'
@@ -298,7 +298,7 @@ export function createConsumerPartition(init: {
       return await turns.run(action)
     } catch (error) {
       if (signal.aborted) return undefined
-      const message = error instanceof Error ? error.message : String(error)
+      const message = messageOf(error)
       lastError.remember({ message, stack: null })
       notBeforeMs = now() + readRetryMs
       const fields = { consumer: consumer.name, partition }
@@ -411,8 +411,14 @@ export const emptyConsumerPartition = (consumer: StoredConsumer): ConsumerPartit
     throw leaseEnded(lease)
   },
   status: async () => ({
-    ...{ lag: 0, places: new Map(), lagMs: 0, isLeased: false, isRetrying: false, parked: 0 },
-    ...{ silentMs: Number.MAX_SAFE_INTEGER, lastError: null },
+    lag: 0,
+    places: new Map(),
+    lagMs: 0,
+    isLeased: false,
+    isRetrying: false,
+    parked: 0,
+    silentMs: Number.MAX_SAFE_INTEGER,
+    lastError: null,
   }),
   parked: async () => [],
   handleParked: async () => 0,

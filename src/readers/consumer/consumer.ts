@@ -65,7 +65,8 @@ export function readingsThrough(
       : [
           {
             filter: backfill === true ? filter : { ...filter, eventTypes: backfill },
-            ...{ after: '', through: last.through },
+            after: '',
+            through: last.through,
           },
         ]
   const own = { filter, after: last?.through ?? begin, through: position }

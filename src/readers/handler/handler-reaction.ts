@@ -1,4 +1,6 @@
 // Adapts a handler to a reaction, which delivers events in order and at least once, each with an idempotency key.
+
+import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { blame } from '../../core/blame.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
@@ -39,7 +41,7 @@ export function handlerReaction(
     laneOf(row) {
       const { filter, onError } = settings()
       if (!mayReactTo(row) || !passesSinceRenamed(filter, row, renamed)) return null
-      return onError === 'park' ? `${row.aggregateType}/${row.aggregateId}` : ''
+      return onError === 'park' ? aggregateNameOfRow(row) : ''
     },
     perform(row, { signal, attempt, restore }) {
       const event = toEventEnvelope(row)

@@ -45,7 +45,8 @@ async function handle(
       handler,
       { event, idempotencyKey, attempt },
       {
-        ...{ signal: ending.signal, clock },
+        signal: ending.signal,
+        clock,
         onSent: aggregateType => thread.post({ type: 'sent', aggregateType }),
       },
     )

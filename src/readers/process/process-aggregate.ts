@@ -243,7 +243,10 @@ export function processAggregate(
         if (timer?.setBy !== setBy) return []
         const { sends, every, again } = timer
         const next = every && {
-          ...{ name, sends, dated: true as const, ...(again === undefined ? {} : { again }) },
+          name,
+          sends,
+          dated: true as const,
+          ...(again === undefined ? {} : { again }),
           ...nextOccurrenceOf(every.schedule, timeMs, every.turnMs),
         }
         const input = { type: 'timer', name, setBy } as const
@@ -298,12 +301,15 @@ const referenceTo = ({
   event: { aggregate, sequence },
   part,
 }: EventInput<Pick<EventEnvelope, 'aggregate' | 'sequence'>>): EventLocator => ({
-  ...{ aggregate, sequence },
+  aggregate,
+  sequence,
   ...partIn({ part }),
 })
 
 const inputOf = ({ id, type }: Pick<EventEnvelope, 'id' | 'type'>): Reacted['input'] => ({
-  ...{ type: 'event', id, event: type },
+  type: 'event',
+  id,
+  event: type,
 })
 
 function wait({ waiting = [] }: InstanceState, command: InstanceCommand): Step | readonly [] {
@@ -420,7 +426,8 @@ export function applyStep(
   if (data.input.type === 'timer') delete timers[data.input.name]
   for (const { name, sends, every, again } of data.timers ?? [])
     timers[name] = {
-      ...{ setBy: sequence, sends },
+      setBy: sequence,
+      sends,
       ...(every === undefined ? {} : { every }),
       ...(again === undefined ? {} : { again }),
     }

@@ -59,7 +59,9 @@ export function createProcessProgressWait(init: {
       let throughIndex: number | undefined
       for (;;) {
         const { position, commitIndex } = await router.route({
-          ...{ partition, timeoutMs, signal },
+          partition,
+          timeoutMs,
+          signal,
           here: () => Promise.resolve(localProgress(process, partition)),
           there: (peerId, attempt) => remoteProgress(peerId, { process, partition }, attempt.timeoutMs),
         })

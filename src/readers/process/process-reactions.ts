@@ -43,7 +43,9 @@ export function processReactions(
 ): readonly Reaction[] {
   const { process, environment } = init
   const processContext = {
-    ...{ ...init, failures: new Map<string, number>(), brokenSince: new Map<string, number>() },
+    ...init,
+    failures: new Map<string, number>(),
+    brokenSince: new Map<string, number>(),
   }
   const keys = processKeys(process.name)
   const isOfInstance = (row: StoredEvent): boolean => processOf(row.aggregateType) === process.name

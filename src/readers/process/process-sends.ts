@@ -1,5 +1,7 @@
 // Sends a process manager's commands. Each has exactly one outcome, and a rejection is delivered to its instance.
 // Unhandled rejections go on the list of refused commands.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { blame } from '../../core/blame.ts'
 import type { ErrorCode } from '../../core/errors.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -183,8 +185,10 @@ export const hasExhaustedAttempts = (
 
 const listedCommand = ({ row, ordinal, one: { aggregate, command } }: Sending): Listed => ({
   entry: outputEntry(row.aggregateId, { sequence: row.sequence, ordinal }),
-  ...{ instance: row.aggregateId, aggregate, command: command.type },
-  what: `${command.type} of ${row.aggregateId} to ${aggregate.type}/${aggregate.id} was refused`,
+  instance: row.aggregateId,
+  aggregate,
+  command: command.type,
+  what: `${command.type} of ${row.aggregateId} to ${aggregateName(aggregate)} was refused`,
 })
 
 /** Lists an item that must not be lost. If the list is full, the instance records it; see {@link Unlisted}. */
@@ -223,7 +227,9 @@ export async function list(
   const { instance, entry, aggregate } = listed
   const refused: RefusedCommand = {
     ...listed,
-    ...{ code, time: new Date(clock.wallTime()).toISOString(), attempt },
+    code,
+    time: new Date(clock.wallTime()).toISOString(),
+    attempt,
     message: reasons.isPersonal(aggregate.type) ? reasonNotKept : message.slice(0, messageCharactersMax),
   }
   const text = `process/${name}: ${what}: ${code}: ${message}`

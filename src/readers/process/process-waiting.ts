@@ -158,13 +158,11 @@ export async function listUncorrelated(
   performing: Pick<PerformContext, 'signal' | 'restore'>,
 ): Promise<void> {
   const listed = {
-    ...{
-      entry: eventIdOf(row),
-      instance: '',
-      aggregate: keyOf(row),
-      command: row.type,
-      event: eventIdOf(row),
-    },
+    entry: eventIdOf(row),
+    instance: '',
+    aggregate: keyOf(row),
+    command: row.type,
+    event: eventIdOf(row),
     what: `correlate failed at ${row.type} (${eventIdOf(row)}), and its aggregate waits`,
   }
   const reason = { code: 'AGGREGATE_FAILED', message, attempt: attempts + 1 }

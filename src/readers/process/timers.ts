@@ -1,9 +1,11 @@
 // Tracks and fires the pending timers of one partition. A timer is due by the leader's wall clock, but a new leader
 // never waits longer than the timer's delay, whatever its clock skew. So each timer is in two priority queues, and only
 // their heads are checked.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { Cancel } from '../../core/clock.ts'
 import type { AggregateKey, Metadata } from '../../core/command.ts'
-import { isGlynError } from '../../core/errors.ts'
+import { isGlynError, messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { createPriorityQueue, type PriorityQueue } from '../../core/priority-queue.ts'
 import { partIn, type StoredEvent } from '../../core/record.ts'
@@ -178,7 +180,7 @@ export function createTimers(init: {
     } catch (error) {
       queues.isCatchingUp = false
       if (signal.aborted) return
-      const why = error instanceof Error ? error.message : String(error)
+      const why = messageOf(error)
       const text = `process/${queues.process}: timers are due, and wait until it is known that it was told of all events: ${why}`
       failing.set(`${queues.process} dated`, { process: queues.process, error: why })
       throttledLog(log, clock, text).warn({ process: queues.process, partition }, text)
@@ -241,8 +243,7 @@ export function createTimers(init: {
       } catch (error) {
         if (isStopped) break
         const text = `process/${process}: timer ${name} of ${instance} is due: ${String(error)}; tried again`
-        if (attempt > 3)
-          failing.set(key, { process, error: error instanceof Error ? error.message : String(error) })
+        if (attempt > 3) failing.set(key, { process, error: messageOf(error) })
         if (attempt > 3)
           throttledLog(log, clock, `process/${process}: ${String(error)}`).warn(
             { process, partition, attempt },
@@ -276,7 +277,10 @@ export function createTimers(init: {
     let found = processes.get(key)
     if (found === undefined) {
       found = {
-        ...{ process, isDated, caughtUpAt: undefined, isCatchingUp: false },
+        process,
+        isDated,
+        caughtUpAt: undefined,
+        isCatchingUp: false,
         byWallTime: queueBy(({ timer }) => timer.dueMs),
         byDelay: queueBy(({ delayedUntilMs }) => delayedUntilMs),
         waiting: 0,
@@ -317,7 +321,8 @@ export function createTimers(init: {
         timers === 0 || init.isKnown(process) ? [] : [{ process, timers, error: null }],
       ),
       ...[...Map.groupBy(failing.values(), ({ process }) => process)].map(([process, all]) => ({
-        ...{ process, timers: all.length },
+        process,
+        timers: all.length,
         error: all[0]?.error ?? '',
       })),
     ],
@@ -346,7 +351,7 @@ export async function timerEventOf(
   const [row] = await readEvent(reference, { timeoutMs: readTimeoutMs, signal })
   if (row !== undefined) return { event: toEventEnvelope(row), ...partIn(row) }
   const [process, instance] = [processOf(step.aggregateType), step.aggregateId]
-  const event = `${reference.aggregate.type}/${reference.aggregate.id}/${reference.sequence}`
+  const event = `${aggregateName(reference.aggregate)}/${reference.sequence}`
   const text = `process/${process}: timer ${name} of ${instance} does nothing: its event ${event} is removed, or left out by upcast`
   log.warn({ process, instance }, text)
   return {}

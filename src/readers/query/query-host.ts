@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { basename, join, resolve } from 'node:path'
 import { InvariantError } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import { decodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
@@ -201,7 +201,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     try {
       action()
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error)
+      const why = messageOf(error)
       log.warn({}, `read models without a file cannot be tidied away: ${why}; tried again later`)
     }
   }

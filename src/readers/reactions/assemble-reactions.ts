@@ -161,7 +161,9 @@ function readAll(init: {
     forgotten += 1
   })
   return {
-    ...{ heads: feed.heads, partitionOf, forgotten: () => forgotten },
+    heads: feed.heads,
+    partitionOf,
+    forgotten: () => forgotten,
     readCuts: (afterIndex, options) => order().readCuts(afterIndex, options),
     findPassed: (positions, options) => order().findPassed(positions, options),
     async read(partition, { filter, ...range }, options) {

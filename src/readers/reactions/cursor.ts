@@ -1,6 +1,8 @@
 // Runs one reaction in one partition. It reads from the reaction's position, performs the wanted events in lanes and
 // tracks how far everything is done. A failed event blocks only its own lane. Other lanes and reading continue, within
 // limits.
+
+import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { fullMessage } from '../../core/errors.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { createErrorMemory, type LastError, toErrorText } from '../../plugin/error-text.ts'
@@ -199,7 +201,7 @@ export function createCursor(init: CursorInit): Cursor {
   function laneOf(row: StoredEvent): string | null {
     const lane = reaction.laneOf(row)
     if (lane === null || (lane !== undefined && lanes.size === 0)) return lane
-    const unclear = `?${row.aggregateType}/${row.aggregateId}`
+    const unclear = `?${aggregateNameOfRow(row)}`
     return lane === undefined || lanes.has(unclear) ? unclear : lane
   }
 

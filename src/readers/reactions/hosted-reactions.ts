@@ -294,10 +294,16 @@ export function createHostedReactions(init: {
     },
     reads: () => [
       ...loadedHandlers().map(({ name, formerly, filter = {} }) => ({
-        ...{ kind: 'handler' as const, name, formerly, filter },
+        kind: 'handler' as const,
+        name,
+        formerly,
+        filter,
       })),
       ...[...processes].map(([formerly, { name, definition }]) => ({
-        ...{ kind: 'process' as const, name, formerly, filter: definition.filter ?? {} },
+        kind: 'process' as const,
+        name,
+        formerly,
+        filter: definition.filter ?? {},
       })),
     ],
     ending: () =>

@@ -86,7 +86,8 @@ const withTakenOver = (checkpointer: Checkpointer, owner: ReactionOwner): readon
 
 const parkedOf = ({ environment, partition, term }: LeftBehindInit, { kind, name }: ReactionOwner) =>
   createParkedEvents({
-    ...{ environment, term },
+    environment,
+    term,
     listId: { partition, owner: kind === 'process' ? processKeys(name).in : `handler/${name}` },
   })
 

@@ -134,8 +134,10 @@ export function findMissed({
     const key = `${filledPrefix(reaction)}${textOfBackfill(wanted)}`
     const from = positions[key] ?? 0
     const ranges = readings.map((one, at) => ({
-      ...{ from: one.from, through: readings[at + 1]?.from ?? position },
-      ...{ text: one.text, filter: filterOf(one.text) },
+      from: one.from,
+      through: readings[at + 1]?.from ?? position,
+      text: one.text,
+      filter: filterOf(one.text),
     }))
     const isGap = (range: {
       readonly from: number
@@ -152,7 +154,9 @@ export function findMissed({
     const isOf = (one: Backfill, row: StoredEvent): boolean =>
       one === true || passes({ eventTypes: one }, row)
     return {
-      ...{ key, from, through: position },
+      key,
+      from,
+      through: position,
       isMissed: row =>
         isOf(wanted, row) &&
         !ranges.some(one => row.index > one.from && row.index <= one.through && passes(one.filter, row)) &&

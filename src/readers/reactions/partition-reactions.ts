@@ -170,7 +170,13 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
           checkpoint > (logged.state.positions[reaction] ?? 0)
         const unlogged = Object.fromEntries(Object.entries(kept).filter(isUnlogged))
         const checkpointer = createCheckpointer({
-          ...{ environment, partition, term, known, kept, unlogged, signal },
+          environment,
+          partition,
+          term,
+          known,
+          kept,
+          unlogged,
+          signal,
         })
         const { positions } = known.state
         begun = { positions, owners: ownersOf(positions), checkpointer, restores }
@@ -405,8 +411,13 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       begun === undefined || isDraining || signal.aborted
         ? undefined
         : {
-            ...{ environment, partition, term, timers, signal },
-            ...{ checkpointer: begun.checkpointer, commitIndex: () => commitIndex },
+            environment,
+            partition,
+            term,
+            timers,
+            signal,
+            checkpointer: begun.checkpointer,
+            commitIndex: () => commitIndex,
           },
     formerOwners() {
       const now = new Set(begun === undefined ? [] : ownersOf(begun.checkpointer.positions()))

@@ -1,6 +1,7 @@
 // Describes the readers that block the removal of an aggregate's events. Every handler, process manager and consumer
 // must have handled them first. A parked event does not count as handled.
 
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../core/event-filter.ts'
 import { consumerKey, type StoredConsumer } from '../consumer/consumer.ts'
@@ -41,7 +42,8 @@ export function mayRead(filter: EventFilter, { aggregate, history }: LastEvent):
 
 const starting = 'begins on this partition just now: where it was is not known yet'
 const leftUnknown = 'it is not known yet where handlers and processes were that have no file on this node'
-const lagging = (aggregate: AggregateKey): string => `has not handled all events of ${nameOf(aggregate)}`
+const lagging = (aggregate: AggregateKey): string =>
+  `has not handled all events of ${aggregateName(aggregate)}`
 const unfinished = ({ id }: AggregateKey): string => `has not done all that its instance ${id} has decided`
 
 /** Whether a line from this file only says that a reader is starting or lagging, and names no failure. */
@@ -68,7 +70,7 @@ export async function describePendingReaders(
     else if (position < index) lines.push(`${reader} ${lagging(aggregate)}${failureOf(owner)}`)
     else if ((await owner.parked()).some(parked => isSameAggregateKey(parked.aggregate, aggregate)))
       lines.push(
-        `${reader} has put events of ${nameOf(aggregate)} aside: ${listCommandOf(reader)}, then retry or drop them`,
+        `${reader} has put events of ${aggregateName(aggregate)} aside: ${listCommandOf(reader)}, then retry or drop them`,
       )
   }
   for (const { kind, name, key, filter } of readers) {
@@ -136,13 +138,11 @@ async function describeOrphans(
     if (!isUndone && owner.kind === 'handler') continue
     const why = isUndone ? 'has not handled all' : 'its instances may still need'
     lines.push(
-      `${text} has no file on this node, and ${why} events of ${nameOf(aggregate)}: bring its file back, or see glyn-node left-behind`,
+      `${text} has no file on this node, and ${why} events of ${aggregateName(aggregate)}: bring its file back, or see glyn-node left-behind`,
     )
   }
   return lines
 }
-
-const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
 function failureOf({ failing }: ParkedOwner): string {
   const [first] = failing()

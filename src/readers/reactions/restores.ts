@@ -50,7 +50,9 @@ export const readRestored = <Rows>(
   { partition, throughIndex }: Pick<RestoredRange, 'partition' | 'throughIndex'>,
 ): Rows =>
   store.readAggregate(restoredKey(partition), {
-    ...{ partition, fromSequence: 1, throughIndex },
+    partition,
+    fromSequence: 1,
+    throughIndex,
     limit: restoresMax,
   })
 

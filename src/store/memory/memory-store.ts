@@ -1,5 +1,6 @@
 // An in-memory local store for tests, demonstrations and ephemeral nodes. It behaves like the SQLite store.
 import { randomUUID } from 'node:crypto'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { invariant } from '../../core/assert.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -123,7 +124,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
         const { type, id } = record.aggregate
         invariant(
           record.firstSequence >= free,
-          `partition ${write.partition}, index ${entry.index}: sequence ${record.firstSequence} of ${type}/${id} exists`,
+          `partition ${write.partition}, index ${entry.index}: sequence ${record.firstSequence} of ${aggregateName({ type, id })} exists`,
         )
         next.set(key, record.firstSequence + record.events.length)
         records.set(entry, record)
@@ -241,7 +242,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     statistics.bytes -= entry.payload.length
     if (record === null) return
     const stream = streams.get(keyOf(record.aggregate))
-    invariant(stream !== undefined, `no stream of ${record.aggregate.type}/${record.aggregate.id}`)
+    invariant(stream !== undefined, `no stream of ${aggregateName(record.aggregate)}`)
     stream.events.length =
       stream.events.findLastIndex((location, at) => at < record.firstSequence - 1 && location !== undefined) +
       1
@@ -366,7 +367,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       const { type, id } = aggregate
       throw new GlynError(
         'STORE_CORRUPT',
-        `store in memory: event ${start + gap} of ${type}/${id} is missing`,
+        `store in memory: event ${start + gap} of ${aggregateName({ type, id })} is missing`,
       )
     },
     readCommand(aggregate, { partition, commandId, throughIndex }) {
@@ -447,8 +448,13 @@ function createEventKinds() {
         const { partition, index, aggregateType, type: eventType, version } = event
         const key = [partition, aggregateType, eventType, version].join('\u0000')
         const known = counted.get(key) ?? {
-          ...{ partition, index, aggregateType, eventType, version },
-          ...{ events: 0, aggregates: 0 },
+          partition,
+          index,
+          aggregateType,
+          eventType,
+          version,
+          events: 0,
+          aggregates: 0,
         }
         const count = known.events + sign
         const aggregates = known.aggregates + (first.has(event) ? sign : 0)

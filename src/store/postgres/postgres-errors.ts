@@ -1,6 +1,6 @@
 // Maps PostgreSQL and network errors to GlynErrors.
 import { InvariantError } from '../../core/assert.ts'
-import { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
+import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 
 /** Returns an error's SQLSTATE or Node.js code, or ''. */
 export function codeOf(error: unknown): string {
@@ -41,7 +41,7 @@ export function toStoreError(error: unknown, location: string): Error {
   if (isGlynError(error) || error instanceof InvariantError) return error
   // All addresses of the host failed. The first error is representative.
   const cause = error instanceof AggregateError && error.errors.length > 0 ? error.errors[0] : error
-  const message = cause instanceof Error ? cause.message : String(cause)
+  const message = messageOf(cause)
   const code = codeOf(cause)
   const [, ours, explanation] =
     explanations.find(([pattern]) => pattern.test(code === '' ? message : code)) ?? unexplained

@@ -1,6 +1,7 @@
 // Compares the block indexes with the blocks, for `doctor --deep`. The hash chain verifies the content, but an event
 // that no index refers to is still missing. The database may be in use meanwhile.
 import type { Database, Statement } from 'better-sqlite3'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { type Block, openBlock } from '../block.ts'
 import { hasArchivedBlocks } from './archived-blocks.ts'
@@ -70,7 +71,8 @@ export function* checkBlockIndexes(
       const found = readStream.get(first, type, id)
       const isRight =
         found?.block === number && (found.end === first ? found.last === last : found.last > last)
-      if (!isRight) faults.push(`${where}: no index leads to event ${first} of ${type}/${id}`)
+      if (!isRight)
+        faults.push(`${where}: no index leads to event ${first} of ${aggregateName({ type, id })}`)
     }
     const hashes = new Set<number>()
     for (const { aggregateType: type, aggregateId: id, commandId, offset } of events) {
@@ -78,7 +80,7 @@ export function* checkBlockIndexes(
       const hash = commandHash({ type, id }, commandId, commandBitsDefault)
       hashes.add(hash)
       if (hasCommand.get(hash, number) === undefined)
-        faults.push(`${where}: no index leads to command ${commandId} of ${type}/${id}`)
+        faults.push(`${where}: no index leads to command ${commandId} of ${aggregateName({ type, id })}`)
     }
     for (const payload of removedPayloads) {
       const hash = hashOfDigest(payload, commandBitsDefault)

@@ -2,7 +2,7 @@
 // `tail`, so that concurrent packing causes no gaps or duplicates.
 import type { Database, Statement } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
-import { hasCode } from '../../core/errors.ts'
+import { hasCode, messageOf } from '../../core/errors.ts'
 import { HistoryOffloaded, type OffloadedBlock } from '../../core/history-offloaded.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { type ConfigurationEntry, decodeConfiguration } from '../../raft/configuration.ts'
@@ -240,7 +240,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       const isNamed = hasCode(error, 'STORE_CORRUPT') || error instanceof HistoryOffloaded
       if (isNamed || sqliteCodeOf(error) !== null) throw error
       const { partition, firstIndex, lastIndex } = row
-      const why = error instanceof Error ? error.message : String(error)
+      const why = messageOf(error)
       throw corrupt(
         location,
         `partition ${partition}: the block of the entries ${firstIndex} to ${lastIndex} is damaged: ${why}`,

@@ -70,7 +70,9 @@ export function createBlockRewriter(components: {
       }
       const { opened } = checked
       const rewritten = {
-        ...{ partition, block, entries: opened.entries(previousHash, hashEntry) },
+        partition,
+        block,
+        entries: opened.entries(previousHash, hashEntry),
         events: opened.events(range),
       }
       const eventsBefore = before.flatMap(({ kind, index, payload }) =>

@@ -1,6 +1,7 @@
 // Moves entries between the rows of `log` and blocks. Every method must be called in a transaction of the writer
 // connection.
 import type { Database, Statement } from 'better-sqlite3'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { invariant } from '../../core/assert.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { StoredEvent } from '../../core/record.ts'
@@ -164,7 +165,7 @@ export function createBlockWriter(
     for (const { aggregate, first } of streamsIn(events)) {
       const { type, id } = aggregate
       const known = readNumber.get(type, id)
-      invariant(known !== undefined, () => `blocks: ${type}/${id} has no number`)
+      invariant(known !== undefined, () => `blocks: ${aggregateName({ type, id })} has no number`)
       removeLocation.run(known, first)
       removeStreams.run(known, first)
       // Sequences have no gaps, so the earlier blocks end right before `first`.
@@ -286,7 +287,7 @@ export function createBlockWriter(
         const first = left.get(keyOf(stream))
         if (first === stream.first) continue
         const known = readNumber.get(type, id)
-        invariant(known !== undefined, () => `blocks: ${type}/${id} has no number`)
+        invariant(known !== undefined, () => `blocks: ${aggregateName({ type, id })} has no number`)
         removeLocation.run(known, stream.first)
         if (first !== undefined) insertLocation.run(known, first, number)
         else if (hasEarlierBlock.get(known, Number.MAX_SAFE_INTEGER) === undefined)

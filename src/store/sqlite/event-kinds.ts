@@ -151,7 +151,8 @@ export function createKindsOfLog(database: Database): KindsOfLog {
 export function prepareEventKinds(database: Database, onDamage?: () => void): () => readonly EventKind[] {
   const unfolded = hasRemovals(database)
     ? {
-        ...{ aggregates: countAggregates('tail'), isLeft },
+        aggregates: countAggregates('tail'),
+        isLeft,
         join: 'left join removals using (aggregate_type, aggregate_id)',
       }
     : { aggregates: 'sum(sequence = 1)', isLeft: 'true', join: '' }

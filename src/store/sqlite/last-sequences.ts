@@ -1,5 +1,6 @@
 // Tracks the last sequence of recently written aggregates, because the tail has no unique index to refuse duplicates.
 import type { Database } from 'better-sqlite3'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { invariant } from '../../core/assert.ts'
 import type { CommandRecord } from '../../core/record.ts'
 import { plannedOnce } from './sqlite-connection.ts'
@@ -53,7 +54,7 @@ export function createLastSequences(database: Database): LastSequences {
       invariant(
         firstSequence > last,
         () =>
-          `partition ${partition}, index ${index}: sequence ${firstSequence} of ${type}/${id} exists, the last is ${last}`,
+          `partition ${partition}, index ${index}: sequence ${firstSequence} of ${aggregateName({ type, id })} exists, the last is ${last}`,
       )
       known.set(key, firstSequence + events.length - 1)
     },

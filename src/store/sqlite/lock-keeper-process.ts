@@ -1,6 +1,7 @@
 // The helper process that also holds the locks of a node's databases (see lock-keeper.ts). It exits whenever the node
 // does.
 import Database from 'better-sqlite3'
+import { messageOf } from '../../core/errors.ts'
 import { processesThatLock } from './lock-holders.ts'
 import type { FromKeeper, ToKeeper } from './lock-keeper.ts'
 
@@ -43,7 +44,7 @@ process.on('message', (path: ToKeeper) => {
     hold(path)
     send({ type: 'held', path })
   } catch (error) {
-    const why = `${path}: ${error instanceof Error ? error.message : String(error)}`
+    const why = `${path}: ${messageOf(error)}`
     process.send?.({ type: 'failed', why } satisfies FromKeeper, () => process.exit(1))
   }
 })

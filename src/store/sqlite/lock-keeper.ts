@@ -8,6 +8,7 @@ import { basename, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import Database from 'better-sqlite3'
 import { entryPointUrl } from '../../core/entry-points.ts'
+import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { startTimer } from '../../time/waiting.ts'
 import type { StoreProblem } from '../store.ts'
@@ -75,7 +76,7 @@ export function startLockKeeper(options: {
         stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       })
     } catch (error) {
-      ended(error instanceof Error ? error.message : String(error))
+      ended(messageOf(error))
       return
     }
     child = started

@@ -1,12 +1,12 @@
 // Maps SQLite errors to GlynErrors.
 import { InvariantError } from '../../core/assert.ts'
-import { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
+import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import { lockHoldersOf } from './lock-holders.ts'
 
 /** Converts an error to a GlynError or InvariantError. `location` is the path of the database. */
 export function toStoreError(error: unknown, location: string): Error {
   if (isGlynError(error) || error instanceof InvariantError) return error
-  const message = error instanceof Error ? error.message : String(error)
+  const message = messageOf(error)
   const code = sqliteCodeOf(error)
   if (code === null) {
     return new GlynError('EVENT_STORE_ERROR', `store ${location}: ${message}`, { cause: error })

@@ -1,5 +1,6 @@
 // All reads of the main thread. They run synchronously, as prepared statements on a read-only connection.
 import type { Database } from 'better-sqlite3'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { GlynError } from '../../core/errors.ts'
 import type { StoredEvent } from '../../core/record.ts'
@@ -182,7 +183,7 @@ export function createSqliteReader(
       const sequence = events[offset]?.sequence
       if (sequence === first + offset) continue
       throw corrupt(
-        `partition ${partition}: event ${first + offset} of ${type}/${id} is missing, ${sequence} follows. ${replaceAdvice}`,
+        `partition ${partition}: event ${first + offset} of ${aggregateName({ type, id })} is missing, ${sequence} follows. ${replaceAdvice}`,
       )
     }
   }

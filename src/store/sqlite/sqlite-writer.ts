@@ -142,7 +142,12 @@ function createWriter(
   const blockWriter = createBlockWriter(database, { reader: blocks, removals, kinds, commandBits })
   const isAllowed = (): boolean => readLevel(database, path) >= blocksLevel
   const rewriteNextBlock = createBlockRewriter({
-    ...{ database, reader: blocks, writer: blockWriter, removals, waiting, isAllowed },
+    database,
+    reader: blocks,
+    writer: blockWriter,
+    removals,
+    waiting,
+    isAllowed,
   })
   function rewriteBlock(): boolean {
     if (!rewriteNextBlock()) return false
@@ -384,7 +389,13 @@ function createWriter(
   )
 
   const takeBlocks = createTakeBlocks({
-    ...{ database, partitions, reader: blocks, writer: blockWriter, kinds, waiting, writePartition },
+    database,
+    partitions,
+    reader: blocks,
+    writer: blockWriter,
+    kinds,
+    waiting,
+    writePartition,
     truncate(partition, written, from) {
       packer?.truncated(partition)
       truncate(partition, written, from)
@@ -395,7 +406,10 @@ function createWriter(
   })
 
   const removeEvents = createEventRemover({
-    ...{ database, removals, kinds, waiting },
+    database,
+    removals,
+    kinds,
+    waiting,
   })
   const archivedBlocks = readArchivedBlocks(database)
   const archivedWriter = writeArchivedBlocks(database, {

@@ -2,9 +2,10 @@
 // callers' promises.
 
 import { Worker } from 'node:worker_threads'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import { nativeMicrotask } from '../../time/native-timers.ts'
@@ -213,7 +214,7 @@ export async function startWriterClient(options: {
     }
   })
   worker.on('error', cause => {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = messageOf(cause)
     fail(new GlynError('EVENT_STORE_ERROR', `store ${path}: the writer thread crashed: ${why}`, { cause }))
   })
   worker.on('exit', exitCode => {
@@ -276,7 +277,7 @@ export async function startWriterClient(options: {
         await request(number => ({ type: 'archived', number, leaving, fetched }))
       },
       scattered(aggregate) {
-        const name = `${aggregate.type}/${aggregate.id}`
+        const name = aggregateName(aggregate)
         if (failure !== null || closing !== null || reportedScattered.has(name)) return
         if (reportedScattered.size >= scatteredNamesMax) reportedScattered.clear()
         reportedScattered.add(name)

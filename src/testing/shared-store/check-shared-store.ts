@@ -1,4 +1,6 @@
 // The conformance suite for shared stores runs every claim (a requirement with its check) and explains each failure.
+
+import { messageOf } from '../../core/errors.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import { appendClaims } from './append-claims.ts'
 import { BrokenClaim, binding, inShort, type SharedStoreClaim } from './claim.ts'
@@ -44,7 +46,7 @@ export async function checkSharedStore(subject: SharedStoreSubject): Promise<rea
     try {
       await checkClaim(claim, subject)
     } catch (error) {
-      broken.push(error instanceof Error ? error.message : String(error))
+      broken.push(messageOf(error))
     }
   }
   if (broken.length === 0) return sharedStoreClaims.map(claim => claim.name)

@@ -1,5 +1,6 @@
 // The type of a conformance claim, and helpers that check results and describe failures.
 import { isDeepStrictEqual } from 'node:util'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { type ErrorCode, hasCode } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
@@ -227,7 +228,7 @@ export async function mustAppend(store: SharedStore, append: Append): Promise<nu
   if (result?.type === 'appended') return result.index
   const { type, id } = append.aggregate
   throw new BrokenClaim({
-    did: `append ${append.events.length} events to ${type}/${id}, which is at expectedSequence ${append.expectedSequence}, with the new command id ${append.commandId}`,
+    did: `append ${append.events.length} events to ${aggregateName({ type, id })}, which is at expectedSequence ${append.expectedSequence}, with the new command id ${append.commandId}`,
     expected: '{"type":"appended","index":…}',
     came: inShort(result),
     advice:

@@ -97,8 +97,13 @@ function fetchAnew(
   const over = new AbortController()
   t.teardown(() => over.abort())
   const fetching = createBlockFetch({
-    ...{ archive: reading, clock: systemClock, log: silentLog, cluster: () => clusterId },
-    ...{ blocks: store.archivable, closed: over.signal, ...other },
+    archive: reading,
+    clock: systemClock,
+    log: silentLog,
+    cluster: () => clusterId,
+    blocks: store.archivable,
+    closed: over.signal,
+    ...other,
   })
   store.archivable.fetchWith(fetching.fetch)
   return fetching
@@ -123,7 +128,8 @@ t.test('a damaged object is read less and less often, however many want it', asy
       },
     },
     clock: {
-      ...{ ...systemClock, now: () => nowMs },
+      ...systemClock,
+      now: () => nowMs,
       after(ms, action) {
         timers.set(action, ms)
         return () => void timers.delete(action)

@@ -66,7 +66,11 @@ function createPlace(t: Test) {
   t.teardown(() => Promise.all([...running].map(node => node.close())))
   let busy = 0
   const common = (name: string): NodeOptions => ({
-    ...{ topic: 'old', name, dataDirectory: join(folder, name), aggregates: [account], partitions: 1 },
+    topic: 'old',
+    name,
+    dataDirectory: join(folder, name),
+    aggregates: [account],
+    partitions: 1,
   })
   return {
     archive,

@@ -76,7 +76,8 @@ export async function nodeWithArchive(
     if (number % 20 === 19) await archiver.work()
   }
   const partitions = [...entries].map(([partition, all]) => ({
-    ...{ partition, entries: all },
+    partition,
+    entries: all,
     hardState: { term: 9, vote: null, commit: all.length },
   }))
   await store.write(batchOf({ partitions }))
@@ -93,7 +94,11 @@ export async function nodeWithArchive(
   })
   store.archivable.fetchWith(fetch)
   const leaving = createOffloader({
-    ...{ ...shared, keepMs, boundOf, blocks: store.archivable, readPartition: store.readPartition },
+    ...shared,
+    keepMs,
+    boundOf,
+    blocks: store.archivable,
+    readPartition: store.readPartition,
     partitions: () => [1, 2],
   })
   /** Reads all of the archive, without the pauses. */

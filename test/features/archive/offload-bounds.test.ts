@@ -16,7 +16,10 @@ function keptBy(wanted: readonly string[]): number {
   const status = { role: 'follower', commitIndex: 9000, configuration: { voters: ['a/s', 'b/s', 'c/s'] } }
   let answer = (_from: string, body: Uint8Array): Uint8Array => body
   createOffloadBounds({
-    ...{ self: 'a', leaves: false, isArchiveEnough: false, queries: { status: () => [] } },
+    self: 'a',
+    leaves: false,
+    isArchiveEnough: false,
+    queries: { status: () => [] },
     rpc: {
       serve(_method: string, handler: typeof answer) {
         answer = handler

@@ -50,7 +50,8 @@ async function copyInGap<Part>(
     const rpc = rpcOf(parts)
     const init = { self, rpc, parts, clock, log: silentLog, closed: closed.signal }
     const copies = createRunningCopies({
-      ...{ ...init, checkMember() {} },
+      ...init,
+      checkMember() {},
       clock: {
         ...clock,
         after(...all) {
@@ -70,7 +71,10 @@ async function copyInGap<Part>(
     const known = isUnnoticed ? {} : { copies }
     apis.set(self, createLogApi({ ...init, ...known, settings, sharedLocation: null, followed: new Set() }))
     return startRetention({
-      ...{ ...init, store, copies, aggregates: new Map() },
+      ...init,
+      store,
+      copies,
+      aggregates: new Map(),
       here: { queries: async () => [], archive: () => null },
       consumersApi: { list: async () => [], parked: async () => [] },
       // Asked for when the members have answered.
@@ -166,7 +170,10 @@ t.test('a copy begins with a warning when who has asked is gone, and asks nobody
   const warnings: unknown[] = []
   const log = { ...silentLog, warn: (...all: unknown[]) => void warnings.push(all) }
   const copies = createRunningCopies({
-    ...{ self: 'b', log, clock: { ...systemClock, now: () => nowMs }, checkMember() {} },
+    self: 'b',
+    log,
+    clock: { ...systemClock, now: () => nowMs },
+    checkMember() {},
     rpc: {
       serve() {},
       async request(peerId, _method, _body, { timeoutMs }) {
@@ -192,7 +199,9 @@ for (const what of ['backup', 'export'] as const)
       const { parts } = await startMember(world, 'a', { partitions: 1, replicas: 1 })
       const aborting = new AbortController()
       const copies = createRunningCopies({
-        ...{ self: 'a', rpc: rpcOf(parts), checkMember() {} },
+        self: 'a',
+        rpc: rpcOf(parts),
+        checkMember() {},
         log: { ...silentLog, warn: () => void t.fail('nobody gets this copy') },
         clock: {
           ...world.clock,
@@ -209,8 +218,13 @@ for (const what of ['backup', 'export'] as const)
       void copies.deleting(() => new Promise(() => {}))
       const closed = new AbortController().signal
       const api = createLogApi({
-        ...{ parts, clock: world.clock, closed, copies, settings },
-        ...{ sharedLocation: null, followed: new Set() },
+        parts,
+        clock: world.clock,
+        closed,
+        copies,
+        settings,
+        sharedLocation: null,
+        followed: new Set(),
       })
       const { signal } = aborting
       if (what === 'backup') await t.rejects(gather(api.backup({ signal })))

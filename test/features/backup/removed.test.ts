@@ -67,7 +67,10 @@ for (const isBefore of [true, false])
       const entries = isBefore ? log : entriesOf(store)
       t.equal(entries.filter(({ kind }) => kind === 'removed').length, isBefore ? 0 : 30)
       const bytes = writeBackup({
-        ...{ copy: copyOf(entries), settings: () => cluster, timeMs: 0, signal },
+        copy: copyOf(entries),
+        settings: () => cluster,
+        timeMs: 0,
+        signal,
         restorePoints: { make: async () => ({ type: 'none', why: 'nobody leads' }) },
       })
       const directory = t.testdir()
@@ -100,8 +103,11 @@ t.test('who was deleted after a moment does not come back with it from an archiv
   const removal = (id: string, ...types: readonly string[]): Draft => ({
     kind: 'command',
     payload: encodeRecord({
-      ...{ aggregate: { type: 'counter', id }, commandId: 'glyn:remove:3', firstSequence: 4 },
-      ...{ timeMs: 1_800_000_000_000, metadata: '{}' },
+      aggregate: { type: 'counter', id },
+      commandId: 'glyn:remove:3',
+      firstSequence: 4,
+      timeMs: 1_800_000_000_000,
+      metadata: '{}',
       events: types.map(type => ({ type, version: 1, data: '{"through":3}' })),
     }),
   })
@@ -138,8 +144,14 @@ t.test('an archive goes on from entries that were removed since', async t => {
     return new Map(last === undefined ? [] : [[1, { index: last.index, hash: last.hash }]])
   }
   const incrementOf = async (some: readonly Entry[]): Promise<Increment> => ({
-    ...{ number: 1, madeAt: '2026-01-01T00:00:00.000Z', point: null, cluster, nodeVersion: '0', after: null },
-    ...{ ends: endOf(some), packed: await pack([frameOf(1, some)]) },
+    number: 1,
+    madeAt: '2026-01-01T00:00:00.000Z',
+    point: null,
+    cluster,
+    nodeVersion: '0',
+    after: null,
+    ends: endOf(some),
+    packed: await pack([frameOf(1, some)]),
   })
   const read = async (some: readonly Entry[], before: readonly Entry[]): Promise<readonly Entry[]> => {
     const parts = await gather(unpack(await incrementOf(some), { name: 'it', ends: endOf(before) }))

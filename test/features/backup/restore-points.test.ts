@@ -84,14 +84,18 @@ t.test('no restore point is made without a leader', t =>
 t.test('a local partition that cannot be closed does not block the restore point indefinitely', t =>
   onVirtualTime(t, async world => {
     const points = createRestorePoints({
-      ...{ self: 'a', log: silentLog, rpc: { serve() {} } as never, leaderWait: {} as never },
+      self: 'a',
+      log: silentLog,
+      rpc: { serve() {} } as never,
+      leaderWait: {} as never,
       clock: world.clock,
       engine: { status: () => ({ canServe: true }) } as never,
       table: { leaderOf: () => ({ leader: 'a', term: 1 }) },
       router: { route: async () => 'a' } as never,
       // As with a disk that does not answer.
       reactions: { hold: () => () => {}, logPositions: () => new Promise(() => {}) },
-      ...{ host: {} as never, checkMember() {} },
+      host: {} as never,
+      checkMember() {},
     })
     t.match(await points.make([1], signal), {
       type: 'none',

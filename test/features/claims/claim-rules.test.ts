@@ -22,7 +22,10 @@ function cluster(readers: number, { from = 0, entries = readers }: { from?: numb
   const registers = new Map<string, number>()
   const sequenceOf = async (_: number, { id }: AggregateKey): Promise<number> => registers.get(id) ?? 0
   const events = ids.map((aggregateId, place) => ({
-    ...{ aggregateType: 'reader', aggregateId, sequence: 1, index: from + place + 1 },
+    aggregateType: 'reader',
+    aggregateId,
+    sequence: 1,
+    index: from + place + 1,
   }))
   let left = Number.POSITIVE_INFINITY
   return {
@@ -34,7 +37,9 @@ function cluster(readers: number, { from = 0, entries = readers }: { from?: numb
     },
     start() {
       const rules = createClaimReservations({
-        ...{ clock: systemClock, random: Math.random, log: silentLog },
+        clock: systemClock,
+        random: Math.random,
+        log: silentLog,
         aggregates: new Map([['reader', { definition: reader }]]) as never,
         store: {
           aggregates: ({ limit }) => ids.slice(0, limit).map(id => ({ type: 'reader', id, sequence: 1 })),

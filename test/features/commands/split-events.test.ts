@@ -50,7 +50,11 @@ function readers(handled: string[], bad: readonly string[] = [], aggregate: AnyA
     aggregates: [aggregate],
     handlers: [
       defineHandler({
-        ...{ name: 'post', filter, startFrom: 'beginning', onError: 'park', attempts: 1 },
+        name: 'post',
+        filter,
+        startFrom: 'beginning',
+        onError: 'park',
+        attempts: 1,
         handle(event, { idempotencyKey }) {
           if (bad.includes(event.id)) throw new Error('no stamps')
           handled.push(`${lineOf(event)} ${idempotencyKey}`)
@@ -59,13 +63,11 @@ function readers(handled: string[], bad: readonly string[] = [], aggregate: AnyA
     ],
     processes: [
       defineProcess({
-        ...{
-          name: 'accounts',
-          filter,
-          startFrom: 'beginning',
-          emptyState: [] as readonly string[],
-          attempts: 1,
-        },
+        name: 'accounts',
+        filter,
+        startFrom: 'beginning',
+        emptyState: [] as readonly string[],
+        attempts: 1,
         correlate: event => event.aggregate.id,
         react(state, event) {
           if (isOld && bad.includes(event.id)) throw new Error('no such account')
@@ -75,7 +77,8 @@ function readers(handled: string[], bad: readonly string[] = [], aggregate: AnyA
     ],
     queries: [
       defineQuery({
-        ...{ name: 'lines', filter },
+        name: 'lines',
+        filter,
         init: db => void db.exec('create table if not exists lines (line text)'),
         handle(_, events, { db }) {
           for (const event of events) db.prepare('insert into lines values (?)').run(lineOf(event))

@@ -100,7 +100,10 @@ t.test(
         await world.until(isFailing, `${kind} fails`)
         const [failure] = await failuresOf(node, kind, name)
         t.match(failure, {
-          ...{ state: 'failing', event: 'order/typo/1', what: 'Placed', message: /no such article/ },
+          state: 'failing',
+          event: 'order/typo/1',
+          what: 'Placed',
+          message: /no such article/,
           aggregate: { type: 'order', id: 'typo' },
           behind: kind === 'process' ? [] : [{ type: 'order', aggregates: 3 }],
         })
@@ -135,8 +138,16 @@ t.test(
 
 t.test('each node has read models of its own: an entry that failed on several of them is one', t => {
   const failure = (entry: string, state: Failure['state'], time: string): Omit<Failure, 'nodes'> => ({
-    ...{ entry, state, time, event: null, aggregate: { type: 'order', id: entry }, what: 'Placed' },
-    ...{ attempts: 1, message: 'no', stack: null, behind: [] },
+    entry,
+    state,
+    time,
+    event: null,
+    aggregate: { type: 'order', id: entry },
+    what: 'Placed',
+    attempts: 1,
+    message: 'no',
+    stack: null,
+    behind: [],
   })
   const first = failure('1:1', 'failed', '2026-01-01')
   const second = failure('1:2', 'failing', '2026-01-02')
@@ -151,7 +162,8 @@ t.test('each node has read models of its own: an entry that failed on several of
   )
   t.match(merged, [
     {
-      ...{ ...query, total: 2 },
+      ...query,
+      total: 2,
       failures: [
         { entry: '1:2', nodes: ['b'] },
         { entry: '1:1', nodes: ['a', 'b'] },
@@ -164,8 +176,17 @@ t.test('each node has read models of its own: an entry that failed on several of
 
 t.test('the list of a query says which nodes have put aside what, and who did not answer', async t => {
   const failure = (entry: string, nodes: readonly string[], state: Failure['state']): Failure => ({
-    ...{ entry, nodes, state, time: '2026-01-01', event: `order/${entry}/1`, what: 'Placed' },
-    ...{ aggregate: { type: 'order', id: entry }, attempts: 1, message: 'no', stack: null, behind: [] },
+    entry,
+    nodes,
+    state,
+    time: '2026-01-01',
+    event: `order/${entry}/1`,
+    what: 'Placed',
+    aggregate: { type: 'order', id: entry },
+    attempts: 1,
+    message: 'no',
+    stack: null,
+    behind: [],
   })
   const failures = [
     failure('1:1', ['a', 'b'], 'failed'),
@@ -222,7 +243,10 @@ t.test('commands have their turn while a long history is looked through for what
   let pages = 0
   let turns = 0
   const api = createFailuresApi({
-    ...{ self: 'a', clock: systemClock, log: silentLog, closed: new AbortController().signal },
+    self: 'a',
+    clock: systemClock,
+    log: silentLog,
+    closed: new AbortController().signal,
     rpc: { serve() {} } as never,
     parts: {
       state: () => ({ nodes: new Map([['a', { peerId: 'a', name: 'a', state: 'active' }]]) }),

@@ -14,7 +14,10 @@ const list = refusedKey('greet')
 /** `isCorrect`: its code. Instances x… fail otherwise, and what lost… sends has no target. */
 const greet = (isCorrect: boolean) =>
   defineProcess({
-    ...{ name: 'greet', attempts: 1, startFrom: 'beginning', emptyState: {} },
+    name: 'greet',
+    attempts: 1,
+    startFrom: 'beginning',
+    emptyState: {},
     filter: { eventTypes: ['Placed'] },
     correlate: ({ aggregate }) => aggregate.id,
     react(_, { aggregate: { id } }) {
@@ -29,7 +32,9 @@ function start() {
     world.lead({ processes: [{ definition: greet(isCorrect), file: null }] })
   const settle = (entry: string) =>
     world.execute({
-      ...{ aggregate: list, command: { type: 'Settle', data: { entry } }, commandId: `s-${entry}` },
+      aggregate: list,
+      command: { type: 'Settle', data: { entry } },
+      commandId: `s-${entry}`,
       metadata: {},
     })
   const leader = lead(false)

@@ -134,7 +134,10 @@ t.test('versions of a handler: only the last one has left something to do', asyn
   const handled: string[] = []
   const lead = async (name: string, version: number, fails = false) => {
     const handler = defineHandler({
-      ...{ name, version, onError: 'park', attempts: 1 },
+      name,
+      version,
+      onError: 'park',
+      attempts: 1,
       handle({ id }) {
         if (fails && id === 'order/b/1') throw new Error('no such address')
         handled.push(`${name}@${version} ${id}`)
@@ -175,7 +178,10 @@ t.test('who has no file here still has to handle what somebody wants to remove',
   const partition = createPartition()
   const mail = (isDown: boolean) =>
     defineHandler({
-      ...{ name: 'mail', onError: 'park', attempts: 1, filter: { aggregateTypes: ['order'] } },
+      name: 'mail',
+      onError: 'park',
+      attempts: 1,
+      filter: { aggregateTypes: ['order'] },
       handle({ aggregate: { id } }) {
         if (isDown && id === 'a') throw new Error('no such address')
       },

@@ -162,7 +162,10 @@ t.test('a process resumes automatically when its code is fixed', t =>
   onVirtualTime(t, async world => {
     const startWith = (isCorrect: boolean) => {
       const cities = defineProcess({
-        ...{ name: 'cities', attempts: 1, emptyState: {}, filter: { eventTypes: ['Placed'] } },
+        name: 'cities',
+        attempts: 1,
+        emptyState: {},
+        filter: { eventTypes: ['Placed'] },
         correlate: ({ aggregate }) => aggregate.id,
         react(_, { aggregate: { id } }) {
           if (!isCorrect) throw new Error('nobody had thought of it')

@@ -27,9 +27,18 @@ import { createPartition, createPromptClock } from '../../readers/reactions/one-
 /** `a1 b1 a2`: events of the aggregates a and b, an entry each. */
 const historyOf = (text: string): StoredEvent[] =>
   text.split(' ').map((name, place) => ({
-    ...{ partition: 3, index: place + 1, offset: 0, aggregateType: 'order', aggregateId: name.slice(0, 1) },
-    ...{ sequence: Number(name.slice(1)), type: 'Placed', version: 1, data: '{}', metadata: '{}' },
-    ...{ commandId: `c-${place}`, timeMs: place },
+    partition: 3,
+    index: place + 1,
+    offset: 0,
+    aggregateType: 'order',
+    aggregateId: name.slice(0, 1),
+    sequence: Number(name.slice(1)),
+    type: 'Placed',
+    version: 1,
+    data: '{}',
+    metadata: '{}',
+    commandId: `c-${place}`,
+    timeMs: place,
   }))
 
 interface Facts {
@@ -103,7 +112,11 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
 }
 
 const factsOf = (text: string, bad: readonly string[] = []): Facts => ({
-  ...{ rows: historyOf(text), parked: [], level: 4, bad: new Set(bad), handled: [] },
+  rows: historyOf(text),
+  parked: [],
+  level: 4,
+  bad: new Set(bad),
+  handled: [],
 })
 
 t.test('one bad address holds up its own aggregate, and is parked after its attempts', async t => {
@@ -175,8 +188,11 @@ t.test('a new version has what was parked handed to it, and what was held back',
     const told: string[] = []
     const lead = (version: number) => {
       const mail = defineHandler({
-        ...{ name: 'mail', version, startFrom: version === 1 ? 'beginning' : startFrom },
-        ...{ onError: 'park', attempts: 1 },
+        name: 'mail',
+        version,
+        startFrom: version === 1 ? 'beginning' : startFrom,
+        onError: 'park',
+        attempts: 1,
         handle({ aggregate: { id }, sequence }) {
           if (version === 1 && id === 'a') throw new Error('550 no mailbox')
           told.push(`${id}${sequence}`)
@@ -210,13 +226,14 @@ t.test('nothing is parked before all members know of it, nor when there is no ro
   facts.level = 4
   const [one] = facts.rows
   facts.parked = Array.from({ length: parkedMax }, (_, place) => ({
-    ...{
-      aggregate: { type: 'order', id: `x${place}` },
-      event: `order/x${place}/1`,
-      type: 'Placed',
-      sequence: 1,
-    },
-    ...{ attempts: 3, message: 'no', time: '', state: 'parked' as const },
+    aggregate: { type: 'order', id: `x${place}` },
+    event: `order/x${place}/1`,
+    type: 'Placed',
+    sequence: 1,
+    attempts: 3,
+    message: 'no',
+    time: '',
+    state: 'parked' as const,
   }))
   t.equal(one?.aggregateId, 'a')
   const full = lead(facts)
@@ -244,7 +261,11 @@ t.test('an instance is put aside when all members know of it, and not before', a
     },
   } as unknown as ReactionEnvironment
   const process = defineProcess({
-    ...{ name: 'p', attempts: 2, emptyState: {}, correlate: () => 'i', react: () => undefined },
+    name: 'p',
+    attempts: 2,
+    emptyState: {},
+    correlate: () => 'i',
+    react: () => undefined,
   })
   const [input] = processReactions({ process, environment, onPassedOver() {} }, {} as never)
   const [row] = historyOf('a1')

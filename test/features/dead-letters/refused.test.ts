@@ -130,9 +130,18 @@ t.test(
     const [, , out] = processReactions({ process: packing, environment, onPassedOver() {} }, {} as never)
     const sends = [send('bxo', 'o-1', { type: 'Lost' })]
     const row = {
-      ...{ partition: 1, index: 7, offset: 0, aggregateType: 'glyn.process.packing', aggregateId: 'o-1' },
-      ...{ sequence: 4, type: 'Reacted', version: 1, data: JSON.stringify({ sends }), metadata: '{}' },
-      ...{ commandId: 'c', timeMs: 0 },
+      partition: 1,
+      index: 7,
+      offset: 0,
+      aggregateType: 'glyn.process.packing',
+      aggregateId: 'o-1',
+      sequence: 4,
+      type: 'Reacted',
+      version: 1,
+      data: JSON.stringify({ sends }),
+      metadata: '{}',
+      commandId: 'c',
+      timeMs: 0,
     }
     const context = { partition: 1, signal: new AbortController().signal, attempt: 1, restore: undefined }
     for (let attempt = 1; attempt < 10; attempt += 1)

@@ -28,7 +28,13 @@ function startMember(others: readonly string[], answer: (peerId: string, method:
     request: async (peerId, method) => encodeJson(answer(peerId, method)) as Uint8Array<ArrayBuffer>,
   }
   const erasure = createErasure({
-    ...{ self: 'self', scope: 'default', store, rpc: rpc as Rpc, clock, log: silentLog, hasSubjects: true },
+    self: 'self',
+    scope: 'default',
+    store,
+    rpc: rpc as Rpc,
+    clock,
+    log: silentLog,
+    hasSubjects: true,
     members: () => ['self', ...others].map(peerId => ({ peerId, name: peerId })),
     partitionOf: () => 1,
     leads: () => facts.leads,

@@ -164,8 +164,14 @@ t.test(
     const former = cloudEventsLines('/glyn/my%20scope')
     const writer = createExportWriter(former, newProgress(new Map()))
     const header = {
-      ...{ version: 1, format: 'cloudevents', history: 'cluster-1', scope: 'my scope', partitions: 2 },
-      ...{ from: '', types: null, startedAt: '2026-11-26T04:00:00.000Z' },
+      version: 1,
+      format: 'cloudevents',
+      history: 'cluster-1',
+      scope: 'my scope',
+      partitions: 2,
+      from: '',
+      types: null,
+      startedAt: '2026-11-26T04:00:00.000Z',
     }
     const whole = [writer.begin(header), ...events.map(event => writer.add(event)), writer.end()].join('')
     const parts = await read(whole)

@@ -19,7 +19,11 @@ t.test('a node that has just started asks the leaders how far the old history go
     const heard = new Map([...ends].map(([partition, index]) => [partition, partition === 1 ? index : 0]))
     const written = Promise.withResolvers<unknown>()
     const writer = createCutWriter({
-      ...{ clock: world.clock, log: silentLog, engine, store: node.store, headOf: logCopy.head },
+      clock: world.clock,
+      log: silentLog,
+      engine,
+      store: node.store,
+      headOf: logCopy.head,
       feed: { read: feed.read, heads: () => heard, updateHead: (...head) => void heard.set(...head) },
       host: () => ({
         execute(partition, envelope) {
@@ -45,7 +49,11 @@ t.test('there is a cut each second, and twenty while somebody waits for them', a
     throw new Error('only the first cut reads anything')
   }
   const writer = createCutWriter({
-    ...{ clock, log: silentLog, headOf: unused, list: () => 'list', isOn: () => true },
+    clock,
+    log: silentLog,
+    headOf: unused,
+    list: () => 'list',
+    isOn: () => true,
     feed: { heads: () => heads, read: unused, updateHead: unused },
     engine: { status: () => ({ role: 'leader', canServe: true, term: 1 }) as RaftStatus },
     store: { readAggregate: () => [{} as StoredEvent] },

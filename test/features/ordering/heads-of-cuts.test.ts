@@ -12,7 +12,10 @@ t.test('the feed is told how far cuts reach, where it has not heard that a momen
   const data = '{"reaches":[[2,9],[3,7]]}'
   const cut = { aggregateType: cutsAggregate.type, aggregateId: 'list', index: 5, data }
   const order = createEventOrder({
-    ...{ clock, log: silentLog, rpc: { serve() {} }, table: { leaderOf: () => ({ leader: null }) } },
+    clock,
+    log: silentLog,
+    rpc: { serve() {} },
+    table: { leaderOf: () => ({ leader: null }) },
     controller: { state: () => ({ settings: { cuts: 'list' } }), onChange() {} },
     feed: {
       heads: () => heads,

@@ -24,7 +24,11 @@ const account = defineAggregate({
 t.test('a deleted account leaves the disk, and does not come to the next machine', async t => {
   const start = (dataDirectory: string, bootstrap: readonly string[] = []) =>
     createNode({
-      ...{ topic: 'deleted', dataDirectory, aggregates: [account], partitions: 1, compressAfter: 50 },
+      topic: 'deleted',
+      dataDirectory,
+      aggregates: [account],
+      partitions: 1,
+      compressAfter: 50,
       bootstrap,
     })
   const folder = t.testdir()

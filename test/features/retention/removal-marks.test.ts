@@ -18,7 +18,12 @@ t.test('what a node gets after its start is gone within seconds, and not after a
     let commitIndex = 0
     let looks = 0
     const marks = createRemovalMarks({
-      ...{ self: 'a', clock: world.clock, log: silentLog, store, replicasOf: () => [], checkMember() {} },
+      self: 'a',
+      clock: world.clock,
+      log: silentLog,
+      store,
+      replicasOf: () => [],
+      checkMember() {},
       rpc: { serve() {} } as unknown as Init['rpc'],
       engine: { status: () => ({ commitIndex, durableIndex: commitIndex }) } as unknown as Init['engine'],
       dataPartitions() {
@@ -48,7 +53,12 @@ t.test('so is what was committed before it was written here', t =>
     let durableIndex = 0
     let looks = 0
     const marks = createRemovalMarks({
-      ...{ self: 'a', clock: world.clock, log: silentLog, store, replicasOf: () => [], checkMember() {} },
+      self: 'a',
+      clock: world.clock,
+      log: silentLog,
+      store,
+      replicasOf: () => [],
+      checkMember() {},
       rpc: { serve() {} } as unknown as Init['rpc'],
       engine: { status: () => ({ commitIndex: 2, durableIndex }) } as unknown as Init['engine'],
       dataPartitions() {

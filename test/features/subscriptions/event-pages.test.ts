@@ -132,7 +132,11 @@ async function askForPage(t: Test, rows: readonly StoredEvent[], filter: EventFi
 }
 
 const eventOf = (offset: number): StoredEvent => ({
-  ...{ ...eventAt(offset + 1, 0), partition: 2, index: 4, offset, data: '1' },
+  ...eventAt(offset + 1, 0),
+  partition: 2,
+  index: 4,
+  offset,
+  data: '1',
 })
 
 t.test('a client that follows from now goes on from there when a page ends within a command', async t => {

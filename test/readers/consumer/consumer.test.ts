@@ -303,7 +303,10 @@ t.test('places of consumers that were removed or reset are not kept', async t =>
     places: { keep: async (_, positions) => kept.push(Object.keys(positions)) > 0, kept: async () => ({}) },
   } as Partial<ReactionEnvironment> as ReactionEnvironment
   const checkpointer = createCheckpointer({
-    ...{ environment, partition: 3, term: 7, signal: new AbortController().signal },
+    environment,
+    partition: 3,
+    term: 7,
+    signal: new AbortController().signal,
     known: { state: emptyCheckpoint(), part: 1, sequence: 0, lastPart: 1 },
     kept: {
       'handler/a': 1,

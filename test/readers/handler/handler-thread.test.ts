@@ -64,7 +64,9 @@ export default {
   if (plugin === undefined) throw new Error('there is no file')
   const sent: string[] = []
   const thread = createHandlerThread({
-    ...{ plugin, clock: systemClock, log: silentLog },
+    plugin,
+    clock: systemClock,
+    log: silentLog,
     onLoaded() {},
     onSent: (handler, type) => void sent.push(`${handler} ${type}`),
   })

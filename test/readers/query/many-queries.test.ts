@@ -61,7 +61,10 @@ function createQueries(count: number) {
     const about = { name, version: 1, questions: ['get'], takesMessages: false, reads, code: null }
     thread.onMessage({ type: 'loaded', formerly: name, ...about, onError: 'retry', attempts: 1 })
     thread.onMessage({
-      ...{ type: 'opened', positions: [], note: null, hasNext: false },
+      type: 'opened',
+      positions: [],
+      note: null,
+      hasNext: false,
       parked: { failed: 0, held: 0 },
     })
     thread.onMessage({ type: 'idle' })

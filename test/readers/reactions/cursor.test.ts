@@ -92,7 +92,10 @@ t.test('it is as late as the oldest event that is not done, however many are don
       sequence: index,
       aggregateId,
       timeMs: 1000 * index,
-      ...{ aggregateType: 'counter', commandId: 'c', data: '', metadata: '' },
+      aggregateType: 'counter',
+      commandId: 'c',
+      data: '',
+      metadata: '',
     }) as StoredEvent
   const stuck = Promise.withResolvers<void>()
   const rows = [row(1, 'a'), row(2, 'b'), row(3, 'a'), row(4, 'a')]

@@ -53,7 +53,10 @@ t.test('a file that is saved while it runs gets what it has missed, too', async 
   const process = (eventTypes: readonly string[], backfill: readonly string[] = []) => ({
     file: 'p.ts',
     definition: defineProcess({
-      ...{ name: 'p', filter: { eventTypes }, backfill, emptyState: {} },
+      name: 'p',
+      filter: { eventTypes },
+      backfill,
+      emptyState: {},
       correlate: ({ aggregate: { id } }) => id,
       react: (_, { type, aggregate: { id } }) => [send('order', `${id}-told`, { type: `${type}Told` })],
     }),
@@ -79,7 +82,9 @@ t.test('what it was given does not come again after a crash a moment later', asy
   happen('b', 'Placed')
   const handled: string[] = []
   const handler = defineHandler({
-    ...{ name: 'mail', filter: { eventTypes: ['Placed', 'Paid'] }, backfill: ['Paid'] },
+    name: 'mail',
+    filter: { eventTypes: ['Placed', 'Paid'] },
+    backfill: ['Paid'],
     handle: ({ id }) => void handled.push(id),
   })
   for (let leader = 0; leader < 2; leader += 1) await partition.lead({ handlers: [handler] }).settle(2)

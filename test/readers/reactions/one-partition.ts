@@ -51,8 +51,16 @@ export function createPartition() {
   function append(aggregate: AggregateKey, row: Pick<StoredEvent, 'type' | 'data' | 'commandId'>): void {
     const own = entryOf(aggregate).rows
     const stored = {
-      ...{ partition, index: rows.length + 1, offset: 0, sequence: own.length + 1, version: 1, timeMs: 0 },
-      ...{ aggregateType: aggregate.type, aggregateId: aggregate.id, metadata: '{}', ...row },
+      partition,
+      index: rows.length + 1,
+      offset: 0,
+      sequence: own.length + 1,
+      version: 1,
+      timeMs: 0,
+      aggregateType: aggregate.type,
+      aggregateId: aggregate.id,
+      metadata: '{}',
+      ...row,
     }
     own.push(stored)
     rows.push(stored)
@@ -100,7 +108,9 @@ export function createPartition() {
       void leader?.close()
       const clock = createPromptClock()
       const environment = {
-        ...{ clock, log: silentLog, renamed: new Map() },
+        clock,
+        log: silentLog,
+        renamed: new Map(),
         store: {
           readPartition(_partition, { afterIndex, throughIndex, limit }) {
             const end = Math.min(throughIndex, afterIndex + limit)

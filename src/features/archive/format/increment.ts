@@ -94,7 +94,9 @@ export function encodeObject(increments: readonly Increment[]): Buffer {
   for (const increment of increments) {
     const { number, madeAt, point, ends, packed } = increment
     const text: StoredHeader = {
-      ...{ number, madeAt, point },
+      number,
+      madeAt,
+      point,
       ...Object.fromEntries(
         shared
           .filter(field => JSON.stringify(before?.[field]) !== JSON.stringify(increment[field]))

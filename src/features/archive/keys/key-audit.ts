@@ -1,4 +1,6 @@
 // Checks a key copy against the history that `restore` or `backup verify` reads: every encrypted event needs a key that decrypts it.
+
+import { aggregateName } from '../../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../../core/command.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../../../core/record.ts'
@@ -136,7 +138,10 @@ export class KeyAudit {
     const [oldest] = all
     if (oldest === undefined) return null
     const aggregates = new Map(
-      all.map(({ first: { aggregateType: type, aggregateId: id } }) => [`${type}/${id}`, { type, id }]),
+      all.map(({ first: { aggregateType: type, aggregateId: id } }) => [
+        aggregateName({ type, id }),
+        { type, id },
+      ]),
     )
     return {
       keys: all.length,

@@ -6,9 +6,8 @@
 // An object is deleted only after this writer has merged it, and has then written and read back its replacement under a new name. Two writers that
 // overlap therefore cannot lose a key.
 import type { Clock, Random } from '../../../core/clock.ts'
-import { GlynError, hasCode } from '../../../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
-import { messageOf } from '../../../core/upcast.ts'
 import { bucketOf, combineFingerprints } from '../../../store/key-fingerprints.ts'
 import { type KnownKeys, keyBuckets, type SubjectKey } from '../../../store/key-store.ts'
 import { nextTurn } from '../../../time/waiting.ts'

@@ -1,7 +1,7 @@
 // Fetches offloaded blocks from the archive, and verifies them against the hashes that this node has kept.
 import { invariant } from '../../../core/assert.ts'
 import type { Clock } from '../../../core/clock.ts'
-import { GlynError, hasCode } from '../../../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../../../core/errors.ts'
 import { formatDuration } from '../../../core/format.ts'
 import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
 import type { Log } from '../../../core/log.ts'
@@ -197,7 +197,7 @@ export function createBlockFetch(init: {
       isArchiveDown = false
     } catch (error) {
       reader = undefined
-      const why = error instanceof Error ? error.message : String(error)
+      const why = messageOf(error)
       if (problem !== why && !closed.aborted)
         log.warn({ location: archive.location }, `archive: old events cannot be read there: ${why}`)
       problem = why

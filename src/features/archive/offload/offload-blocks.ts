@@ -1,9 +1,8 @@
 // Offloads old blocks to the archive, so that an unbounded history fits on a small disk. A block is offloaded only if
 // this node has just read the archived copy, that copy's hash chain matches the local one, and `boundOf` allows it.
 import type { Clock } from '../../../core/clock.ts'
-import { hasCode } from '../../../core/errors.ts'
+import { hasCode, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
-import { messageOf } from '../../../core/upcast.ts'
 import type { ArchivableBlocks } from '../../../store/archivable.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import { pause } from '../../../time/waiting.ts'
@@ -117,7 +116,12 @@ export function createOffloader(init: {
     const ended = new Set<number>()
     let offloadedCount = 0
     const steps = walkArchive({
-      ...{ archive, clock, cluster: init.cluster(), ends: blocks.ends, from, signal: closed },
+      archive,
+      clock,
+      cluster: init.cluster(),
+      ends: blocks.ends,
+      from,
+      signal: closed,
     })
     for await (const { blocks: seen, madeAt } of steps) {
       const batch: ScannedBlock[] = []

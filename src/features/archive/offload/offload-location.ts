@@ -8,9 +8,8 @@ import {
   readVerification,
 } from '../../../cluster/node-settings.ts'
 import type { Clock } from '../../../core/clock.ts'
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
-import { messageOf } from '../../../core/upcast.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import { withHardDeadline } from '../../../time/waiting.ts'
 import { gapsIn } from '../format/archive-names.ts'

@@ -1,12 +1,14 @@
 // Reads what an archive holds after a restore point. Aggregates that were deleted later must stay deleted, because the deletion may have been a
 // lawful erasure. The same pass finds out which events before the requested time the restore point lacks.
+
+import { aggregateName } from '../../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../../core/command.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import type { CommandRecord } from '../../../core/record.ts'
 import { isDeletion, isSystemType, removedEventType } from '../../../core/system-types.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import { decodeRecord } from '../../../store/record-codec.ts'
-import { type BackupHeader, nameOf, type RequestedTime } from '../../backup/backup-contents.ts'
+import type { BackupHeader, RequestedTime } from '../../backup/backup-contents.ts'
 import { lastRepairMs } from '../format/archive-names.ts'
 import type { ArchiveReader } from '../format/archive-series.ts'
 import { framesOf, type Increment, type IncrementRef } from '../format/increment.ts'
@@ -39,7 +41,7 @@ export async function readAfterPoint(
     options.onDamage(message)
   }
   const deleted = new Map<string, AggregateKey>()
-  const wanted = new Set(undelete.map(nameOf))
+  const wanted = new Set(undelete.map(aggregateName))
   /** The first sequence after the restore point, for each aggregate in `undelete`. */
   const nextSequences = new Map<string, number>()
   const missing = createMissingEvents(point.increment, atMs)
@@ -53,7 +55,7 @@ export async function readAfterPoint(
     for (const entry of entries) {
       if (entry.kind !== 'command' || (wanted.size === 0 && !mentionsRemoval(entry))) continue
       const { aggregate, events, firstSequence } = decodeRecord(entry.payload)
-      const name = nameOf(aggregate)
+      const name = aggregateName(aggregate)
       if (wanted.has(name) && entry.index > pointIndex && !nextSequences.has(name))
         nextSequences.set(name, firstSequence)
       if (events.length === 1 && events.every(isDeletion)) deleted.set(name, aggregate)

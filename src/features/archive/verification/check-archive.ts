@@ -7,9 +7,8 @@ import type {
   RepairedArchiveObject,
 } from '../../../api/archive-repair.ts'
 import type { Clock } from '../../../core/clock.ts'
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
-import { messageOf } from '../../../core/upcast.ts'
 import type { ArchivableBlocks } from '../../../store/archivable.ts'
 import { createOneAtATime, repeat } from '../../../time/waiting.ts'
 import { type ArchiveLayout, firstIncrementRef, readLayout } from '../format/archive-layout.ts'

@@ -1,6 +1,6 @@
 // Checks that the archive can still be restored: it reads the first and the newest object every minute, and lists all objects every hour.
 // Reading every byte takes a month, and is the job of check-archive.ts.
-import { messageOf } from '../../../core/upcast.ts'
+import { messageOf } from '../../../core/errors.ts'
 import { backoffMs } from '../../../time/waiting.ts'
 import { type ArchiveObject, gapsIn, objectName, objectsWith } from '../format/archive-names.ts'
 import { type ArchiveReader, branchPointOf, ignoreDamage } from '../format/archive-series.ts'

@@ -4,8 +4,7 @@
 // is free, so a second or stale writer finds the name taken and looks for the end of the archive again. Entries wait in the log and nowhere else.
 // Whatever is wrong with the location, no queue grows, and the writer has at most one call in progress.
 import type { ArchiveState } from '../../../api/archive-status.ts'
-import { GlynError } from '../../../core/errors.ts'
-import { messageOf } from '../../../core/upcast.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 import { createOneAtATime, sharingNext } from '../../../time/waiting.ts'
 import type { Ends, IncrementRef } from '../format/increment.ts'
 import { oneCallAtATime } from '../locations/one-call-at-a-time.ts'

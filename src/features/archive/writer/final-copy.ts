@@ -4,12 +4,11 @@
 // member asks the writer for a final copy and stays until it is made, and the writer stays until it has answered them.
 
 import { waitUntil } from '../../../cluster/enter-cluster.ts'
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import { controllerPartition } from '../../../core/partition-of.ts'
 import type { Positions } from '../../../core/position.ts'
 import { parseToken } from '../../../core/token.ts'
-import { messageOf } from '../../../core/upcast.ts'
 import type { NodeParts } from '../../../node/node-parts.ts'
 import { pause, repeat, withHardDeadline, within } from '../../../time/waiting.ts'
 import type { KeyCopier } from '../keys/key-copier.ts'

@@ -1,7 +1,7 @@
 // The queue of requests for one query: those that are waiting and those that were sent to its runner.
 import { closest } from 'fastest-levenshtein'
 import type { Cancel, Clock } from '../../../core/clock.ts'
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Positions } from '../../../core/position.ts'
 import type { AskKind } from '../runner-messages.ts'
 
@@ -235,7 +235,7 @@ function toJson(parameters: Readonly<Record<string, unknown>>): string {
   try {
     return JSON.stringify(parameters)
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = messageOf(cause)
     throw new GlynError('INVALID_ARGUMENT', `parameters are not JSON: ${why}`, { cause })
   }
 }

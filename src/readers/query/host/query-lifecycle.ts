@@ -2,7 +2,7 @@
 // after catching up. A failure of the next version never affects the serving one.
 import { basename } from 'node:path'
 import type { Clock } from '../../../core/clock.ts'
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { within } from '../../../time/waiting.ts'
@@ -427,7 +427,7 @@ class Lifecycle implements QueryLifecycle {
   #enqueue(action: () => Promise<void> | void): void {
     const done = this.#work.then(action)
     this.#work = done.catch(error => {
-      const why = error instanceof Error ? error.message : String(error)
+      const why = messageOf(error)
       this.#init.log.error(this.#fields(), `query ${this.name}: ${why}`)
     })
   }

@@ -1,7 +1,7 @@
 // Persistent state about queries outside their read models: which are paused, and when the files of some were removed.
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 
 export interface QueryNotes {
   isPaused(name: string): boolean
@@ -86,7 +86,7 @@ function read(path: string | null): Content {
     }
     return { paused, retired }
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = messageOf(cause)
     const what = 'which queries are paused, and which have no file any more'
     throw new GlynError(
       'EVENT_STORE_ERROR',

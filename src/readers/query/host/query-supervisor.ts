@@ -200,7 +200,10 @@ class Supervisor implements QuerySupervisor {
     this.#asks = asks
     this.#messages = createMessageQueue({ clock, log, limits, fields: () => identity.fields(), post })
     this.#heads = createHeadsToSend({
-      ...{ source, mayReadLog, clock, post },
+      source,
+      mayReadLog,
+      clock,
+      post,
       isWanted: (partition, range) =>
         (identity.reads?.order === 'cluster' ||
           source.mayHold?.(identity.reads?.filter ?? {}, partition, range)) ??

@@ -4,6 +4,7 @@ import { text as readAll } from 'node:stream/consumers'
 import { Worker } from 'node:worker_threads'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { entryPointUrl } from '../../../core/entry-points.ts'
+import { messageOf } from '../../../core/errors.ts'
 import {
   type MemoryWatch,
   type SqlAnswer,
@@ -96,7 +97,7 @@ function show(value: unknown): SqlValue {
 }
 
 function explain(error: unknown): string {
-  const message = error instanceof Error ? error.message : String(error)
+  const message = messageOf(error)
   return /more than one statement/.test(message)
     ? `there is more than one statement; ${whatIsAllowed}`
     : message

@@ -1,5 +1,7 @@
 // Operations on dead letters: list, retry and drop. A retried entry is deleted in the same transaction as the handler's
 // writes, and the entries held behind it follow in order.
+
+import { aggregateName } from '../../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../../core/command.ts'
 import { GlynError } from '../../../core/errors.ts'
 import type { Position } from '../../../core/position.ts'
@@ -173,7 +175,7 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
       )
     }
     if (more.length === 0) return { aggregate }
-    const names = aggregates.map(({ type, id }) => `${type}/${id}`)
+    const names = aggregates.map(aggregateName)
     throw new GlynError('INVALID_ARGUMENT', `${text} may be any of ${names.join(', ')}; name its type too`, {
       details: { allowed: names },
     })

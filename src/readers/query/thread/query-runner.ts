@@ -1,6 +1,7 @@
 // Runs one query: pulls batches, applies them, and answers questions. The same code runs in a worker thread and on the
 // main thread.
 
+import { messageOf } from '../../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../../core/event-order.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
@@ -396,7 +397,7 @@ class Runner {
   }
 
   #explainRead(partition: number, error: unknown): Error {
-    const why = error instanceof Error ? error.message : String(error)
+    const why = messageOf(error)
     return new Error(`cannot read partition ${partition}: ${why}`, { cause: error })
   }
 

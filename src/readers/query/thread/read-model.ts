@@ -2,6 +2,7 @@
 import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
+import { messageOf } from '../../../core/errors.ts'
 import type { EntryRef } from '../../../core/record.ts'
 import { cachePrepare } from './cached-prepare.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
@@ -98,7 +99,7 @@ export function replaceDamaged(
   path: string,
   why: { readonly identity: ReadModelIdentity; readonly error: unknown },
 ): OpenedReadModel {
-  const text = why.error instanceof Error ? why.error.message : String(why.error)
+  const text = messageOf(why.error)
   const model = (): ReadModel => prepare(connectFile(path), why.identity)
   if (path === ':memory:')
     return { model: model(), note: `the read model was damaged (${text}); it is built again` }

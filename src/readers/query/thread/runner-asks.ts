@@ -1,6 +1,6 @@
 // Serves the requests that a runner receives: questions for the plugin, and operations on dead letters.
 import type { AggregateKey } from '../../../core/command.ts'
-import { GlynError, isGlynError, toErrorBody } from '../../../core/errors.ts'
+import { GlynError, isGlynError, messageOf, toErrorBody } from '../../../core/errors.ts'
 import { encodeJson } from '../../../core/json.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -96,7 +96,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
 
   const explain = ({ kind, question }: AskMessage, error: unknown): unknown => {
     if (isGlynError(error)) return error
-    const why = error instanceof Error ? error.message : String(error)
+    const why = messageOf(error)
     const what = kind === 'question' ? question : `${kind} of what is parked`
     return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)
   }

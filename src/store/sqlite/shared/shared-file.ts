@@ -162,7 +162,9 @@ function createSharedFile(database: Database.Database, path: string): SharedFile
         filter === undefined
           ? statements.readLog.all(partition, afterIndex, limit + 1)
           : statements.readChosen.all({
-              ...{ partition, afterIndex, limit: limit + 1 },
+              partition,
+              afterIndex,
+              limit: limit + 1,
               last: Math.min(statements.readHead.get(partition) ?? 0, afterIndex + filteredEntriesMax),
               aggregateTypes: JSON.stringify(filter.aggregateTypes ?? null),
               eventTypes: JSON.stringify(filter.eventTypes ?? null),

@@ -2,7 +2,7 @@
 import { dirname, resolve } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../../core/entry-points.ts'
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
 import { showValue } from '../../../core/format.ts'
 import { realTimers, withHardDeadline } from '../../../time/waiting.ts'
 import { checkAppends } from '../../check-append.ts'
@@ -71,9 +71,7 @@ export function sharedSqliteStore(options: { readonly path: string }): SharedSto
       for (const { reject } of waiting.values()) reject(crash)
       waiting.clear()
     }
-    started.on('error', (cause: unknown) =>
-      failAll(`crashed: ${cause instanceof Error ? cause.message : String(cause)}`, cause),
-    )
+    started.on('error', (cause: unknown) => failAll(`crashed: ${messageOf(cause)}`, cause))
     ended = new Promise(resolve => {
       started.on('exit', code => {
         if (!isDone) failAll(`ended by itself (${code})`)
