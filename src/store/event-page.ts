@@ -50,10 +50,10 @@ export function firstEntries(
  * Checks that a page of a committed range made progress. Otherwise throws UNAVAILABLE, because the partition has moved
  * away or entries are missing.
  */
-export function requireProgress(
-  page: EventPage,
+export function requireProgress<Page extends Pick<EventPage, 'throughIndex'>>(
+  page: Page,
   { partition, afterIndex }: { readonly partition: number; readonly afterIndex: number },
-): EventPage {
+): Page {
   if (page.throughIndex > afterIndex) return page
   throw new GlynError(
     'UNAVAILABLE',
