@@ -1,21 +1,17 @@
-// Wires the subjects' encryption keys into a node, and decrypts events for readers.
+// Wires the subjects' encryption keys into a node.
 
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import type { StoredEvent } from '../../core/record.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
 import type { Rpc } from '../../mesh/rpc.ts'
-import type { Feed } from '../../pubsub/feed.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import type { RaftEngine } from '../../replication/raft-engine.ts'
 import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
-import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { createErasure, type Erasure } from './erasure.ts'
 
 export function assembleErasure(init: {
@@ -72,26 +68,4 @@ export function assembleErasure(init: {
       init.codeMayChange === true ||
       [...init.aggregates.values()].some(({ definition }) => definition.subject !== undefined),
   })
-}
-
-/** Wraps a feed so that it decrypts events. It waits for keys that this node does not have yet. */
-export function decryptingFeed(feed: Feed, cipher: SubjectCipher): Feed {
-  const decryptAll = async (events: readonly StoredEvent[]): Promise<readonly StoredEvent[]> => {
-    try {
-      return events.map(cipher.open)
-    } catch (error) {
-      if (!hasCode(error, 'KEY_UNAVAILABLE')) throw error
-      await cipher.fetch((error.details as { readonly key: string }).key)
-      return await decryptAll(events)
-    }
-  }
-  return {
-    ...feed,
-    async read(partition, range, options) {
-      const page = await feed.read(partition, range, options)
-      if (options.signal.aborted)
-        throw new GlynError('TIMEOUT', `partition ${partition}: nobody waits any more`)
-      return { ...page, events: await decryptAll(page.events) }
-    },
-  }
 }

@@ -1,5 +1,6 @@
 // Erases a subject on every member and reports which members have confirmed. A member that is down learns of the
 // erasure when it returns.
+import type { ForgetOptions, KeysReport, MemberMemory } from '../../api/erasure-reports.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { decodeJson, encodeJson } from '../../core/json.ts'
@@ -15,83 +16,6 @@ const forgetMethod = 'subject.forget'
 const statusMethod = 'subject.status'
 /** The delay before unconfirmed members are asked again. */
 const retryDelayMs = 250
-
-/** The erasure state that one member reports. */
-export interface MemberMemory {
-  readonly peerId: string
-  readonly name: string
-  /**
-   * `forgotten` means that the keys are permanently destroyed, and `remembers` that they are not. `unknown` means that
-   * the member did not answer. It destroys the keys as soon as another member notifies it.
-   */
-  readonly state: 'forgotten' | 'remembers' | 'unknown'
-  /**
-   * The number of the subject's keys, destroyed or not, with one per aggregate. It is null if the member did not
-   * answer.
-   */
-  readonly keys: number | null
-  /**
-   * The number of aggregates whose log still lacks a tombstone, among those that the member leads or that have no
-   * leader. It is null if the last request got no answer.
-   */
-  readonly untold: number | null
-  /** Why the last request got no answer. */
-  readonly error: string | null
-}
-
-/** A location that may hold a subject's data and that `forget` cannot erase. */
-export interface NotReached {
-  /** A description of the location and what to do about it. */
-  readonly text: string
-  /** The names of the members that have it. */
-  readonly nodes: readonly string[]
-}
-
-/** The state of a subject's erasure on each member. */
-export interface SubjectReport extends KeysReport {
-  /**
-   * Where the data may remain: read models, parked entries, process managers, handlers and files unknown to glyn-node.
-   * It is empty if nothing was encrypted for the subject.
-   */
-  readonly notReached: readonly NotReached[]
-  /** The state of the key copy. Omitted without `--keys-to`, and while no member has forgotten the subject. */
-  readonly keyCopy?: KeyCopyReport | undefined
-}
-
-/** Whether the keys of a forgotten subject have left the key copy (`--keys-to`). */
-export interface KeyCopyReport {
-  /** The URL of the key copy, without credentials. */
-  readonly location: string
-  /** False while the removal is pending. */
-  readonly isRemoved: boolean
-  /** Why the removal is pending. */
-  readonly problem: string | null
-  /** The ids of other clusters that have keys in the same location. Their copies are not changed. */
-  readonly otherClusters: readonly string[]
-}
-
-/** The state of a subject's keys. */
-export interface KeysReport {
-  /** The subject as the caller named it. */
-  readonly subject: string
-  /** The pseudonym that stands for the subject in key files. */
-  readonly reference: string
-  /**
-   * True once every member has destroyed its keys, every aggregate's log has a tombstone, and the keys have left the
-   * key copy.
-   */
-  readonly complete: boolean
-  readonly members: readonly MemberMemory[]
-}
-
-/** The options for erasing a subject. */
-export interface ForgetOptions {
-  /** How long to wait for members to confirm. Defaults to 10,000. */
-  readonly timeoutMs?: number
-  /** Erases the subject even if no responding member has a key for it, which may indicate a typo. */
-  readonly force?: boolean
-  readonly signal?: AbortSignal
-}
 
 export interface Forgetting {
   /** Throws ENTITY_NOT_FOUND for a subject without keys, unless `force` is set. */

@@ -1,6 +1,7 @@
 // Finds keys that events need but no member has, because all copies were lost or a backup was restored without them.
 // Readers wait for such a key, since a member that is down may still have it. An operator can declare it lost, and it
 // then counts as destroyed.
+import type { LostKeys } from '../../api/erasure-reports.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -17,17 +18,6 @@ const pollIntervalMs = 50
 const agreeMsMax = 10_000
 const reachMsMax = 1000
 const aggregatesNamed = 10
-
-/** The result of a search for keys that no member has. */
-export interface LostKeys {
-  readonly keys: number
-  /** The number of events that cannot be decrypted. */
-  readonly events: number
-  /** The first ten aggregates with such events. */
-  readonly aggregates: readonly AggregateKey[]
-  /** The names of the members that did not report their keys. */
-  readonly notAsked: readonly string[]
-}
 
 /**
  * The pseudo-subject of keys that were declared lost. It cannot collide, because subject names have no control
