@@ -1,7 +1,7 @@
 // The result of deleting an aggregate.
 import { z } from 'zod'
 import type { AggregateKey } from '../core/command.ts'
-import type { NotReached } from '../features/erasure/forgetting.ts'
+import type { NotReached } from './erasure-reports.ts'
 import { aggregateKey } from './event-schemas.ts'
 import { schemaOf } from './schema-of.ts'
 

@@ -10,8 +10,6 @@ import type { Position } from '../core/position.ts'
 import type { NewQueryMessage } from '../core/query-message.ts'
 import type { AccessToken } from '../core/rights.ts'
 import type { Timing } from '../core/timings.ts'
-import type { ForgetOptions, SubjectReport } from '../features/erasure/forgetting.ts'
-import type { LostKeys } from '../features/erasure/lost-keys.ts'
 import type { HandlerFunction } from '../readers/handler/define-handler.ts'
 import type { QueryQuestion } from '../readers/query/define-query.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
@@ -21,6 +19,7 @@ import type { ArchiveApi } from './archive-api.ts'
 import type { NodeStatus, PlacementStatus, SharedSettings } from './cluster-status.ts'
 import type { ConsumeOptions, ConsumersApi, ParkedEventsApi } from './consumers-api.ts'
 import type { Deletion } from './deletion.ts'
+import type { ForgetOptions, LostKeys, SubjectReport } from './erasure-reports.ts'
 import type { Explanation } from './explanation.ts'
 import type { FailuresApi } from './failures-api.ts'
 import type { InspectionApi, SystemStats } from './inspection.ts'
@@ -32,14 +31,6 @@ import type { TokensApi } from './tokens-api.ts'
 
 export type { LeaveProgress } from '../cluster/decommission/leaving.ts'
 export type {
-  ForgetOptions,
-  KeyCopyReport,
-  MemberMemory,
-  NotReached,
-  SubjectReport,
-} from '../features/erasure/forgetting.ts'
-export type { LostKeys } from '../features/erasure/lost-keys.ts'
-export type {
   DiskStatus,
   MemberStatus,
   NodeStatus,
@@ -49,6 +40,14 @@ export type {
   ProblemKind,
   SharedSettings,
 } from './cluster-status.ts'
+export type {
+  ForgetOptions,
+  KeyCopyReport,
+  LostKeys,
+  MemberMemory,
+  NotReached,
+  SubjectReport,
+} from './erasure-reports.ts'
 export type { ReadOptions } from './queries-api.ts'
 
 /** A command in flight. */

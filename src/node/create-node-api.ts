@@ -7,6 +7,7 @@ import type { ArchiveApi } from '../api/archive-api.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
 import { checkPositive, checkSelection, checkSharedSettings } from '../api/check-arguments.ts'
 import type { ParkedEventsApi } from '../api/consumers-api.ts'
+import type { KeysReport, SubjectReport } from '../api/erasure-reports.ts'
 import type { LostKeys, NodeApi, PublishedMessage, ReadOptions } from '../api/node-api.ts'
 import { timeoutMsMax } from '../api/operation.ts'
 import type {
@@ -50,7 +51,6 @@ import { createLeftBehindApi } from '../features/dead-letters/left-behind-api.ts
 import { createParkedEventsApi } from '../features/dead-letters/parked-events-api.ts'
 import { createProcessesApi, createRefusedCounts } from '../features/dead-letters/refused-commands-api.ts'
 import { findUnencryptedReasons } from '../features/dead-letters/unencrypted-reasons.ts'
-import type { KeysReport, SubjectReport } from '../features/erasure/forgetting.ts'
 import {
   createRemainingCopies,
   findEndedAggregates,

@@ -3,6 +3,7 @@
 
 import { keptOutcomeType } from '../../aggregates/outcomes.ts'
 import type { ConsumerStatus } from '../../api/consumers-api.ts'
+import type { NotReached } from '../../api/erasure-reports.ts'
 import { type ClusterState, checkMember } from '../../cluster/cluster-state.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -18,7 +19,6 @@ import type { QueryHost } from '../../readers/query/query-host.ts'
 import type { ParkedList } from '../../readers/query/thread/parked-operations.ts'
 import type { Reactions } from '../../readers/reactions/reactions.ts'
 import type { LocalStore } from '../../store/store.ts'
-import type { NotReached } from './forgetting.ts'
 
 const notReachedMethod = 'subject.not-reached'
 /** A member that does not answer within this time is reported as unknown. */

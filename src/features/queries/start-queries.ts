@@ -11,12 +11,12 @@ import type { NodeParts } from '../../node/node-parts.ts'
 import type { NodePorts } from '../../node/node-ports.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
 import { isTracing, traceBatch } from '../../platform/tracing.ts'
+import { decryptingFeed } from '../../readers/decrypt-events.ts'
 import { loadQueries } from '../../readers/query/load-queries.ts'
 import type { EventSource, QueryStatus } from '../../readers/query/query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
 import { watchQueries } from '../../readers/query/watch-queries.ts'
 import { upcastingFeed } from '../../readers/upcast-events.ts'
-import { decryptingFeed } from '../erasure/assemble-erasure.ts'
 
 const askTimeoutMs = 10_000
 /** More entries are not looked at to say whether a query wants any of them. */

@@ -1,6 +1,7 @@
 // The reasons why events cannot be removed yet.
+
+import type { NotReached } from '../../api/erasure-reports.ts'
 import type { LastEvent } from '../../readers/reactions/pending-readers.ts'
-import type { NotReached } from '../erasure/forgetting.ts'
 
 /**
  * `delete`: an operator deletes the aggregate. `end`: the aggregate is closed, and its events stay for now. `release`: the events are removed,

@@ -1,8 +1,9 @@
 // Lists where the data of a deleted aggregate can remain, and what the operator can do about it.
+
+import type { NotReached } from '../../api/erasure-reports.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { readsType } from '../../readers/reactions/pending-readers.ts'
-import type { NotReached } from '../erasure/forgetting.ts'
 import { groupByText, type MemberAnswers, type QueryRemovalProgress } from './find-blockers.ts'
 
 const erasingStore =

@@ -5,6 +5,8 @@
 // state was carried forward, or after `keepFor` if it has ended. When all readers have passed the tombstone,
 // `glyn.Released` lets the replicas remove the events. No backup, export or archive therefore has a hole without a
 // tombstone.
+
+import type { NotReached } from '../../api/erasure-reports.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { durationMs } from '../../core/delay.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
@@ -31,7 +33,6 @@ import {
 } from '../../readers/process/process-aggregate.ts'
 import { type LastEvent, readsType } from '../../readers/reactions/pending-readers.ts'
 import type { EventKind } from '../../store/store.ts'
-import type { NotReached } from '../erasure/forgetting.ts'
 import { markRemoved } from './delete-aggregate.ts'
 import { type BlockerFinder, describeLoadFailure, groupByText, type MemberAnswers } from './find-blockers.ts'
 import { retentionKey } from './retention-aggregate.ts'

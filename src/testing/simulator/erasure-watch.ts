@@ -3,6 +3,7 @@
 // - After a confirmed `forget`, no member has a key of the subject, and no read returns its data.
 // - All other events stay readable on every member.
 import { isDeepStrictEqual } from 'node:util'
+import type { SubjectReport } from '../../api/erasure-reports.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -10,7 +11,6 @@ import type { EventEnvelope } from '../../core/event.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { subjectsOf } from '../../core/subjects-of.ts'
 import { forgottenEventType, isSystemType } from '../../core/system-types.ts'
-import type { SubjectReport } from '../../features/erasure/forgetting.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { referenceOf } from '../../store/event-cipher.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
