@@ -1,5 +1,7 @@
 // Collects the problems of the whole cluster. The node that serves `status` asks all other members for their problems,
 // and reports each problem once, with the nodes that have it.
+
+import type { MemberWorkload, UnresponsiveMember } from '../api/health-check.ts'
 import type { ProblemDetails, ProblemKind } from '../api/node-api.ts'
 import { type ClusterState, checkMember, members } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
@@ -7,11 +9,10 @@ import { hasCode } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Rpc } from '../mesh/rpc.ts'
-import { textOf } from './health-check.ts'
 import { healthChecks } from './health-checks.ts'
 import type { HealthReport } from './node-status.ts'
 import type { TrackedProblem } from './problem-watch.ts'
-import type { MemberWorkload, UnresponsiveMember } from './status-sources.ts'
+import { textOf } from './problems.ts'
 
 const method = 'node.problems'
 const answerMsMax = 1000

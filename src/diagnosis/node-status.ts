@@ -6,9 +6,9 @@ import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import { levelOf } from '../core/level.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
+import { oldEventsOf } from '../features/archive/health/full-copy.ts'
 import { majorityOf } from '../raft/quorum.ts'
 import type { StatusSources } from './status-sources.ts'
-import { oldEventsOf } from './watchers/full-copy.ts'
 
 /**
  * Memoizes a function per `StatusSources` object, because several health checks need the same data for up to thousands

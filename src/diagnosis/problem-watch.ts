@@ -1,12 +1,12 @@
 // Tracks how long each health check has been failing on this node. The checks run periodically, even without a `status`
 // call, so that a problem has a start time and can be reported once its grace period is over.
+
+import { healthCheckIntervalMs } from '../api/health-check.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { repeat } from '../time/waiting.ts'
-import { type Problem, textOf } from './health-check.ts'
-import { healthCheckIntervalMs } from './health-checks.ts'
-import { problemsOf } from './problems.ts'
+import { type Problem, problemsOf, textOf } from './problems.ts'
 import type { StatusSources } from './status-sources.ts'
 
 export interface ProblemWatch {

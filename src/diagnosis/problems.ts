@@ -1,8 +1,24 @@
 // Runs all health checks and returns their findings. The result is empty if the node sees no problem.
 
-import { type Problem, textOf } from './health-check.ts'
+import type { Finding, HealthCheck } from '../api/health-check.ts'
+import { capitalized } from '../core/format.ts'
 import { healthChecks } from './health-checks.ts'
 import type { StatusSources } from './status-sources.ts'
+
+/** A finding, with the health check that produced it. */
+export interface Problem extends Finding {
+  readonly promise: HealthCheck<StatusSources>
+  /** The line that `status` prints. */
+  readonly text: string
+}
+
+/** Formats a finding for `status`: the problem, then the suggested fix. */
+export function textOf({ what, because, todo, tone }: Omit<Finding, 'id' | 'sinceMs'>): string {
+  if (tone === 'passing') return `${what}; ${todo ?? ''}`
+  if (because === undefined) return todo === null ? what : `${what}: ${todo}`
+  if (todo === null) return `${what}: ${because}`
+  return `${what}: ${because}. ${todo.startsWith('glyn-node ') ? todo : capitalized(todo)}`
+}
 
 /** If `only` is set, runs just the partition checks, for that partition. */
 export function problemsOf(sources: StatusSources, only?: number): Problem[] {

@@ -3,6 +3,7 @@
 import type { AggregateBinding } from '../aggregates/aggregate-host.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
+import { clusterCheckIntervalMs } from '../api/health-check.ts'
 import type { CommandCounts } from '../api/inspection.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import type { Clock } from '../core/clock.ts'
@@ -11,6 +12,10 @@ import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { checkAggregateKey } from '../core/names.ts'
 import type { NodeQueries } from '../features/queries/start-queries.ts'
+import {
+  checkRetentionBlockingQueries,
+  findRetentionBlockingQueries,
+} from '../features/retention/health-checks.ts'
 import type { BlockedRemoval } from '../features/retention/sweeper.ts'
 import type { StoreGate } from '../features/shared-store/store-gate.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -31,17 +36,14 @@ import {
 import { createDiskWatch, savedBytes } from './disk.ts'
 import { createExplainer } from './explain.ts'
 import { type FilterReader, findFilterNameIssues } from './filter-names.ts'
-import { textOf } from './health-check.ts'
-import { clusterCheckIntervalMs } from './health-checks.ts'
+import { checkFilterNames } from './health/application-code.ts'
 import { memberStatuses, nodeStatus, partitionStatuses } from './node-status.ts'
 import { placementStatus } from './placement-status.ts'
 import { createProblemWatch } from './problem-watch.ts'
-import { problemsOf } from './problems.ts'
+import { problemsOf, textOf } from './problems.ts'
 import { sourcesOfParts } from './sources-of-parts.ts'
 import type { StatusSources } from './status-sources.ts'
 import { systemStats } from './system-stats.ts'
-import { checkFilterNames } from './watchers/application-code.ts'
-import { checkRetentionBlockingQueries, findRetentionBlockingQueries } from './watchers/retention.ts'
 
 /** Leaders that do not report the progress of consumers within this time are listed in the result. */
 const consumersTimeoutMs = 1000

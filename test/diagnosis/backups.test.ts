@@ -1,10 +1,10 @@
 // Who has wanted backups hears when they stop, and nobody else does.
 import t from 'tap'
 import type { BackupNote, ClusterNode } from '../../src/cluster/cluster-state.ts'
-import { checkArchiveLag, checkArchiveLocations } from '../../src/diagnosis/watchers/archive.ts'
-import { checkBackupAge } from '../../src/diagnosis/watchers/backups.ts'
-import { checkKeyCopyHealth } from '../../src/diagnosis/watchers/key-copies.ts'
-import { checkOffloadedEvents } from '../../src/diagnosis/watchers/old-events.ts'
+import { checkArchiveLag, checkArchiveLocations } from '../../src/features/archive/health/archive-copy.ts'
+import { checkKeyCopyHealth } from '../../src/features/archive/health/key-copies.ts'
+import { checkOffloadedEvents } from '../../src/features/archive/health/offloaded-events.ts'
+import { checkBackupAge } from '../../src/features/backup/health-checks.ts'
 import { archiving, node, nowMs, sources, stateOf } from './some-sources.ts'
 
 const hourMs = 60 * 60 * 1000

@@ -3,8 +3,9 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { healthChecks, testedGuarantees } from '../../src/diagnosis/health-checks.ts'
+import { healthChecks } from '../../src/diagnosis/health-checks.ts'
 import { problemsOf } from '../../src/diagnosis/problems.ts'
+import { testedGuarantees } from '../../src/diagnosis/tested-guarantees.ts'
 import { archiving, consumer, leads, node, nowMs, query, sources, stateOf } from './some-sources.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -176,7 +177,7 @@ t.test('each guarantee and each page of the manual has a promise, and none is ma
   t.same(
     places.filter(place => place !== undefined && !promised.has(place)),
     [],
-    'each has a row in src/diagnosis/health-checks.ts',
+    'each has a health check or a row in src/diagnosis/tested-guarantees.ts',
   )
   t.same(
     [...promised].filter(place => !places.includes(place)),

@@ -1,9 +1,10 @@
 // The world as one node sees it, made up: all is well, but for what a test says.
 import type { ArchiveState } from '../../src/api/archive-status.ts'
+import type { MemberWorkload } from '../../src/api/health-check.ts'
 import { type ClusterNode, type ClusterState, emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { missingReplicas } from '../../src/cluster/missing-replicas.ts'
 import { createCallCounts } from '../../src/diagnosis/call-counts.ts'
-import type { MemberWorkload, StatusSources } from '../../src/diagnosis/status-sources.ts'
+import type { StatusSources } from '../../src/diagnosis/status-sources.ts'
 import type { FollowerProgress, RaftStatus } from '../../src/raft/raft.ts'
 
 export const nowMs = Date.parse('2026-01-31T12:00:00Z')

@@ -1,23 +1,22 @@
 // Checks that events which this node has offloaded to the archive still have a full copy on a voter's disk.
-
-import type { ClusterNode } from '../../cluster/cluster-state.ts'
-import { formatIds } from '../../core/format.ts'
-import { levelForFullCopies, levelOf } from '../../core/level.ts'
-import { peerIdOf, type ReplicaId } from '../../core/replica-id.ts'
-import type { Finding } from '../health-check.ts'
-import type { StatusSources } from '../status-sources.ts'
+import type { Finding } from '../../../api/health-check.ts'
+import type { ClusterNode } from '../../../cluster/cluster-state.ts'
+import { formatIds } from '../../../core/format.ts'
+import { levelForFullCopies, levelOf } from '../../../core/level.ts'
+import { peerIdOf, type ReplicaId } from '../../../core/replica-id.ts'
+import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** What a member does with old events. Null for a member of an older release that has not described its archive recently. */
 export function oldEventsOf(
   node: ClusterNode,
-  { offloadsOf }: Pick<StatusSources, 'offloadsOf'>,
+  { offloadsOf }: Pick<ArchiveHealthSources, 'offloadsOf'>,
 ): 'kept' | 'offloaded' | 'archive-alone' | null {
   if (levelOf(node) >= levelForFullCopies) return node.oldEvents ?? 'kept'
   const offloads = offloadsOf?.(node.peerId)
   return offloads === undefined ? null : offloads ? 'offloaded' : 'kept'
 }
 
-export function checkFullCopies(sources: StatusSources): Finding[] {
+export function checkFullCopies(sources: ArchiveHealthSources): Finding[] {
   const { self, state, statusOf, offloadedPartitions = [] } = sources
   if (state.nodes.get(self)?.oldEvents !== 'offloaded') return []
   const mayKeepAll = (id: ReplicaId): boolean => {

@@ -1,8 +1,19 @@
 // Checks the age of the newest backup that was reported to the cluster.
+
+import {
+  type ClusterSources,
+  type Finding,
+  type HealthCheck,
+  healthCheckIntervalMs,
+} from '../../api/health-check.ts'
+import type { NodeStatus } from '../../api/node-api.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { members } from '../../cluster/cluster-state.ts'
 import { formatDuration } from '../../core/format.ts'
-import type { Finding } from '../health-check.ts'
-import type { StatusSources } from '../status-sources.ts'
+
+export interface BackupHealthSources extends Pick<ClusterSources, 'nowMs' | 'state' | 'running'> {
+  readonly store: Pick<NodeStatus['store'], 'type'>
+}
 
 const dayMs = 24 * 60 * 60 * 1000
 /** Tolerates one failed nightly backup. */
@@ -14,7 +25,7 @@ const withoutMsMax = 3 * dayMs
  * Expects another backup only if the last one was part of a series or the cluster spans several machines. This avoids
  * warnings for experiments on a laptop.
  */
-export function checkBackupAge({ state, store, nowMs, running }: StatusSources): Finding[] {
+export function checkBackupAge({ state, store, nowMs, running }: BackupHealthSources): Finding[] {
   // A shared database has its own backups, and an archive is a backup.
   if (store.type === 'shared' || running.some(({ archive }) => archive != null)) return []
   const [last, before] = state.backups
@@ -42,7 +53,7 @@ export function checkBackupAge({ state, store, nowMs, running }: StatusSources):
 }
 
 /** Counts the distinct hosts in the members' addresses, ignoring loopback addresses. */
-function machinesOf(state: StatusSources['state']): number {
+function machinesOf(state: ClusterState): number {
   const hosts = members(state).map(({ addresses }) =>
     addresses
       .map(address => address.split('/')[2] ?? '')
@@ -55,4 +66,15 @@ function machinesOf(state: StatusSources['state']): number {
 function createdAt(clusterId: string): number | undefined {
   const [, high, low] = /^([0-9a-f]{8})-([0-9a-f]{4})-7/.exec(clusterId) ?? []
   return high === undefined || low === undefined ? undefined : Number.parseInt(high + low, 16)
+}
+
+export const backupsCheck: HealthCheck<BackupHealthSources> = {
+  name: 'backups',
+  holds: 'There is a backup that is not much older than usual',
+  promisedIn: ['moving.md'],
+  kind: 'backup',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  scope: 'cluster',
+  find: checkBackupAge,
 }

@@ -1,21 +1,21 @@
 // Health checks for partitions: each accepts commands and has its replicas on the planned nodes.
-
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { entriesBehindMax } from '../../api/reader-health.ts'
 import { placeableNodes } from '../../cluster/cluster-state.ts'
 import type { StalledMove } from '../../cluster/move-watch.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { oddAtMost } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
-import type { Finding } from '../health-check.ts'
 import { movesOf, partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { formatAbsence, formatPartitions } from './format.ts'
 
-/** A replica or query is reported if it lags by more entries than this. */
-export const entriesBehindMax = 10_000
+/** The maximum time to detect a broken connection. */
+export const disconnectDetectionMs = 10_000
 
 /** Returns one finding for all partitions without a quorum, with the unreachable nodes, the effect and the fix. */
-export function checkPartitionQuorums(sources: StatusSources): Finding[] {
+function checkPartitionQuorums(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   const stopped = partitions.filter(({ condition }) => condition === 'stopped')
   if (stopped.length === 0) return []
@@ -42,7 +42,7 @@ export function checkPartitionQuorums(sources: StatusSources): Finding[] {
   ]
 }
 
-export function checkPartitionLeaders(sources: StatusSources): Finding[] {
+function checkPartitionLeaders(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   const electing = partitions.filter(({ condition }) => condition === 'electing')
   if (electing.length === 0) return []
@@ -55,7 +55,7 @@ export function checkPartitionLeaders(sources: StatusSources): Finding[] {
   ]
 }
 
-export function checkPendingMoves(sources: StatusSources): Finding[] {
+function checkPendingMoves(sources: StatusSources): Finding[] {
   const moving = new Set(movesOf(sources).map(({ partition }) => partition))
   if (moving.size === 0) return []
   return [
@@ -69,7 +69,7 @@ export function checkPendingMoves(sources: StatusSources): Finding[] {
 }
 
 /** Checks only the partitions that this node leads, because only a leader knows the progress of its followers. */
-export function checkReplicaLag(sources: StatusSources): Finding[] {
+function checkReplicaLag(sources: StatusSources): Finding[] {
   const groups = new Map<string, { partitions: number[]; most: number }>()
   for (const { id } of partitionConditions(sources)) {
     const status = sources.statusOf(id)
@@ -98,7 +98,7 @@ const replicasDefault = 3
  * Reports fewer copies of each event than `replicas` requires. A new cluster of one or two nodes gets only a note. It
  * is a problem if the cluster once had more nodes, or if an operator chose the replication factor.
  */
-export function checkReplicaCount({ state, store }: StatusSources): Finding[] {
+function checkReplicaCount({ state, store }: StatusSources): Finding[] {
   const wanted = state.settings?.replicas ?? 0
   const holding = placeableNodes(state)
   const count = holding.length
@@ -150,7 +150,7 @@ const waitDescriptions: Readonly<Record<StalledMove['waitsFor'], readonly [why: 
  * Reports stalled moves, as the partitions' leaders see them. A move that waits for an unreachable node is covered by
  * the finding about that node.
  */
-export function checkStalledMoves({ stalledMoves, state, contacts, only }: StatusSources): Finding[] {
+function checkStalledMoves({ stalledMoves, state, contacts, only }: StatusSources): Finding[] {
   const stalled = stalledMoves.filter(
     ({ partition, peerId }) => (only === undefined || partition === only) && contacts.of(peerId).isConnected,
   )
@@ -169,4 +169,48 @@ export function checkStalledMoves({ stalledMoves, state, contacts, only }: Statu
       },
     ]
   })
+}
+
+export const commandsCheck: HealthCheck<StatusSources> = {
+  name: 'commands',
+  holds: 'Each partition has a majority and a leader, and takes commands',
+  promisedIn: ['README.md', 'cli.md', 'http.md'],
+  kind: 'partition',
+  severity: 'critical',
+  reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+  scope: 'partition',
+  find: sources => [...checkPartitionQuorums(sources), ...checkPartitionLeaders(sources)],
+}
+
+export const copiesCheck: HealthCheck<StatusSources> = {
+  name: 'copies',
+  holds: 'Each event is on as many machines as `replicas` says',
+  promisedIn: ['G1', 'production.md'],
+  kind: 'replica',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkReplicaCount,
+}
+
+export const placementCheck: HealthCheck<StatusSources> = {
+  name: 'placement',
+  holds: 'Replicas and leaderships get to their wanted places',
+  promisedIn: ['production.md', 'operations.md'],
+  kind: 'replica',
+  severity: 'warning',
+  // A move may take hours. This limit applies to the time without progress.
+  reportedWithinMs: 60_000 + healthCheckIntervalMs,
+  scope: 'partition',
+  find: sources => [...checkStalledMoves(sources), ...checkPendingMoves(sources)],
+}
+
+export const replicasCheck: HealthCheck<StatusSources> = {
+  name: 'replicas',
+  holds: 'Each replica keeps up with its leader',
+  promisedIn: ['G1', 'operations.md'],
+  kind: 'replica',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  scope: 'partition',
+  find: checkReplicaLag,
 }

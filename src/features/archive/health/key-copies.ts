@@ -1,14 +1,15 @@
 // Checks the copy of the encryption keys (`--keys-to`).
-import type { ArchiveState, KeyCopyState } from '../../api/archive-status.ts'
-import { formatDuration } from '../../core/format.ts'
-import type { Finding } from '../health-check.ts'
-import type { StatusSources } from '../status-sources.ts'
+
+import type { ArchiveState, KeyCopyState } from '../../../api/archive-status.ts'
+import type { Finding } from '../../../api/health-check.ts'
+import { formatDuration } from '../../../core/format.ts'
+import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** The keys are copied every ten seconds. */
 const lagMsMax = 60_000
 
 /** Reported by the member that writes the archive. */
-export function checkKeyCopyHealth({ self, running, nowMs, hasKeys }: StatusSources): Finding[] {
+export function checkKeyCopyHealth({ self, running, nowMs, hasKeys }: ArchiveHealthSources): Finding[] {
   const archive = running.find(({ peerId }) => peerId === self)?.archive
   if (archive?.isWriter !== true) return []
   if (archive.keys !== null) return [...checkLag(archive.keys, nowMs), ...checkCleanup(archive.keys)]
@@ -46,7 +47,7 @@ function checkCleanup({ location, cleanupProblem }: KeyCopyState): Finding[] {
 }
 
 /** Any full member can become the writer, so all of them need the same key location. */
-export function checkKeyLocations({ running, state }: StatusSources): Finding[] {
+export function checkKeyLocations({ running, state }: ArchiveHealthSources): Finding[] {
   const writer = running.find(({ archive }) => archive?.isWriter === true)
   if (writer?.archive == null) return []
   const describe = ({ keys }: ArchiveState): string =>

@@ -1,15 +1,15 @@
 // Health checks for nodes: each is reachable, has a correct clock, and runs a release that can read what the others
 // write.
-
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import { majorityOf } from '../../raft/quorum.ts'
-import type { Finding } from '../health-check.ts'
 import { memberStatuses, partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { formatAbsence, formatPartitions } from './format.ts'
+import { disconnectDetectionMs } from './partitions.ts'
 
-export function checkThisNode(sources: StatusSources): Finding[] {
+function checkThisNode(sources: StatusSources): Finding[] {
   const { self, failure, refusal, noContact } = sources
   const found: Finding[] = []
   if (refusal !== null) found.push({ id: `${self} refuses`, what: refusal.message, todo: null })
@@ -32,7 +32,7 @@ export function checkThisNode(sources: StatusSources): Finding[] {
 }
 
 /** Reports unreachable members whose absence stops no partition. The quorum check reports the others. */
-export function checkUnreachableMembers(sources: StatusSources): Finding[] {
+function checkUnreachableMembers(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   return memberStatuses(sources).flatMap(
     ({ name, peerId, state, reachable, unreachableSince, isMissing, noContactWith }): Finding[] => {
@@ -60,7 +60,7 @@ export function checkUnreachableMembers(sources: StatusSources): Finding[] {
 }
 
 /** Reports each broken link once, grouped by node, starting with the node that has the most. */
-export function checkMemberLinks({ self, state, lostLinks, only }: StatusSources): Finding[] {
+function checkMemberLinks({ self, state, lostLinks, only }: StatusSources): Finding[] {
   if (only !== undefined && !lostLinks.some(link => link.includes(self))) return []
   const found: Finding[] = []
   const nameOf = (peerId: string): string =>
@@ -80,7 +80,7 @@ export function checkMemberLinks({ self, state, lostLinks, only }: StatusSources
   return found
 }
 
-export const checkLeavingMembers = (sources: StatusSources): Finding[] =>
+const checkLeavingMembers = (sources: StatusSources): Finding[] =>
   memberStatuses(sources).flatMap(({ name, peerId, state, reachable }) =>
     state === 'draining' && reachable
       ? [
@@ -94,7 +94,7 @@ export const checkLeavingMembers = (sources: StatusSources): Finding[] =>
       : [],
   )
 
-export function checkMemberAddresses({ state, self, undialable }: StatusSources): Finding[] {
+function checkMemberAddresses({ state, self, undialable }: StatusSources): Finding[] {
   const nameOf = (peerId: string): string => `${state.nodes.get(peerId)?.name ?? 'node'} (${peerId})`
   const addressesOf = (peerId: string): string =>
     state.nodes.get(peerId)?.addresses.join(', ') || 'no address'
@@ -113,7 +113,7 @@ export function checkMemberAddresses({ state, self, undialable }: StatusSources)
 /** A certificate is reported this long before it expires. */
 const renewMs = 14 * 24 * 60 * 60 * 1000
 
-export function checkCertificateExpiry({ self, certificateExpiresMs, nowMs }: StatusSources): Finding[] {
+function checkCertificateExpiry({ self, certificateExpiresMs, nowMs }: StatusSources): Finding[] {
   if (certificateExpiresMs === null || certificateExpiresMs - nowMs > renewMs) return []
   const leftMs = certificateExpiresMs - nowMs
   const when = leftMs > 0 ? `ends in ${formatDuration(leftMs)}` : `ended ${formatDuration(-leftMs)} ago`
@@ -129,7 +129,7 @@ export function checkCertificateExpiry({ self, certificateExpiresMs, nowMs }: St
 /** The maximum tolerated clock skew. */
 const clockMsMax = 1000
 
-export function checkClockSkew(sources: StatusSources): Finding[] {
+function checkClockSkew(sources: StatusSources): Finding[] {
   const known = memberStatuses(sources).flatMap(({ name, peerId, state, reachable, clockOffsetMs }) =>
     state === 'removed' || !reachable || clockOffsetMs === null ? [] : [{ name, peerId, ms: clockOffsetMs }],
   )
@@ -158,7 +158,7 @@ export function checkClockSkew(sources: StatusSources): Finding[] {
 }
 
 /** Reports members that did not respond, since they cannot be assumed to be healthy. */
-export const checkUnresponsiveMembers = ({ silent }: StatusSources): Finding[] =>
+const checkUnresponsiveMembers = ({ silent }: StatusSources): Finding[] =>
   silent.map(({ peerId, name, why }) => {
     const id = peerId
     if (why === 'starting') return { id, what: `node ${name} is starting`, todo: null, tone: 'note' }
@@ -177,7 +177,7 @@ export const checkUnresponsiveMembers = ({ silent }: StatusSources): Finding[] =
   })
 
 /** Reports members whose release cannot read what the others write. An older release is otherwise acceptable. */
-export const checkMemberReleases = (sources: StatusSources): Finding[] =>
+const checkMemberReleases = (sources: StatusSources): Finding[] =>
   memberStatuses(sources).flatMap(node =>
     node.state === 'removed' || node.level >= sources.state.level
       ? []
@@ -189,3 +189,90 @@ export const checkMemberReleases = (sources: StatusSources): Finding[] =>
           },
         ],
   )
+
+export const nodeCheck: HealthCheck<StatusSources> = {
+  name: 'node',
+  holds: 'A node that runs serves the cluster that it belongs to',
+  promisedIn: ['production.md', 'library.md'],
+  kind: 'node',
+  severity: 'critical',
+  reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+  find: checkThisNode,
+}
+
+export const membersCheck: HealthCheck<StatusSources> = {
+  name: 'members',
+  holds: 'Each member is there',
+  promisedIn: ['production.md', 'operations.md'],
+  kind: 'member',
+  severity: 'warning',
+  reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+  scope: 'partition',
+  find: sources => [
+    ...checkUnreachableMembers(sources),
+    ...(sources.only === undefined ? checkLeavingMembers(sources) : []),
+  ],
+}
+
+export const addressesCheck: HealthCheck<StatusSources> = {
+  name: 'addresses',
+  holds: 'Each member can be reached by the others at the addresses that it gives',
+  promisedIn: ['production.md'],
+  kind: 'member',
+  severity: 'warning',
+  reportedWithinMs: 60_000,
+  find: checkMemberAddresses,
+}
+
+export const answersCheck: HealthCheck<StatusSources> = {
+  name: 'answers',
+  holds: 'Each member says what is wrong with it, whichever node is asked',
+  promisedIn: ['monitoring.md'],
+  kind: 'member',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  scope: 'cluster',
+  find: checkUnresponsiveMembers,
+}
+
+export const linksCheck: HealthCheck<StatusSources> = {
+  name: 'links',
+  holds: 'Each member is in contact with each other one',
+  promisedIn: ['production.md', 'operations.md'],
+  kind: 'member',
+  severity: 'warning',
+  reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+  scope: 'partition',
+  find: checkMemberLinks,
+}
+
+export const clocksCheck: HealthCheck<StatusSources> = {
+  name: 'clocks',
+  holds:
+    'The clocks of the members agree to a second, so that events have right times and timers end when they are due',
+  promisedIn: ['operations.md'],
+  kind: 'clock',
+  severity: 'warning',
+  reportedWithinMs: 60_000,
+  find: checkClockSkew,
+}
+
+export const certificateCheck: HealthCheck<StatusSources> = {
+  name: 'certificate',
+  holds: 'The certificate of the HTTP API is valid for two more weeks',
+  promisedIn: ['http.md'],
+  kind: 'node',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkCertificateExpiry,
+}
+
+export const releasesCheck: HealthCheck<StatusSources> = {
+  name: 'releases',
+  holds: 'Each member can read what the others write',
+  promisedIn: ['ARCHITECTURE.md', 'operations.md'],
+  kind: 'upgrade',
+  severity: 'critical',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkMemberReleases,
+}

@@ -1,7 +1,7 @@
 // Checks the lag of the archive, and that every member could take over writing it.
-import { formatDuration } from '../../core/format.ts'
-import type { Finding } from '../health-check.ts'
-import type { StatusSources } from '../status-sources.ts'
+import type { Finding } from '../../../api/health-check.ts'
+import { formatDuration } from '../../../core/format.ts'
+import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** Members count the increments every ten minutes, so their counts differ by less than this. */
 const emptyMax = 100
@@ -9,7 +9,7 @@ const emptyMax = 100
 const behindMsMax = 60_000
 
 /** Only the writer reports the lag. */
-export function checkArchiveLag({ self, running, nowMs }: StatusSources): Finding[] {
+export function checkArchiveLag({ self, running, nowMs }: ArchiveHealthSources): Finding[] {
   const archive = running.find(({ peerId }) => peerId === self)?.archive
   if (archive?.isWriter !== true) return []
   // The key copy has its own check.
@@ -34,7 +34,7 @@ function describeLag(location: string, behindMs: number | null): string {
 }
 
 /** Reports the writer's checks of the first and the newest object, and of the listing. */
-export function checkArchiveRestorable({ self, running }: StatusSources): Finding[] {
+export function checkArchiveRestorable({ self, running }: ArchiveHealthSources): Finding[] {
   const archive = running.find(({ peerId }) => peerId === self)?.archive
   if (archive?.isWriter !== true || archive.failedCheck === undefined) return []
   const what = `the archive ${archive.location} cannot be restored completely`
@@ -42,7 +42,7 @@ export function checkArchiveRestorable({ self, running }: StatusSources): Findin
 }
 
 /** The next writer has to continue in the same location. */
-export function checkArchiveLocations({ self, running, silent, state }: StatusSources): Finding[] {
+export function checkArchiveLocations({ self, running, silent, state }: ArchiveHealthSources): Finding[] {
   const here = running.find(({ peerId }) => peerId === self)
   const writer = running.find(({ archive }) => archive?.isWriter === true)
   const older = silent.find(({ why }) => why === 'older')

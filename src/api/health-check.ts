@@ -1,7 +1,13 @@
-// The types of health checks and their findings. Released output calls a health check a "promise".
-import type { ProblemKind } from '../api/node-api.ts'
-import { capitalized } from '../core/format.ts'
-import type { StatusSources } from './status-sources.ts'
+// The types with which a feature declares its health checks. Released output calls a health check a "promise".
+
+import type { ClusterState } from '../cluster/cluster-state.ts'
+import type { ArchiveState } from './archive-status.ts'
+import type { ProblemKind } from './node-api.ts'
+
+/** The interval at which a node runs its health checks, even without a `status` call. */
+export const healthCheckIntervalMs = 5000
+/** The interval at which one node runs the cluster-wide checks. */
+export const clusterCheckIntervalMs = 30_000
 
 /** One violation that a health check found. */
 export interface Finding {
@@ -26,7 +32,8 @@ export interface Finding {
   readonly tone?: 'passing' | 'note' | undefined
 }
 
-interface Guarantee {
+/** A documented guarantee. */
+export interface Guarantee {
   /** A name of one or two words. It appears in metrics and API responses, so it must never change. */
   readonly name: string
   /** The guarantee, as one sentence. */
@@ -35,8 +42,8 @@ interface Guarantee {
   readonly promisedIn: readonly string[]
 }
 
-/** A guarantee that running nodes monitor. */
-export interface HealthCheck extends Guarantee {
+/** A guarantee that running nodes monitor. `Sources` is the data that the check reads. */
+export interface HealthCheck<Sources> extends Guarantee {
   readonly kind: ProblemKind
   /** The severity of an alert. `critical` justifies paging an operator at night. */
   readonly severity: 'critical' | 'warning' | 'info'
@@ -55,26 +62,38 @@ export interface HealthCheck extends Guarantee {
    */
   readonly scope?: 'partition' | 'cluster'
   /** Returns the violations that this node can see. It runs every few seconds, so it must be pure and cheap. */
-  readonly find: (sources: StatusSources) => readonly Finding[]
+  readonly find: (sources: Sources) => readonly Finding[]
 }
 
-/** A guarantee that only tests can verify, because a running node cannot detect a violation. */
-export interface TestedGuarantee extends Guarantee {
-  /** The test files that would fail. */
-  readonly tests: readonly string[]
+/**
+ * A connected member that did not report its problems. `older` means that its release lacks the RPC method, and
+ * `starting` that it does not serve the method yet.
+ */
+export interface UnresponsiveMember {
+  readonly peerId: string
+  readonly name: string
+  readonly why: 'silent' | 'older' | 'starting'
 }
 
-/** A finding, with the health check that produced it. */
-export interface Problem extends Finding {
-  readonly promise: HealthCheck
-  /** The line that `status` prints. */
-  readonly text: string
+/** The handlers, process managers and archive of a member, which should be the same on all members. */
+export interface MemberWorkload {
+  readonly peerId: string
+  readonly name: string
+  /** Names such as `handler mails` or `process savings`. Null unless all of them have loaded. */
+  readonly runs: readonly string[] | null
+  /** Null if the member has no archive. Older releases omit this field. */
+  readonly archive?: ArchiveState | null
 }
 
-/** Formats a finding for `status`: the problem, then the suggested fix. */
-export function textOf({ what, because, todo, tone }: Omit<Finding, 'id' | 'sinceMs'>): string {
-  if (tone === 'passing') return `${what}; ${todo ?? ''}`
-  if (because === undefined) return todo === null ? what : `${what}: ${todo}`
-  if (todo === null) return `${what}: ${because}`
-  return `${what}: ${because}. ${todo.startsWith('glyn-node ') ? todo : capitalized(todo)}`
+/** The sources that the checks of several features read. Each feature picks the ones that it needs. */
+export interface ClusterSources {
+  /** The peer id of this node. */
+  readonly self: string
+  /** Wall-clock time. */
+  readonly nowMs: number
+  readonly state: ClusterState
+  /** This node and the members that were polled. */
+  readonly running: readonly MemberWorkload[]
+  /** The members that did not respond to the request for their problems. */
+  readonly silent: readonly UnresponsiveMember[]
 }

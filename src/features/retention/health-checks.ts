@@ -1,10 +1,33 @@
 // Health checks for retention: expired events are removed, and no query loses events that it needs.
+import {
+  type ClusterSources,
+  type Finding,
+  type HealthCheck,
+  healthCheckIntervalMs,
+} from '../../api/health-check.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import type { QueryReads } from '../../readers/query/define-query.ts'
 import type { EventKind } from '../../store/store.ts'
-import type { Finding } from '../health-check.ts'
-import type { RetentionBlockingQuery, StatusSources } from '../status-sources.ts'
+import type { BlockedRemoval } from './sweeper.ts'
+
+/**
+ * A query that reads aggregate types with `ends` or `carry`, and does not declare that it tolerates the removal of
+ * their events.
+ */
+export interface RetentionBlockingQuery extends Pick<QueryReads, 'form'> {
+  readonly name: string
+  readonly types: readonly string[]
+  /** Whether some of these events may have been removed before the query was added. */
+  readonly mayLack: boolean
+}
+
+export interface RetentionHealthSources extends Pick<ClusterSources, 'nowMs'> {
+  /** The queries on this node that block retention. Defaults to none. */
+  readonly retentionBlockingQueries?: readonly RetentionBlockingQuery[]
+  /** Blocked removals of events in the partitions that this node leads. Defaults to none. */
+  readonly blockedRemovals?: readonly BlockedRemoval[]
+}
 
 export function findRetentionBlockingQueries(
   queries: readonly (QueryReads & { readonly name: string })[],
@@ -25,7 +48,7 @@ export function findRetentionBlockingQueries(
 
 export const checkRetentionBlockingQueries = ({
   retentionBlockingQueries: queries = [],
-}: StatusSources): Finding[] =>
+}: RetentionHealthSources): Finding[] =>
   queries.map(({ name, form, types, mayLack }) => {
     const lacks = mayLack ? '; if any were removed before it came, it lacks them' : ''
     const say = `${form === 'function' ? 'write it with defineQuery, and ' : ''}say needsEnded: false in it`
@@ -40,7 +63,7 @@ export const checkRetentionBlockingQueries = ({
 const lagMsMax = 150_000
 
 /** A wait that is by design is a note. Normal lag is not reported at all. */
-export const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: StatusSources): Finding[] =>
+const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: RetentionHealthSources): Finding[] =>
   blockedRemovals.flatMap(({ owner, id, by: all, sinceMs }) => {
     const by = all.filter(({ wait }) => wait !== 'lag' || nowMs - sinceMs >= lagMsMax)
     if (by.length === 0) return []
@@ -55,3 +78,25 @@ export const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: StatusSour
       tone: by.every(({ wait }) => wait === 'planned') ? 'note' : undefined,
     }
   })
+
+export const endsAllowedCheck: HealthCheck<RetentionHealthSources> = {
+  name: 'ends-allowed',
+  holds: 'No query needs the events that `ends` and `carry` are to remove',
+  promisedIn: ['history.md'],
+  kind: 'plugin',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkRetentionBlockingQueries,
+}
+
+export const endsCheck: HealthCheck<RetentionHealthSources> = {
+  name: 'ends',
+  holds: 'Events are removed when their time is over',
+  promisedIn: ['history.md'],
+  kind: 'history',
+  severity: 'info',
+  gracePeriodMs: 600_000,
+  gracePeriodAdvice: 'it is tried again all the time',
+  reportedWithinMs: 660_000 + healthCheckIntervalMs,
+  find: checkBlockedRemovals,
+}

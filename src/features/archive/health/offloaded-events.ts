@@ -1,10 +1,9 @@
 // Checks that the archive is undamaged, and that events which were offloaded to it can be read.
-import { archiveWaitAdvice, isArchiveWait } from '../../core/history-offloaded.ts'
-import type { Finding } from '../health-check.ts'
-import type { StatusSources } from '../status-sources.ts'
+import type { Finding } from '../../../api/health-check.ts'
+import type { ArchiveHealthSources } from './health-sources.ts'
 
 /** Offloaded events must be intact in the archive, and reachable. */
-export function checkOffloadedEvents({ running }: StatusSources): Finding[] {
+export function checkOffloadedEvents({ running }: ArchiveHealthSources): Finding[] {
   return running.flatMap(({ peerId, name, archive }): Finding[] => {
     if (archive === undefined || archive === null) return []
     const { location, damage = null, left } = archive
@@ -47,25 +46,4 @@ export function checkOffloadedEvents({ running }: StatusSources): Finding[] {
           ]
     return [...damaged, ...unreadable, ...blocked]
   })
-}
-
-/** A reader keeps its last error after it has recovered. One that still waits has failed more recently than this. */
-const recentErrorMs = 60_000
-
-/** The finding for a handler, process manager or consumer that waits for offloaded events. Null if it does not. */
-export function archiveWaitOf(
-  reader: {
-    readonly state: string
-    readonly lag: number
-    readonly lastError: { readonly message: string; readonly time: string } | null
-  },
-  name: string,
-  { running, nowMs }: Pick<StatusSources, 'running' | 'nowMs'>,
-): Omit<Finding, 'id'> | null {
-  const { state, lag, lastError } = reader
-  if (lag === 0 || lastError === null || !isArchiveWait(lastError.message)) return null
-  const isFetchFailing = running.some(({ archive }) => (archive?.left?.problem ?? null) !== null)
-  const isRecent = nowMs - Date.parse(lastError.time) < recentErrorMs
-  if (state !== 'retrying' && !(state === 'running' && isFetchFailing && isRecent)) return null
-  return { what: `${name} is waiting for the archive`, because: lastError.message, todo: archiveWaitAdvice }
 }

@@ -1,12 +1,10 @@
-// Health checks for storage: this node's disk and database, or the shared store.
-import { formatIds } from '../../core/format.ts'
-import { describeTruncation } from '../../store/shared-log.ts'
+// Health checks for this node's disk and database.
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { isFullSoon, isNearlyFull } from '../disk.ts'
-import type { Finding } from '../health-check.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** Returns the problems that the local store reports. */
-export const checkLocalStoreHealth = ({ self, diskProblems }: StatusSources): Finding[] =>
+const checkLocalStoreHealth = ({ self, diskProblems }: StatusSources): Finding[] =>
   diskProblems.map(text => ({ id: `${self} ${text}`, what: text, todo: null }))
 
 /** Suggests compression if it would free a useful amount of space. */
@@ -16,7 +14,7 @@ const compressionAdvice = ({ savesBytes = 0 }: StatusSources['store']): string =
     : `. Or start it with --compress-after 1000000: old events then leave about ${Math.round(savesBytes / 1024 ** 2)} MiB of glyn.db to new ones`
 const savesBytesMin = 100 * 1024 ** 2
 
-export function checkDiskSpace({ self, disk, store }: StatusSources): Finding[] {
+function checkDiskSpace({ self, disk, store }: StatusSources): Finding[] {
   if (disk === null) return []
   if (isNearlyFull(disk)) {
     const free = `${Math.round(disk.freeBytes / 1024 ** 2)} MiB of ${Math.round(disk.totalBytes / 1024 ** 2)} MiB`
@@ -38,7 +36,7 @@ export function checkDiskSpace({ self, disk, store }: StatusSources): Finding[] 
   ]
 }
 
-export const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
+const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
   slowDisk === null
     ? []
     : [
@@ -50,24 +48,32 @@ export const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Findin
         },
       ]
 
-/** A loss is reported for one day. The node's log keeps it for longer. */
-const lossReportedMs = 24 * 60 * 60 * 1000
+export const ownStoreCheck: HealthCheck<StatusSources> = {
+  name: 'own-store',
+  holds: 'What a node has confirmed rests in its folder, which nobody else holds up or takes away',
+  promisedIn: ['G1', 'stores.md'],
+  kind: 'disk',
+  severity: 'critical',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkLocalStoreHealth,
+}
 
-export function checkSharedStoreHealth({ store, truncations, nowMs }: StatusSources): Finding[] {
-  const problems: Finding[] = store.problem === null ? [] : [{ id: 'away', what: store.problem, todo: null }]
-  const [first, ...others] = truncations.filter(({ timeMs }) => nowMs - timeMs < lossReportedMs)
-  if (first === undefined) return problems
-  const more =
-    others.length === 0
-      ? ''
-      : `, and some of partition ${formatIds(others.map(({ partition }) => partition))}`
-  return [
-    ...problems,
-    {
-      id: `lost ${first.partition} ${first.lostIndex}`,
-      what: `${describeTruncation(first)}${more}, noticed ${new Date(first.timeMs).toISOString()}`,
-      todo: 'it failed over to a standby that lagged, or an older copy was restored. Their commands had been acknowledged: send them again',
-      sinceMs: first.timeMs,
-    },
-  ]
+export const diskSpaceCheck: HealthCheck<StatusSources> = {
+  name: 'disk-space',
+  holds: 'Each disk has room for what comes',
+  promisedIn: ['G1', 'production.md'],
+  kind: 'disk',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkDiskSpace,
+}
+
+export const diskSpeedCheck: HealthCheck<StatusSources> = {
+  name: 'disk-speed',
+  holds: 'Each disk makes a commit durable in some milliseconds',
+  promisedIn: ['G1', 'performance.md'],
+  kind: 'disk',
+  severity: 'warning',
+  reportedWithinMs: 30_000 + healthCheckIntervalMs,
+  find: checkDiskSpeed,
 }

@@ -1,0 +1,35 @@
+// The thresholds and texts that the health checks of queries, handlers, process managers and consumers share.
+
+import { formatDuration } from '../core/format.ts'
+import { archiveWaitAdvice, isArchiveWait } from '../core/history-offloaded.ts'
+import type { ClusterSources, Finding } from './health-check.ts'
+
+/** A replica or query is reported if it lags by more entries than this. */
+export const entriesBehindMax = 10_000
+
+/** A reader is reported if an event has waited longer than this in any partition, however small the backlog is. */
+export const secondsBehindMax = 300
+
+export const describeReaderLag = (lagSeconds: number, lag: number): string =>
+  `${formatDuration(lagSeconds * 1000)} behind in one partition or more, ${lag === 1 ? 'an entry' : `${lag} entries`} in all`
+
+/** A reader keeps its last error after it has recovered. One that still waits has failed more recently than this. */
+const recentErrorMs = 60_000
+
+/** The finding for a handler, process manager or consumer that waits for offloaded events. Null if it does not. */
+export function archiveWaitOf(
+  reader: {
+    readonly state: string
+    readonly lag: number
+    readonly lastError: { readonly message: string; readonly time: string } | null
+  },
+  name: string,
+  { running, nowMs }: Pick<ClusterSources, 'running' | 'nowMs'>,
+): Omit<Finding, 'id'> | null {
+  const { state, lag, lastError } = reader
+  if (lag === 0 || lastError === null || !isArchiveWait(lastError.message)) return null
+  const isFetchFailing = running.some(({ archive }) => (archive?.left?.problem ?? null) !== null)
+  const isRecent = nowMs - Date.parse(lastError.time) < recentErrorMs
+  if (state !== 'retrying' && !(state === 'running' && isFetchFailing && isRecent)) return null
+  return { what: `${name} is waiting for the archive`, because: lastError.message, todo: archiveWaitAdvice }
+}

@@ -1,0 +1,107 @@
+// Health checks for application code: its files load, its filters name known types, and its aggregates can read the
+// stored history.
+
+import { remedyOf } from '../../aggregates/quarantine.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
+import { inEnglish } from '../../core/upcast-chains.ts'
+import type { StatusSources } from '../status-sources.ts'
+
+/** The maximum number of aggregates that a message lists. */
+const quarantinedNamedMax = 3
+
+function checkQuarantinedAggregates({ quarantined: { count, first } }: StatusSources): Finding[] {
+  const [one] = first
+  if (one === undefined) return []
+  const named = first.slice(0, quarantinedNamedMax)
+  const names = named.map(
+    ({ aggregate, sequence, eventType, version }) =>
+      `${aggregateName(aggregate)} (event ${sequence}, ${eventType} v${version})`,
+  )
+  const more = count > named.length ? ` and ${count - named.length} more` : ''
+  return [
+    {
+      id: aggregateName(one.aggregate),
+      what: `${count === 1 ? '1 aggregate is' : `${count} aggregates are`} quarantined, and takes no commands`,
+      because: `${names.join(', ')}${more}. ${one.reason}`,
+      todo: `${remedyOf(one)}. ${one.misfit === 'events-lost' ? 'glyn-node lost-events lists all of them' : 'glyn-node doctor --deep finds others on this node, up to their first encrypted event'}`,
+    },
+  ]
+}
+
+const checkHistoryReadable = ({ historyProblems }: StatusSources): Finding[] =>
+  historyProblems.map(text => ({ id: text, what: text, todo: null }))
+
+export const checkFilterNames = ({ filterNameIssues }: StatusSources): Finding[] =>
+  filterNameIssues.flatMap(({ kind, name, unknown, former }) => {
+    const reader = kind === 'subscription' ? 'a subscription' : `${kind} ${name}`
+    const findings: Finding[] = []
+    if (unknown.length > 0) {
+      const names = unknown.map(one =>
+        one.nearest === null ? one.name : `${one.name} (did you mean ${one.nearest}?)`,
+      )
+      findings.push({
+        id: kind === 'subscription' ? `${kind} ${unknown.map(one => one.name).join(' ')}` : reader,
+        what: `the filter of ${reader} names ${names.join(', ')}, which no aggregate file and no event has, so such events never come`,
+        todo: 'correct the name, or bring the file of the aggregate',
+      })
+    }
+    // A consumer's filter cannot be changed.
+    if (former.length > 0 && kind !== 'consumer')
+      findings.push({
+        id: `${reader} ${former.map(([before]) => before).join(' ')}`,
+        what: `the filter of ${reader} names ${former.map(([before, now]) => `${before}, which is ${inEnglish(now)} now`).join(', and ')}`,
+        todo: former.some(([, now]) => now.length === 0)
+          ? 'change the names when you change the file: upcast leaves such events out'
+          : 'such events come; write the new name when you change the file',
+        tone: 'note',
+      })
+    return findings
+  })
+
+const checkConfigFiles = ({ pluginProblems }: StatusSources): Finding[] =>
+  pluginProblems.map(text => ({
+    id: text,
+    what: text,
+    todo: 'correct that, and start the node again; queries are loaded without it',
+  }))
+
+export const filtersCheck: HealthCheck<StatusSources> = {
+  name: 'filters',
+  holds: 'Each name in a filter is that of an aggregate or of an event',
+  promisedIn: ['queries.md', 'reactions.md', 'consumers.md'],
+  kind: 'plugin',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkFilterNames,
+}
+
+export const aggregatesCheck: HealthCheck<StatusSources> = {
+  name: 'aggregates',
+  holds: 'Each aggregate can be loaded, and takes commands',
+  promisedIn: ['G2', 'history.md'],
+  kind: 'aggregate',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkQuarantinedAggregates,
+}
+
+export const historyCheck: HealthCheck<StatusSources> = {
+  name: 'history',
+  holds: 'Each event that is stored can be read by the code of its aggregate',
+  promisedIn: ['history.md'],
+  kind: 'history',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkHistoryReadable,
+}
+
+export const filesCheck: HealthCheck<StatusSources> = {
+  name: 'files',
+  holds: 'Each file of the config directory is loaded',
+  promisedIn: ['README.md'],
+  kind: 'plugin',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkConfigFiles,
+}

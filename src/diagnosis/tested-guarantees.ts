@@ -1,0 +1,108 @@
+// Lists the documented guarantees that have no health check. A test requires that every page of the manual is covered here
+// or by a health check.
+import type { Guarantee } from '../api/health-check.ts'
+
+/** A guarantee that only tests can verify, because a running node cannot detect a violation. */
+export interface TestedGuarantee extends Guarantee {
+  /** The test files that would fail. */
+  readonly tests: readonly string[]
+}
+
+/** The guarantees that a running node cannot monitor, each with the tests that verify it. */
+export const testedGuarantees: readonly TestedGuarantee[] = [
+  {
+    name: 'one-history',
+    holds: 'Sequences of an aggregate are 1..n without gaps, and commands are linearizable',
+    promisedIn: ['G2', 'concepts.md', 'aggregates.md', 'history-format.md'],
+    tests: ['test/sim/seeds.test.ts', 'test/raft/random-cluster.test.ts', 'test/chaos/check-history.test.ts'],
+  },
+  {
+    name: 'one-outcome',
+    holds: 'A command that is sent again has the outcome of the first time',
+    promisedIn: ['G3', 'commands.md'],
+    tests: ['test/sim/seeds.test.ts', 'test/aggregates/kept-outcome.test.ts'],
+  },
+  {
+    name: 'exactly-once',
+    holds: 'A query counts each event once, and a process takes each step once, whenever they are killed',
+    promisedIn: ['G4', 'queries.md', 'reactions.md'],
+    tests: [
+      'test/readers/query/crash-at-every-step.system.ts',
+      'test/e2e/query-kill.edge.ts',
+      'test/sim/reactions.long.ts',
+    ],
+  },
+  {
+    name: 'no-false-acknowledgement',
+    holds: 'A minority acknowledges nothing, and answers no linearizable read',
+    promisedIn: ['G5'],
+    tests: ['test/cluster/lost-majority.test.ts', 'test/sim/seeds.test.ts'],
+  },
+  {
+    name: 'isolation',
+    holds: 'A query that fails, loops or needs too much memory affects nobody else',
+    promisedIn: ['G6'],
+    tests: [
+      'test/readers/query/query-isolation.long.ts',
+      'test/features/queries/poisonous-queries.system.ts',
+    ],
+  },
+  {
+    name: 'closed',
+    holds: 'Without the secret of the cluster, or the right of a token, nobody joins, reads or writes',
+    promisedIn: ['G7', 'access.md', 'http.md'],
+    tests: [
+      'test/e2e/strangers.edge.ts',
+      'test/mesh/private-network.system.ts',
+      'test/server/rights.test.ts',
+    ],
+  },
+  {
+    name: 'unique-values',
+    holds: 'A value that an aggregate claims belongs to no other one',
+    promisedIn: ['unique.md'],
+    tests: ['test/sim/claims.test.ts', 'test/features/claims/claims.test.ts'],
+  },
+  {
+    name: 'erasure',
+    holds: 'What was forgotten can be read nowhere any more',
+    promisedIn: ['erasure.md'],
+    tests: ['test/features/erasure/forget.test.ts', 'test/features/erasure/document.test.ts'],
+  },
+  {
+    name: 'backups-are-whole',
+    holds: 'What a backup or an export contains comes back as it was, or is refused',
+    promisedIn: ['restore.md', 'moving.md'],
+    tests: [
+      'test/features/backup/backup-cluster.long.ts',
+      'test/features/backup/backup-file.test.ts',
+      'test/features/export/export-file.test.ts',
+      'test/sim/restores.long.ts',
+    ],
+  },
+  {
+    name: 'documents-are-true',
+    holds: 'What the manual says works, its examples among it',
+    promisedIn: [
+      ...['README.md', 'tutorial.md', 'library.md', 'testing.md', 'errors.md', 'decisions.md', 'pubsub.md'],
+      ...[
+        'performance.md',
+        'monitoring.md',
+        'stores.md',
+        'custom-store.md',
+        'first-years.md',
+        'settings.md',
+        'dashboard.md',
+      ],
+    ],
+    tests: [
+      'test/repository/documents.test.ts',
+      'test/repository/readme.system.ts',
+      'test/repository/library-document.long.ts',
+      'test/repository/first-years-document.system.ts',
+      'test/repository/settings-page.test.ts',
+      'test/testing/document.test.ts',
+      'test/edge/prometheus.edge.ts',
+    ],
+  },
+]

@@ -1,0 +1,63 @@
+// The health checks of the archive, its key copy and offloaded events. The functions that find violations are in `health/`.
+import { clusterCheckIntervalMs, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { checkArchiveLag, checkArchiveLocations, checkArchiveRestorable } from './health/archive-copy.ts'
+import { checkFullCopies } from './health/full-copy.ts'
+import type { ArchiveHealthSources } from './health/health-sources.ts'
+import { checkKeyCopyHealth, checkKeyLocations } from './health/key-copies.ts'
+import { checkOffloadedEvents } from './health/offloaded-events.ts'
+
+export const archiveCheck: HealthCheck<ArchiveHealthSources> = {
+  name: 'archive',
+  holds: 'The archive has everything but the last seconds',
+  promisedIn: ['key-copies.md', 'object-storage.md', 'archive.md'],
+  kind: 'backup',
+  severity: 'warning',
+  gracePeriodMs: 60_000,
+  gracePeriodAdvice: 'it is tried again all the time',
+  reportedWithinMs: 130_000,
+  find: sources => [...checkArchiveLag(sources), ...checkKeyCopyHealth(sources)],
+}
+
+export const archiveRestorableCheck: HealthCheck<ArchiveHealthSources> = {
+  name: 'archive-restorable',
+  holds: 'The archive has all its objects, and a restore can read them',
+  promisedIn: ['archive.md'],
+  kind: 'backup',
+  severity: 'warning',
+  // The first and the newest object are read every minute, and the others are listed every hour.
+  reportedWithinMs: 3_600_000 + healthCheckIntervalMs,
+  find: checkArchiveRestorable,
+}
+
+export const sameArchiveCheck: HealthCheck<ArchiveHealthSources> = {
+  name: 'same-archive',
+  holds: 'Each member can go on with the archive',
+  promisedIn: ['archive.md'],
+  kind: 'backup',
+  severity: 'warning',
+  // Each member checks the archive every ten minutes.
+  reportedWithinMs: 600_000 + clusterCheckIntervalMs,
+  scope: 'cluster',
+  find: sources => [...checkArchiveLocations(sources), ...checkKeyLocations(sources)],
+}
+
+export const oldEventsCheck: HealthCheck<ArchiveHealthSources> = {
+  name: 'old-events',
+  holds: 'Events that rest in the archive only are whole there, and can be read',
+  promisedIn: ['archive-repair.md', 'operations.md'],
+  kind: 'backup',
+  severity: 'warning',
+  reportedWithinMs: clusterCheckIntervalMs,
+  scope: 'cluster',
+  find: checkOffloadedEvents,
+}
+
+export const fullCopyCheck: HealthCheck<ArchiveHealthSources> = {
+  name: 'full-copy',
+  holds: 'Without `--archive-alone`, a voter keeps the events that other nodes have offloaded to the archive',
+  promisedIn: ['operations.md'],
+  kind: 'replica',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkFullCopies,
+}

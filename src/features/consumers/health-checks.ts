@@ -1,0 +1,64 @@
+// Checks that every named consumer is polled, keeps up with the log, and has no parked events.
+
+import type { ConsumerStatus } from '../../api/consumers-api.ts'
+import {
+  type ClusterSources,
+  type Finding,
+  type HealthCheck,
+  healthCheckIntervalMs,
+} from '../../api/health-check.ts'
+import { archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
+import { formatDuration } from '../../core/format.ts'
+
+export interface ConsumerHealthSources extends Pick<ClusterSources, 'nowMs' | 'running'> {
+  readonly consumers: readonly ConsumerStatus[]
+}
+
+/** A consumer with pending events is reported if no client has polled it for this long. */
+const silentSecondsMax = 300
+
+const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSources): Finding[] =>
+  consumers.flatMap(({ name, state, lag, lagSeconds, parked, silentSeconds, lastError }) => {
+    const problems: Finding[] = []
+    const waiting = archiveWaitOf({ state, lag, lastError }, `consumer ${name}`, { running, nowMs })
+    if (waiting !== null) problems.push({ id: name, ...waiting })
+    else if (lag > 0 && silentSeconds >= silentSecondsMax)
+      problems.push({
+        id: name,
+        what: `consumer ${name} is ${lag} entries behind, and no program has asked for its events for ${formatDuration(silentSeconds * 1000)}`,
+        todo: `start its program, or, if nobody needs it any more, glyn-node consumers remove ${name}`,
+        sinceMs: nowMs - silentSeconds * 1000,
+      })
+    else if (state === 'retrying')
+      problems.push({
+        id: name,
+        what: `consumer ${name} failed at an event, which is tried again`,
+        because: lastError?.message,
+        todo: 'later events of its partition wait',
+      })
+    else if (lagSeconds > secondsBehindMax)
+      problems.push({
+        id: name,
+        what: `consumer ${name} is ${describeReaderLag(lagSeconds, lag)}`,
+        todo: 'its programs are slower than the commands, or one of them holds on to events',
+        sinceMs: nowMs - lagSeconds * 1000,
+      })
+    if (parked > 0)
+      problems.push({
+        id: `${name} parked`,
+        what: `consumer ${name} has parked ${parked === 1 ? 'an event that it' : `${parked} events that it`} failed at`,
+        todo: `glyn-node consumers parked ${name}; then retry or drop`,
+      })
+    return problems
+  })
+
+export const consumersCheck: HealthCheck<ConsumerHealthSources> = {
+  name: 'consumers',
+  holds: 'Each event reaches each named consumer',
+  promisedIn: ['consumers.md'],
+  kind: 'consumer',
+  severity: 'warning',
+  reportedWithinMs: 300_000 + healthCheckIntervalMs,
+  scope: 'cluster',
+  find: checkConsumerHealth,
+}

@@ -1,0 +1,32 @@
+// Checks that no refused command of a process manager awaits an operator. Parked events are reported by the check of
+// their reader.
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import type { ReactionStatus } from '../../readers/reactions/reaction-status.ts'
+
+export interface DeadLetterHealthSources {
+  readonly reactions: readonly Pick<ReactionStatus, 'name' | 'refused'>[]
+}
+
+const checkRefusedCommands = ({ reactions }: DeadLetterHealthSources): Finding[] =>
+  reactions.flatMap(({ name, refused }) => {
+    if (refused === null || refused === 0) return []
+    const commands = refused === 1 ? 'a command or an event' : `${refused} commands or events`
+    return [
+      {
+        id: name,
+        what: `${commands} of process ${name} ${refused === 1 ? 'was' : 'were'} refused`,
+        todo: `glyn-node processes refused ${name} says why; then retry or drop`,
+      },
+    ]
+  })
+
+export const processCommandsCheck: HealthCheck<DeadLetterHealthSources> = {
+  name: 'process-commands',
+  holds: 'What a process decides is done',
+  promisedIn: ['reactions.md'],
+  kind: 'reaction',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  scope: 'cluster',
+  find: checkRefusedCommands,
+}

@@ -1,0 +1,45 @@
+// Checks that handlers and process managers wait for the global order, so that effects follow their causes.
+import {
+  type ClusterSources,
+  type Finding,
+  type HealthCheck,
+  healthCheckIntervalMs,
+} from '../../api/health-check.ts'
+import { cutsPartition } from '../../core/event-order.ts'
+import { formatIds } from '../../core/format.ts'
+import type { Unordered } from './cut-waits.ts'
+
+export interface OrderingHealthSources extends Pick<ClusterSources, 'self'> {
+  /**
+   * Set while this node's handlers and process managers run without waiting for the global order. Null if they wait, or
+   * if the order is not in use.
+   */
+  readonly unordered: Unordered | null
+}
+
+/** Reports reactions that have stopped waiting for the global order, since that wait has a time limit. */
+function checkCausalOrder({ self, unordered }: OrderingHealthSources): Finding[] {
+  if (unordered === null) return []
+  const { sinceMs, partitions, why } = unordered
+  const since = new Date(sinceMs).toISOString()
+  const events = `events of partition ${formatIds(partitions)}`
+  return [
+    {
+      id: `${self} causes`,
+      what: `since ${since}, handlers and processes on this node do not wait for the order of events: what ${events} lead to may come before them in queries with \`order: 'cluster'\``,
+      because: why ?? `the leader of partition ${cutsPartition} has not heard of these events`,
+      todo: `they wait again as soon as the leader of partition ${cutsPartition} can be reached and hears of them; glyn-node status says what is wrong with partitions and links`,
+      sinceMs,
+    },
+  ]
+}
+
+export const causesCheck: HealthCheck<OrderingHealthSources> = {
+  name: 'causes',
+  holds: "With `order: 'cluster'`, what an event leads to comes after it",
+  promisedIn: ['queries.md'],
+  kind: 'reaction',
+  severity: 'warning',
+  reportedWithinMs: 2000 + healthCheckIntervalMs,
+  find: checkCausalOrder,
+}

@@ -1,0 +1,48 @@
+// Checks that the shared store is usable and has not lost acknowledged entries.
+import {
+  type ClusterSources,
+  type Finding,
+  type HealthCheck,
+  healthCheckIntervalMs,
+} from '../../api/health-check.ts'
+import { formatIds } from '../../core/format.ts'
+import { describeTruncation, type Truncation } from '../../store/shared-log.ts'
+
+export interface SharedStoreHealthSources extends Pick<ClusterSources, 'nowMs'> {
+  /** `problem` says why a shared store is unusable, and is null otherwise. */
+  readonly store: { readonly problem: string | null }
+  /** Losses of entries in the shared store that this node has detected since it started. */
+  readonly truncations: readonly Truncation[]
+}
+
+/** A loss is reported for one day. The node's log keeps it for longer. */
+const lossReportedMs = 24 * 60 * 60 * 1000
+
+function checkSharedStoreHealth({ store, truncations, nowMs }: SharedStoreHealthSources): Finding[] {
+  const problems: Finding[] = store.problem === null ? [] : [{ id: 'away', what: store.problem, todo: null }]
+  const [first, ...others] = truncations.filter(({ timeMs }) => nowMs - timeMs < lossReportedMs)
+  if (first === undefined) return problems
+  const more =
+    others.length === 0
+      ? ''
+      : `, and some of partition ${formatIds(others.map(({ partition }) => partition))}`
+  return [
+    ...problems,
+    {
+      id: `lost ${first.partition} ${first.lostIndex}`,
+      what: `${describeTruncation(first)}${more}, noticed ${new Date(first.timeMs).toISOString()}`,
+      todo: 'it failed over to a standby that lagged, or an older copy was restored. Their commands had been acknowledged: send them again',
+      sinceMs: first.timeMs,
+    },
+  ]
+}
+
+export const sharedStoreCheck: HealthCheck<SharedStoreHealthSources> = {
+  name: 'shared-store',
+  holds: 'The shared store answers, and keeps what it has confirmed',
+  promisedIn: ['G1', 'stores.md', 'custom-store.md'],
+  kind: 'store',
+  severity: 'critical',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkSharedStoreHealth,
+}
