@@ -122,7 +122,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
     world: calmWorld({ keepLocal: true, ending: 'keeper-leaves' }),
     changes: [
       {
-        file: 'src/diagnosis/watchers/full-copy.ts',
+        file: 'src/features/archive/health/full-copy.ts',
         find: 'if (exposed.length === 0) return []',
         replace: 'return []',
       },

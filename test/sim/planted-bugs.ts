@@ -436,7 +436,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 20,
     changes: [
       {
-        file: 'src/diagnosis/watchers/nodes.ts',
+        file: 'src/diagnosis/health/nodes.ts',
         find: "if (state === 'removed' || reachable ||",
         replace: "if (state !== 'draining' || reachable ||",
       },
@@ -448,7 +448,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 50,
     changes: [
       {
-        file: 'src/diagnosis/watchers/partitions.ts',
+        file: 'src/diagnosis/health/partitions.ts',
         find: 'count >= wanted) return []',
         replace: 'count > wanted) return []',
       },
