@@ -26,6 +26,7 @@ import {
   type ParkedOwner,
   parkedMax,
 } from '../dead-letters/parked-events.ts'
+import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
 import { type Restores, withRestore } from '../reactions/restores.ts'
@@ -116,7 +117,7 @@ export function createConsumerPartition(init: {
   readonly checkpointer: Checkpointer
   readonly restores: Restores
   /** All positions in the previous leader's checkpoint. */
-  readonly positions: Readonly<Record<string, number>>
+  readonly positions: CheckpointPositions
   readonly commitIndex: () => number
   /** Aborted when this node stops leading the partition. */
   readonly signal: AbortSignal

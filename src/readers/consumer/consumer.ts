@@ -7,7 +7,7 @@ import type { DomainEvent } from '../../core/event.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import { systemPrefix } from '../../core/system-types.ts'
 import { parseMoment } from '../../time/moment.ts'
-import type { Backfill } from '../reactions/missed-events.ts'
+import { type Backfill, formatCheckpointKey, parseCheckpointKey } from '../reactions/checkpoint-keys.ts'
 
 /** The settings of a consumer, fixed when it is created. */
 export interface ConsumerDefinition {
@@ -73,10 +73,9 @@ export function readingsThrough(
   return [...readings, ...filled, own].slice(-readingsMax)
 }
 
-/**
- * Returns the key of a consumer's position in checkpoints. Positions in other partitions append the partition number.
- */
-export const consumerKey = ({ name, generation }: StoredConsumer): string => `consumer/${name}/${generation}`
+/** Returns the key of a consumer's position in the checkpoint of the same partition. */
+export const consumerKey = ({ name, generation }: StoredConsumer): string =>
+  formatCheckpointKey({ type: 'consumer', name, generation })
 
 /** The limit exists because each consumer has a position in each partition. */
 export const consumersMax = 1000
@@ -93,10 +92,11 @@ export interface Consumers {
 export const noConsumers: Consumers = { generation: 0, byName: {} }
 
 /** Whether the key belongs to a removed or reset consumer. Generations newer than the list never count as outdated. */
-export function isOutdatedKey(key: string, { generation, byName }: Consumers): boolean {
-  const [kind, name = '', number] = key.split('/')
-  const own = Number(number)
-  return kind === 'consumer' && own <= generation && byName[name]?.generation !== own
+export function isOutdatedKey(text: string, { generation, byName }: Consumers): boolean {
+  const key = parseCheckpointKey(text)
+  return (
+    key.type === 'consumer' && key.generation <= generation && byName[key.name]?.generation !== key.generation
+  )
 }
 
 type ListCommand =

@@ -11,6 +11,7 @@ import { createOrderedReader } from '../../store/ordered-reader.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import type { ParkedEvents } from '../dead-letters/parked-events.ts'
 import type { AllEvents } from '../reactions/all-events.ts'
+import { type CheckpointPositions, formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, type ReactionLog, whyUnclear } from '../reactions/reaction.ts'
 import { type Restores, readRestored, restoresIn } from '../reactions/restores.ts'
@@ -35,16 +36,17 @@ export function createOrderedConsumerReader(init: {
   readonly environment: ReactionEnvironment
   readonly checkpointer: Checkpointer
   /** All positions in the checkpoint of partition 1's previous leader. */
-  readonly known: Readonly<Record<string, number>>
+  readonly known: CheckpointPositions
   /** Returns the parked events, which read from `store`. */
   readonly parked: () => ParkedEvents
   readonly signal: AbortSignal
 }): ConsumerReader & { readonly store: ReactionLog } {
   const { consumer, all, environment, checkpointer, known, signal } = init
   const { clock } = environment
-  const { filter } = consumer
+  const { name, generation, filter } = consumer
   const key = consumerKey(consumer)
-  const keyIn = (partition: number): string => (partition === cutsPartition ? key : `${key}/${partition}`)
+  const keyIn = (partition: number): string =>
+    partition === cutsPartition ? key : formatCheckpointKey({ type: 'consumer', name, generation, partition })
   /** Everything up to these positions is handled or skipped. */
   let positions: Positions = new Map()
   let noted: Positions = new Map()

@@ -1,6 +1,7 @@
 // The dead letters of a reader that processes a partition in order. An event that fails too often is parked along with
 // the later events of its aggregate, while other aggregates continue. Only a reference is stored, never a copy, so
 // erasure also applies here. The list is an aggregate in the same partition, so the next leader inherits it.
+
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { AggregateKey, Command } from '../../core/command.ts'
 import type { DomainEvent } from '../../core/event.ts'
@@ -13,6 +14,7 @@ import {
   type StoredEvent,
 } from '../../core/record.ts'
 import { ownIdPrefix, systemPrefix } from '../../core/system-types.ts'
+import { formatCheckpointKey, parseCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import { type KeptReason, plainReasons } from './reasons.ts'
 
@@ -75,20 +77,19 @@ export interface ParkedListId {
  * The aggregate lives in the partition that it describes, not where its key hashes. Consumers keep the ids of earlier
  * releases.
  */
-export const parkedKey = ({ owner, partition }: ParkedListId): AggregateKey => ({
-  type: parkedType,
-  id: owner.startsWith(ofConsumers)
-    ? `${owner.slice(ofConsumers.length)}/${partition}`
-    : `${owner}#${partition}`,
-})
-
-const ofConsumers = 'consumer/'
+export function parkedKey({ owner, partition }: ParkedListId): AggregateKey {
+  const key = parseCheckpointKey(owner)
+  const id = key.type === 'consumer' ? `${key.name}/${key.generation}/${partition}` : `${owner}#${partition}`
+  return { type: parkedType, id }
+}
 
 /** Parses the id of a {@link parkedKey}. */
 export function parseParkedListId(id: string): ParkedListId {
-  const at = Math.max(id.lastIndexOf('/'), id.lastIndexOf('#'))
-  const owner = id.slice(0, at)
-  return { owner: id[at] === '#' ? owner : `${ofConsumers}${owner}`, partition: Number(id.slice(at + 1)) }
+  const at = id.lastIndexOf('#')
+  if (at !== -1) return { owner: id.slice(0, at), partition: Number(id.slice(at + 1)) }
+  const [name = '', generation, partition] = id.split('/')
+  const owner = formatCheckpointKey({ type: 'consumer', name, generation: Number(generation) })
+  return { owner, partition: Number(partition) }
 }
 
 /** A change to the list. */

@@ -4,6 +4,7 @@ import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { blame } from '../../core/blame.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import { mayReactTo, type Reaction, type ReactionEnvironment } from '../reactions/reaction.ts'
 import { idempotencyKeyOf } from '../reactions/restores.ts'
 import type { NormalHandler } from './define-handler.ts'
@@ -14,7 +15,7 @@ export type HandlerSettings = Omit<NormalHandler, 'handle'>
 
 /** Returns the key of the handler's checkpoint. Checkpoints of earlier releases count as version 1. */
 export const handlerKey = ({ formerly, version }: Pick<HandlerSettings, 'formerly' | 'version'>): string =>
-  version === 1 ? `handler/${formerly}` : `handler/${formerly}@${version}`
+  formatCheckpointKey({ type: 'handler', name: formerly, version })
 
 /** `settings` returns the current settings. Only the names and the version never change. */
 export function handlerReaction(
@@ -30,8 +31,7 @@ export function handlerReaction(
     startFrom,
     reads: { filter, backfill },
     insteadOf(other) {
-      const [, stored = '', number = '1'] = /^handler\/([^@]+)(?:@(\d+))?$/.exec(other) ?? []
-      const named = (): HandlerSettings => ({ ...settings(), formerly: stored, version: Number(number) })
+      const named = (): HandlerSettings => ({ ...settings(), formerly: other.name, version: other.version })
       const { names: _, reads: __, ...others } = handlerReaction(named, call, environment)
       return others
     },

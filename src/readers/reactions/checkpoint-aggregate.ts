@@ -1,10 +1,12 @@
 // The checkpoint of a partition: the positions of its handlers and process managers, and its pending timers. It is an
 // aggregate in that partition, so the next leader can resume from it. It is split into parts that each begin with the
 // complete state, so a new leader reads only the last part.
+
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { AggregateKey, Command } from '../../core/command.ts'
 import type { DomainEvent } from '../../core/event.ts'
 import { systemPrefix } from '../../core/system-types.ts'
+import type { CheckpointPositions } from './checkpoint-keys.ts'
 import type { ReactionLog } from './reaction.ts'
 
 export const checkpointType = `${systemPrefix}reactions`
@@ -42,8 +44,8 @@ export interface Loss {
 
 /** The state that a part's changes produce. It is mutated in place, because there may be a million timers. */
 export interface Checkpoint {
-  /** The index up to which each reaction is done. */
-  positions: Readonly<Record<string, number>>
+  /** The index up to which each reaction is done, and other facts. See `checkpoint-keys.ts`. */
+  positions: CheckpointPositions
   /** Keyed by {@link timerKey}. */
   readonly timers: Map<string, PendingTimer>
   /**
@@ -59,7 +61,7 @@ export interface Checkpoint {
 
 /** The changes since the last checkpoint. Timers and positions advance together. */
 export interface CheckpointChange {
-  readonly positions?: Readonly<Record<string, number>>
+  readonly positions?: CheckpointPositions
   readonly set?: readonly PendingTimer[]
   /** The keys of removed timers. */
   readonly gone?: readonly string[]

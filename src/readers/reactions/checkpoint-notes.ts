@@ -10,6 +10,7 @@ import type { LogReader } from '../../raft/raft.ts'
 import type { RaftEngine } from '../../replication/raft-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore } from '../../store/store.ts'
+import type { CheckpointPositions } from './checkpoint-keys.ts'
 import type { PositionStore } from './reaction.ts'
 
 const keepMethod = 'reactions.keep'
@@ -24,7 +25,7 @@ interface Note {
   readonly term: number
   readonly number: number
   /** The last processed index of each reaction. */
-  readonly positions: Readonly<Record<string, number>>
+  readonly positions: CheckpointPositions
   /** The last entry that the note covers, and its hash. The note is invalid in any other history. */
   readonly index: number
   readonly hash: string

@@ -1,6 +1,7 @@
 // Records the progress of a partition's reactions. It occasionally writes one log entry for all of them, and none if
 // only checkpoints were written since. Handlers must repeat little after a crash, so in between their positions are
 // stored outside the log, where each write replaces the last.
+
 import type { Cancel } from '../../core/clock.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
@@ -15,6 +16,7 @@ import {
   type PendingTimer,
   timerKey,
 } from './checkpoint-aggregate.ts'
+import type { CheckpointPositions } from './checkpoint-keys.ts'
 import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 
 /**
@@ -73,7 +75,7 @@ export interface Checkpointer {
   /** Like `forget`, but durable: once it resolves, the next leader does not find the positions either. */
   drop(isOutdated: (reaction: string) => boolean): Promise<void>
   /** Returns the positions, whether written or pending. */
-  positions(): Readonly<Record<string, number>>
+  positions(): CheckpointPositions
 }
 
 export interface CheckpointerInit {
@@ -95,9 +97,9 @@ export interface CheckpointerInit {
    * The positions stored outside the log when this leadership began. Each write replaces the last, so it must include
    * them.
    */
-  readonly kept?: Readonly<Record<string, number>>
+  readonly kept?: CheckpointPositions
   /** The subset of `kept` that is ahead of the log. */
-  readonly unlogged?: Readonly<Record<string, number>>
+  readonly unlogged?: CheckpointPositions
   readonly signal: AbortSignal
 }
 

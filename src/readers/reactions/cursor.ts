@@ -20,6 +20,7 @@ import {
   parkedMax,
   type StoredParkedEvent,
 } from '../dead-letters/parked-events.ts'
+import { readerOfKey } from './checkpoint-keys.ts'
 import type { BackfillRange } from './missed-events.ts'
 import { canPark, mayReactTo, type Reaction, type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 import type { Restores } from './restores.ts'
@@ -325,7 +326,7 @@ export function createCursor(init: CursorInit): Cursor {
       return false
     }
     if (next === 'park' && (await park(lane, row, fullMessage(error)))) {
-      const [kind = '', name = ''] = reaction.key.split(/[/@]/)
+      const { kind, name } = readerOfKey(reaction.key)
       log.error(fields, `${what}; parked: ${parkedCommand(kind, name)}`)
       return true
     }

@@ -2,10 +2,11 @@
 // state is orphaned until an operator drops it or hands it over. A handler takes over another's unfinished events under
 // the other's keys. Process instances move to another process with their state and timers, unless it already has that
 // instance, which may have received an event that cancels such a timer.
+
 import type { AggregateKey } from '../../core/command.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
-import { createParkedEvents, type ParkedEvent } from '../dead-letters/parked-events.ts'
+import { createParkedEvents, type ParkedEvent, type ParkedEvents } from '../dead-letters/parked-events.ts'
 import { takenOverId } from '../process/derived-id.ts'
 import {
   applyStep,
@@ -18,6 +19,15 @@ import {
 import { stepsIn } from '../process/process-sends.ts'
 import type { StuckTimers, Timers } from '../process/timers.ts'
 import { type PendingTimer, timerKey } from './checkpoint-aggregate.ts'
+import {
+  type CheckpointPositions,
+  entriesOfType,
+  formatCheckpointKey,
+  type HandlerKey,
+  type ProcessKey,
+  parseCheckpointKey,
+  readerOfKey,
+} from './checkpoint-keys.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import { beganAt } from './missed-events.ts'
 import { ownersOf, processKeys } from './names.ts'
@@ -51,45 +61,52 @@ const sendTimeoutMs = 10_000
 
 /** A range, up to `through`, in which a handler does the work that another one left. */
 export interface StandIn {
-  /** The checkpoint key of the other handler. */
+  /** The other handler. */
+  readonly of: HandlerKey
+  /** The formatted key of the other handler, under which the stand-in stores its position. */
   readonly key: string
   readonly through: number
 }
 
-/** All versions of a handler share the same stand-ins. */
-const standInPrefix = (by: string): string => (by === '' ? 'instead/' : `instead/${by.replace(/@\d+$/, '')}#`)
+/** `by` is the checkpoint key of the handler that took over. All its versions share the same stand-ins. */
+export function standInsOf(positions: CheckpointPositions, by: string): readonly StandIn[] {
+  const handler = parseCheckpointKey(by)
+  if (handler.type !== 'handler') return []
+  return entriesOfType(positions, 'stand-in')
+    .filter(([key]) => key.by === handler.name)
+    .map(([{ of }, through]) => ({ of, key: formatCheckpointKey(of), through }))
+}
 
-/** `by` is the checkpoint key of the handler that took over. */
-export const standInsOf = (positions: Readonly<Record<string, number>>, by: string): readonly StandIn[] =>
-  Object.entries(positions).flatMap(([key, through]) =>
-    key.startsWith(standInPrefix(by)) ? [{ key: key.slice(standInPrefix(by).length), through }] : [],
+/** Returns the key that names the owner's list of parked events, which all versions of a handler share. */
+const baseKeyOf = ({ kind, name }: ReactionOwner): string =>
+  formatCheckpointKey(
+    kind === 'process' ? { type: kind, name, part: 'in' } : { type: kind, name, version: 1 },
   )
 
-const checkpointKeysOf = (checkpointer: Checkpointer, { kind, name }: ReactionOwner): readonly string[] =>
-  Object.keys(checkpointer.positions()).filter(key =>
-    kind === 'process' ? key === processKeys(name).in : key.replace(/@\d+$/, '') === `handler/${name}`,
-  )
-
-const versionOf = (key: string): number => Number(/@(\d+)$/.exec(key)?.[1] ?? 1)
+/** Returns the keys of the owner's positions in the events that it receives, newest version first. */
+function ownKeysOf(
+  checkpointer: Checkpointer,
+  { kind, name }: ReactionOwner,
+): readonly (HandlerKey | ProcessKey)[] {
+  const versionOf = (key: HandlerKey | ProcessKey): number => (key.type === 'handler' ? key.version : 1)
+  return entriesOfType(checkpointer.positions(), kind)
+    .map(([key]) => key)
+    .filter(key => key.name === name && (key.type === 'handler' || key.part === 'in'))
+    .sort((a, b) => versionOf(b) - versionOf(a))
+}
 
 /** Returns the owner's checkpoint keys, newest version first. Older versions stopped where a newer one took over. */
 export const leftCheckpointKeys = (checkpointer: Checkpointer, owner: ReactionOwner): readonly string[] =>
-  checkpointKeysOf(checkpointer, owner).toSorted((a, b) => versionOf(b) - versionOf(a))
+  ownKeysOf(checkpointer, owner).map(formatCheckpointKey)
 
 /** Returns the owner and the handlers whose work it had taken over. */
 const withTakenOver = (checkpointer: Checkpointer, owner: ReactionOwner): readonly ReactionOwner[] => [
   owner,
-  ...(owner.kind === 'process' ? [] : standInsOf(checkpointer.positions(), `handler/${owner.name}`)).map(
-    ({ key }) => ({ ...owner, name: key.slice('handler/'.length).replace(/@\d+$/, '') }),
-  ),
+  ...standInsOf(checkpointer.positions(), baseKeyOf(owner)).map(({ of }) => ({ ...owner, name: of.name })),
 ]
 
-const parkedOf = ({ environment, partition, term }: LeftBehindInit, { kind, name }: ReactionOwner) =>
-  createParkedEvents({
-    environment,
-    term,
-    listId: { partition, owner: kind === 'process' ? processKeys(name).in : `handler/${name}` },
-  })
+const parkedOf = ({ environment, partition, term }: LeftBehindInit, owner: ReactionOwner): ParkedEvents =>
+  createParkedEvents({ environment, term, listId: { partition, owner: baseKeyOf(owner) } })
 
 /** Returns the owner's parked events, including those it parked as a stand-in. */
 export async function parkedOfLeft(
@@ -140,15 +157,17 @@ async function forgetTimer({ timers, checkpointer }: LeftBehindInit, timer: Pend
 }
 
 async function dropCheckpoints(checkpointer: Checkpointer, owners: readonly ReactionOwner[]): Promise<void> {
-  const keys = new Set(owners.flatMap(owner => checkpointKeysOf(checkpointer, owner)))
-  await checkpointer.drop(
-    key =>
-      keys.has(key) ||
-      [...keys].some(own =>
-        [`reads/${own}#`, `filled/${own}#`, standInPrefix(own)].some(of => key.startsWith(of)),
-      ) ||
-      owners.some(({ kind, name }) => key.startsWith(`formerly/${kind}/`) && key.endsWith(`/${name}`)),
-  )
+  const keys = new Set(owners.flatMap(owner => leftCheckpointKeys(checkpointer, owner)))
+  const isOwner = (kind: ReactionOwner['kind'], name: string): boolean =>
+    owners.some(owner => owner.kind === kind && owner.name === name)
+  await checkpointer.drop(text => {
+    const key = parseCheckpointKey(text)
+    if (key.type === 'reading' || key.type === 'backfill') return keys.has(key.reaction)
+    if (key.type === 'rename') return isOwner(key.kind, key.formerly)
+    if (key.type !== 'stand-in') return keys.has(text)
+    const { by } = key
+    return isOwner('handler', by) && [...keys].some(own => readerOfKey(own).name === by)
+  })
 }
 
 /**
@@ -163,31 +182,30 @@ export async function handOverHandler(
   const { checkpointer } = init
   if (beganAt(checkpointer.positions(), to.key) === undefined) return undefined
   // The earliest start of any of its versions counts.
-  const versions = checkpointKeysOf(checkpointer, { kind: 'handler', name: to.formerly })
+  const versions = leftCheckpointKeys(checkpointer, { kind: 'handler', name: to.formerly })
   const through = Math.min(...versions.flatMap(key => beganAt(checkpointer.positions(), key) ?? []))
   const left = await countLeft(init, owner)
-  const isNotOwn = (key: string): boolean => key.startsWith(standInPrefix(''))
   const outdated = new Set<string>()
   for (const one of withTakenOver(checkpointer, owner)) {
     const parked = parkedOf(init, one)
     await parked.open()
     await parked.handle('retry', () => true)
-    for (const [rank, key] of leftCheckpointKeys(checkpointer, one).entries()) {
-      // Later versions have superseded this one.
-      if (rank > 0) {
-        outdated.add(key)
-        continue
-      }
-      const before = Object.entries(checkpointer.positions()).find(
-        ([other]) => isNotOwn(other) && other.endsWith(`#${key}`),
-      )
-      // A range that is handed over again keeps its end.
-      const end = before?.[1] ?? through
-      checkpointer.note(`${standInPrefix(to.key)}${key}`, end, { passed: 0 })
-    }
+    const [newest, ...superseded] = ownKeysOf(checkpointer, one)
+    for (const key of superseded) outdated.add(formatCheckpointKey(key))
+    if (newest?.type !== 'handler') continue
+    const before = entriesOfType(checkpointer.positions(), 'stand-in').find(
+      ([{ of }]) => of.name === newest.name && of.version === newest.version,
+    )
+    // A range that is handed over again keeps its end.
+    const end = before?.[1] ?? through
+    checkpointer.note(formatCheckpointKey({ type: 'stand-in', by: to.formerly, of: newest }), end, {
+      passed: 0,
+    })
   }
-  const ownStandIns = standInPrefix(`handler/${owner.name}`)
-  await checkpointer.drop(key => outdated.has(key) || key.startsWith(ownStandIns))
+  await checkpointer.drop(text => {
+    const key = parseCheckpointKey(text)
+    return outdated.has(text) || (key.type === 'stand-in' && key.by === owner.name)
+  })
   return left
 }
 

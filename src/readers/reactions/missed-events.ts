@@ -1,11 +1,16 @@
 // Tracks which ranges a reaction read under which filter, and so which events it missed: types added to its filter
 // later, and events from before it started. `backfill` delivers those. The ranges are stored among the checkpoint
 // positions, whose keys earlier releases preserve.
+
 import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
-
-/** The missed events to deliver: a list of event types, or `true` for all that match the filter. */
-export type Backfill = true | readonly string[]
+import {
+  type Backfill,
+  type CheckpointPositions,
+  entriesOfType,
+  formatCheckpointKey,
+  isSameFilter,
+} from './checkpoint-keys.ts'
 
 export interface Reads {
   readonly filter: EventFilter
@@ -16,8 +21,7 @@ export interface Reads {
 interface Reading {
   readonly number: number
   readonly from: number
-  /** The filter as JSON. */
-  readonly text: string
+  readonly filter: EventFilter
 }
 
 /** A rolling upgrade adds several readings as leaderships move back and forth. */
@@ -43,40 +47,25 @@ export interface Missed {
   readonly fill: BackfillRange | undefined
 }
 
-type Positions = Readonly<Record<string, number>>
+const readingKey = (reaction: string, { number, filter }: Reading): string =>
+  formatCheckpointKey({ type: 'reading', reaction, number, filter })
 
-const textOf = ({ aggregateTypes, eventTypes }: EventFilter): string =>
-  JSON.stringify([aggregateTypes?.toSorted() ?? null, eventTypes?.toSorted() ?? null])
-
-function filterOf(text: string): EventFilter {
-  const [aggregateTypes, eventTypes] = JSON.parse(text) as readonly (readonly string[] | null)[]
-  return { ...(aggregateTypes ? { aggregateTypes } : {}), ...(eventTypes ? { eventTypes } : {}) }
-}
-
-const readingKey = (reaction: string, { number, text }: Pick<Reading, 'number' | 'text'>): string =>
-  `reads/${reaction}#${number}#${text}`
-
-function readingsOf(positions: Positions, reaction: string): readonly Reading[] {
-  const prefix = `reads/${reaction}#`
-  const found = Object.entries(positions).flatMap(([key, from]) => {
-    if (!key.startsWith(prefix)) return []
-    const rest = key.slice(prefix.length)
-    const at = rest.indexOf('#')
-    return [{ number: Number(rest.slice(0, at)), from, text: rest.slice(at + 1) }]
-  })
-  return found.sort((a, b) => a.number - b.number)
-}
+const readingsOf = (positions: CheckpointPositions, reaction: string): readonly Reading[] =>
+  entriesOfType(positions, 'reading')
+    .filter(([key]) => key.reaction === reaction)
+    .map(([{ number, filter }, from]) => ({ number, from, filter }))
+    .sort((a, b) => a.number - b.number)
 
 /** Returns the position at which the reaction began to read, if it was recorded. */
-export const beganAt = (positions: Positions, reaction: string): number | undefined =>
+export const beganAt = (positions: CheckpointPositions, reaction: string): number | undefined =>
   readingsOf(positions, reaction)[0]?.from
 
 /** Returns the last recorded filter, or one that matches everything. */
-export const lastFilterOf = (positions: Positions, reaction: string): EventFilter =>
-  filterOf(readingsOf(positions, reaction).at(-1)?.text ?? '[null,null]')
+export const lastFilterOf = (positions: CheckpointPositions, reaction: string): EventFilter =>
+  readingsOf(positions, reaction).at(-1)?.filter ?? {}
 
 /** Whether an earlier release started the reaction without recording where. */
-export const isStartUnrecorded = (positions: Positions, reaction: string): boolean =>
+export const isStartUnrecorded = (positions: CheckpointPositions, reaction: string): boolean =>
   positions[reaction] !== undefined && beganAt(positions, reaction) === undefined
 
 /**
@@ -93,14 +82,13 @@ export function findMissed({
 }: {
   readonly reaction: string
   readonly reads: Reads
-  readonly positions: Positions
+  readonly positions: CheckpointPositions
   readonly position: number
   readonly began?: number
   readonly renamed: RenamedTypes
 }): Missed {
   const { filter, backfill } = reads
   const passes = (one: EventFilter, row: StoredEvent): boolean => passesSinceRenamed(one, row, renamed)
-  const text = textOf(filter)
   const before = readingsOf(positions, reaction)
   const last = before.at(-1)
   const isKnown = positions[reaction] !== undefined
@@ -114,11 +102,12 @@ export function findMissed({
     wantedNow?.some(type => backfill.includes(type))
   ) {
     const eventTypes = wantedNow.filter(type => !backfill.includes(type))
-    readings.push({ number: 1, from: began, text: textOf({ ...filter, eventTypes }) })
+    readings.push({ number: 1, from: began, filter: { ...filter, eventTypes } })
   }
-  if (readings.at(-1)?.text !== text) {
+  const latest = readings.at(-1)
+  if (latest === undefined || !isSameFilter(latest.filter, filter)) {
     const from = isKnown && readings.length === 0 ? began : position
-    readings.push({ number: (readings.at(-1)?.number ?? 0) + 1, from, text })
+    readings.push({ number: (latest?.number ?? 0) + 1, from, filter })
   }
   const outdated = new Set<string>()
   // Forgetting a reading in the middle errs towards delivering events twice rather than never.
@@ -131,26 +120,20 @@ export function findMissed({
   return { notes, outdated, fill }
 
   function findFill(wanted: Backfill): BackfillRange | undefined {
-    const key = `${filledPrefix(reaction)}${textOfBackfill(wanted)}`
+    const key = formatCheckpointKey({ type: 'backfill', reaction, backfill: wanted })
     const from = positions[key] ?? 0
     const ranges = readings.map((one, at) => ({
       from: one.from,
       through: readings[at + 1]?.from ?? position,
-      text: one.text,
-      filter: filterOf(one.text),
+      filter: one.filter,
     }))
-    const isGap = (range: {
-      readonly from: number
-      readonly through: number
-      readonly text: string
-    }): boolean => range.text !== text && range.from < range.through && range.through > from
+    const isGap = (range: (typeof ranges)[number]): boolean =>
+      !isSameFilter(range.filter, filter) && range.from < range.through && range.through > from
     if ((readings[0]?.from ?? position) <= from && !ranges.some(isGap)) return undefined
     if (from >= position) return undefined
-    const others = Object.entries(positions).flatMap(([other, through]) =>
-      other.startsWith(filledPrefix(reaction)) && other !== key
-        ? [{ through, backfill: backfillOf(other.slice(filledPrefix(reaction).length)) }]
-        : [],
-    )
+    const others = entriesOfType(positions, 'backfill')
+      .filter(([other]) => other.reaction === reaction && formatCheckpointKey(other) !== key)
+      .map(([other, through]) => ({ through, backfill: other.backfill }))
     const isOf = (one: Backfill, row: StoredEvent): boolean =>
       one === true || passes({ eventTypes: one }, row)
     return {
@@ -164,8 +147,3 @@ export function findMissed({
     }
   }
 }
-
-const filledPrefix = (reaction: string): string => `filled/${reaction}#`
-const textOfBackfill = (backfill: Backfill): string =>
-  JSON.stringify(backfill === true ? true : backfill.toSorted())
-const backfillOf = (text: string): Backfill => JSON.parse(text) as Backfill

@@ -1,5 +1,12 @@
 // A renamed handler or process manager keeps its original name in all stored data. The rename is recorded among the
 // checkpoint positions, so that the new name is never mistaken for an original one.
+import {
+  type CheckpointPositions,
+  entriesOfType,
+  formatCheckpointKey,
+  type ProcessPart,
+  parseCheckpointKey,
+} from './checkpoint-keys.ts'
 
 /** The current name of a handler or process manager, and the original name under which its data is stored. */
 export interface ReactionNames {
@@ -10,29 +17,27 @@ export interface ReactionNames {
 
 /** Returns the checkpoint key that records a rename. Earlier releases preserve such keys. */
 export const renamedMark = ({ kind, name, stored }: ReactionNames): string =>
-  `formerly/${kind}/${name}/${stored}`
+  formatCheckpointKey({ type: 'rename', kind, name, formerly: stored })
 
 /** If `stored` is really the new name of a renamed reaction, returns its original name. */
 export function firstNameOf(
-  positions: Readonly<Record<string, number>>,
+  positions: CheckpointPositions,
   { kind, stored }: ReactionNames,
 ): string | undefined {
-  const prefix = renamedMark({ kind, name: stored, stored: '' })
-  return Object.keys(positions)
-    .find(key => key.startsWith(prefix))
-    ?.slice(prefix.length)
+  const renames = entriesOfType(positions, 'rename').map(([key]) => key)
+  return renames.find(key => key.kind === kind && key.name === stored)?.formerly
 }
 
 /**
  * Returns the owners of these positions by original name, such as `handler mail`. Those that another handler took over
  * are omitted.
  */
-export const ownersOf = (positions: Readonly<Record<string, number>>): readonly string[] => {
-  const keys = Object.keys(positions)
-  const lookedAfter = new Set(keys.flatMap(key => /^instead\/.*#(.*)$/.exec(key)?.[1] ?? []))
-  return keys.flatMap(key => {
-    const [, kind, name] = /^(handler|process)\/([^/@]+)(?:@\d+|\/in)?$/.exec(key) ?? []
-    return kind === undefined || lookedAfter.has(key) ? [] : [`${kind} ${name}`]
+export const ownersOf = (positions: CheckpointPositions): readonly string[] => {
+  const takenOver = new Set(entriesOfType(positions, 'stand-in').map(([{ of }]) => formatCheckpointKey(of)))
+  return Object.keys(positions).flatMap(text => {
+    const key = parseCheckpointKey(text)
+    const isOwner = key.type === 'handler' || (key.type === 'process' && key.part === 'in')
+    return isOwner && !takenOver.has(text) ? [`${key.type} ${key.name}`] : []
   })
 }
 
@@ -55,9 +60,7 @@ export function withLeftBehind<
 }
 
 /** Returns the checkpoint keys of a process manager's four reactions. */
-export const processKeys = (name: string) => ({
-  in: `process/${name}/in`,
-  timers: `process/${name}/timers`,
-  out: `process/${name}/out`,
-  unlisted: `process/${name}/unlisted`,
-})
+export function processKeys(name: string): Readonly<Record<ProcessPart, string>> {
+  const keyOf = (part: ProcessPart): string => formatCheckpointKey({ type: 'process', name, part })
+  return { in: keyOf('in'), timers: keyOf('timers'), out: keyOf('out'), unlisted: keyOf('unlisted') }
+}

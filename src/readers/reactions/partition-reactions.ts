@@ -1,4 +1,5 @@
 // Runs the reactions of one partition while this node leads it, starting from the previous leader's checkpoint.
+
 import type { Clock } from '../../core/clock.ts'
 import { cutsPartition } from '../../core/event-order.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
@@ -22,6 +23,7 @@ import {
   readPart,
   resumedKey,
 } from './checkpoint-aggregate.ts'
+import { readerOfKey } from './checkpoint-keys.ts'
 import { type Checkpointer, type CheckpointerInit, createCheckpointer } from './checkpointer.ts'
 import { type Cursor, createCursor } from './cursor.ts'
 import { type LeftBehindInit, standInsOf } from './left-behind.ts'
@@ -249,8 +251,8 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       if (!opened.has(reaction.key)) void open(reaction, begun)
       else if (opened.get(reaction.key) !== wantsOf(reaction)) void reopen(reaction, begun)
       if (reaction.insteadOf === undefined) continue
-      for (const { key, through } of standInsOf(begun.checkpointer.positions(), reaction.key))
-        if (!opened.has(key)) void open(reaction.insteadOf(key), begun, through)
+      for (const { key, of, through } of standInsOf(begun.checkpointer.positions(), reaction.key))
+        if (!opened.has(key)) void open(reaction.insteadOf(of), begun, through)
     }
   }
 
@@ -430,8 +432,9 @@ export function createPartitionReactions(init: PartitionReactionsInit): Partitio
       for (const [key, cursor] of cursors) {
         const { position } = cursor.status()
         if (position >= (lastIndexes.get(key) ?? Number.POSITIVE_INFINITY)) continue
-        const [kind, name] = key.split('/')
-        if (position < last.position) last = { name: `${kind} ${name?.replace(/@\d+$/, '')}`, position }
+        if (position >= last.position) continue
+        const { kind, name } = readerOfKey(key)
+        last = { name: `${kind} ${name}`, position }
       }
       return last
     },

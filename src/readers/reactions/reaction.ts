@@ -15,6 +15,7 @@ import type { EventPage } from '../../store/event-page.ts'
 import { backoffMs } from '../../time/waiting.ts'
 import type { Reasons } from '../dead-letters/reasons.ts'
 import type { AllEvents } from './all-events.ts'
+import type { CheckpointPositions, HandlerKey } from './checkpoint-keys.ts'
 import type { Reads } from './missed-events.ts'
 import type { ReactionNames } from './names.ts'
 
@@ -28,7 +29,7 @@ export interface Reaction {
   /** The filter and backfill of a reaction that delivers events to user code. */
   readonly reads?: Reads
   /** Returns a reaction that runs the same code as a stand-in for the removed handler with this key. */
-  insteadOf?(key: string): Reaction
+  insteadOf?(key: HandlerKey): Reaction
   /** The key of another reaction. Without a position of its own, this one starts at the other's. */
   readonly follows?: string
   /** Set if repeating the work after a crash has the same result, so checkpoints can be rare. */
@@ -112,9 +113,9 @@ export interface PositionStore {
    * Stores the index up to which each reaction is done. Returns false unless every voter of the partition has it, in
    * which case it must go into the log. Rejects if the store fails.
    */
-  keep(partition: number, positions: Readonly<Record<string, number>>): Promise<boolean>
+  keep(partition: number, positions: CheckpointPositions): Promise<boolean>
   /** Returns the latest positions that any voter has stored. */
-  kept(partition: number): Promise<Readonly<Record<string, number>>>
+  kept(partition: number): Promise<CheckpointPositions>
 }
 
 /** The services that the node provides to reactions. */
