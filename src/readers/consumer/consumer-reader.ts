@@ -14,10 +14,10 @@ import {
   type StoredParkedEvent,
 } from '../dead-letters/parked-events.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
-import { positionAtTime } from '../reactions/position-at-time.ts'
 import { type ReactionEnvironment, whyUnclear } from '../reactions/reaction.ts'
 import type { Restores } from '../reactions/restores.ts'
 import { consumerKey, isTime, type StoredConsumer, timeOf } from './consumer.ts'
+import { positionAtTime } from './position-at-time.ts'
 
 /** The page limits in rows and in characters of data. The first entry is always included. */
 export const pageRowsMin = 50

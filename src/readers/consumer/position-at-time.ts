@@ -5,7 +5,7 @@ import type { StoredEvent } from '../../core/record.ts'
 import { pastIdPrefix } from '../../core/system-types.ts'
 import { requireProgress } from '../../store/event-page.ts'
 import { nextTurn } from '../../time/waiting.ts'
-import type { ReactionLog } from './reaction.ts'
+import type { ReactionLog } from '../reactions/reaction.ts'
 
 /** The log is sampled in this many segments. A segment is scanned unless its ends show that it is entirely earlier. */
 const partsMax = 64
