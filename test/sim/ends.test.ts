@@ -12,7 +12,12 @@ t.test('what is due goes, and nothing else', async t => {
 })
 
 const shop: Omit<SimulateOptions, 'seed'> = {
-  ...{ nodes: 3, partitions: 1, clients: 2, seconds: 1, faults: ['crash'], expect: null },
+  nodes: 3,
+  partitions: 1,
+  clients: 2,
+  seconds: 1,
+  faults: ['crash'],
+  expect: null,
   aggregates: [orderKeptFor('1s'), accountKeptFor('1s', 3)],
   async workload({ dice, execute }) {
     await execute('account', 'a', { type: dice.pick(['Deposit', 'CloseYear']), data: {} })

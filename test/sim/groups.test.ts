@@ -16,12 +16,18 @@ for (const seed of seedsToRun([16, 4])) {
 
 t.test('a process may send to a group, and a workload names aggregates by their definitions', async t => {
   const item = defineAggregate({
-    ...{ type: 'item', grouped: true, emptyState: { made: 0 }, events: ['Made'] },
+    type: 'item',
+    grouped: true,
+    emptyState: { made: 0 },
+    events: ['Made'],
     handle: (_: { made: number }, _command: Command<'Make', object>) => ({ type: 'Made', data: {} }),
     apply: ({ made }) => ({ made: made + 1 }),
   })
   const series = defineAggregate({
-    ...{ type: 'series', grouped: true, emptyState: { last: 0 }, events: ['Taken'] },
+    type: 'series',
+    grouped: true,
+    emptyState: { last: 0 },
+    events: ['Taken'],
     handle({ last }: { last: number }, _command: Command<'Next', object>, { id, group }) {
       group.execute(item, `${id}/${last + 1}`, { type: 'Make', data: {} })
       return { type: 'Taken', data: {} }
@@ -29,7 +35,9 @@ t.test('a process may send to a group, and a workload names aggregates by their 
     apply: ({ last }) => ({ last: last + 1 }),
   })
   const order = defineAggregate({
-    ...{ type: 'order', emptyState: {}, events: ['Placed'] },
+    type: 'order',
+    emptyState: {},
+    events: ['Placed'],
     handle: (_: object, _command: Command<'Place', object>) => ({ type: 'Placed', data: {} }),
     apply: state => state,
   })
@@ -41,7 +49,11 @@ t.test('a process may send to a group, and a workload names aggregates by their 
     react: () => [send(series, 's', { type: 'Next', data: {} })],
   })
   const report = await simulate({
-    ...{ seed: 1, nodes: 3, seconds: 1, faults: [], restores: false },
+    seed: 1,
+    nodes: 3,
+    seconds: 1,
+    faults: [],
+    restores: false,
     aggregates: [item, series, order],
     processes: [billing],
     async workload({ execute, load, pause, dice, expect }) {

@@ -15,8 +15,16 @@ const growth = [
 t.test('replicas get to their places, however little may be copied at the same time', async t => {
   for (let seed = 1; seed <= 3; seed += 1) {
     const report = await simulate({
-      ...{ seed, nodes: 1, replicas: 3, expect: null, partitions: 4, growth },
-      ...{ faults: [], seconds: 0, reacts: false, claims: false },
+      seed,
+      nodes: 1,
+      replicas: 3,
+      expect: null,
+      partitions: 4,
+      growth,
+      faults: [],
+      seconds: 0,
+      reacts: false,
+      claims: false,
     })
     t.equal(report.violation, null, `seed ${seed}\n${report.story.join('\n')}`)
     t.ok(report.accepted > 100, `${report.accepted} accepted`)

@@ -39,11 +39,15 @@ t.test('a part is neither lost nor handled twice, whatever crashes', { timeout: 
   ] as const)) {
     let sold = 0
     const report = await simulate({
-      ...{ seed, aggregates: [shop, post], seconds: 5 },
+      seed,
+      aggregates: [shop, post],
+      seconds: 5,
       faults: ['plugin', 'crash', 'restart', 'power-failure'],
       queries: [
         defineQuery({
-          ...{ name: 'parts', filter, onError },
+          name: 'parts',
+          filter,
+          onError,
           init: db => void db.exec('create table if not exists parts (id text primary key)'),
           handle(_, events, { db }) {
             for (const { id } of events) db.prepare('insert into parts values (?)').run(id)
@@ -55,7 +59,10 @@ t.test('a part is neither lost nor handled twice, whatever crashes', { timeout: 
       ],
       processes: [
         defineProcess({
-          ...{ name: 'letters', filter, startFrom: 'beginning', emptyState: null },
+          name: 'letters',
+          filter,
+          startFrom: 'beginning',
+          emptyState: null,
           correlate: event => event.aggregate.id,
           react: (_, event) => [send(post, event.aggregate.id, { type: 'Send', data: event.id })],
         }),

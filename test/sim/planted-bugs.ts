@@ -47,46 +47,74 @@ export interface Change {
 
 /** Five empty nodes find each other while everything between them fails; little is done after that. */
 const formingWorld: PlantedBug['world'] = {
-  ...{ nodes: 5, expect: 3, partitions: 1, clients: 1, seconds: 0, reacts: false },
+  nodes: 5,
+  expect: 3,
+  partitions: 1,
+  clients: 1,
+  seconds: 0,
+  reacts: false,
   faults: ['crash', 'power-failure', 'pause', 'partition', 'one-way', 'flapping', 'slow-link', 'slow-disk'],
 }
 
 /** Leaders that stand still between two steps of a command, and others that take their place. */
 const claimingWorld: PlantedBug['world'] = {
-  ...{ nodes: 3, partitions: 3, clients: 8, seconds: 10, reacts: false, claims: true },
+  nodes: 3,
+  partitions: 3,
+  clients: 8,
+  seconds: 10,
+  reacts: false,
+  claims: true,
   faults: ['pause', 'crash', 'partition', 'slow-link'],
 }
 
 /** Events go, while members are away or behind, and clocks jump. */
 const endingWorld: PlantedBug['world'] = {
-  ...{ nodes: 3, expect: null, partitions: 1, clients: 2, seconds: 6, reacts: false, claims: false },
-  ...{ ends: true, ordered: false, restores: false, clockJumps: true },
+  nodes: 3,
+  expect: null,
+  partitions: 1,
+  clients: 2,
+  seconds: 6,
+  reacts: false,
+  claims: false,
+  ends: true,
+  ordered: false,
+  restores: false,
+  clockJumps: true,
 }
 
 /** Two nodes come to one at the same time, and nothing breaks. */
 const growingWorld: PlantedBug['world'] = {
-  ...{ nodes: 1, expect: null, partitions: 4, seconds: 0, reacts: false, claims: false },
-  ...{ growth: [{ nodes: 3, replicas: 3 }], faults: [] },
+  nodes: 1,
+  expect: null,
+  partitions: 4,
+  seconds: 0,
+  reacts: false,
+  claims: false,
+  growth: [{ nodes: 3, replicas: 3 }],
+  faults: [],
 }
 
 /** Backups of a process and its targets, while some links are slow. */
 const restoringWorld: PlantedBug['world'] = {
-  ...{ nodes: 3, partitions: 3, clients: 6, seconds: 4, reacts: true, restores: true },
+  nodes: 3,
+  partitions: 3,
+  clients: 6,
+  seconds: 4,
+  reacts: true,
+  restores: true,
   faults: ['slow-link'],
 }
 
 /** Enough partitions for an order between them, and leaders that change. */
 const orderedWorld: PlantedBug['world'] = {
-  ...{
-    nodes: 3,
-    partitions: 3,
-    clients: 8,
-    seconds: 5,
-    reacts: false,
-    claims: false,
-    restores: false,
-    ordered: true,
-  },
+  nodes: 3,
+  partitions: 3,
+  clients: 8,
+  seconds: 5,
+  reacts: false,
+  claims: false,
+  restores: false,
+  ordered: true,
   faults: ['pause', 'crash'],
 }
 
@@ -670,7 +698,11 @@ export const plantedBugs: readonly PlantedBug[] = [
     what: 'a node asks a second leader as if the first one had never been asked',
     seedsMax: 2000,
     world: {
-      ...{ nodes: 3, partitions: 1, clients: 8, seconds: 15, reacts: false },
+      nodes: 3,
+      partitions: 1,
+      clients: 8,
+      seconds: 15,
+      reacts: false,
       faults: ['pause', 'one-way', 'slow-link'],
     },
     changes: [

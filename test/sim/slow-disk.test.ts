@@ -6,8 +6,18 @@ import { seedsToRun } from './test-seeds.ts'
 t.test('leaderships leave a node whose disk is slow, stay away, and come back', async t => {
   for (const seed of seedsToRun([3, 4, 5])) {
     const report = await simulate({
-      ...{ seed, nodes: 3, replicas: 3, expect: null, partitions: 4, clients: 1, slowDisk: true },
-      ...{ faults: [], seconds: 0, reacts: false, claims: false, growth: [] },
+      seed,
+      nodes: 3,
+      replicas: 3,
+      expect: null,
+      partitions: 4,
+      clients: 1,
+      slowDisk: true,
+      faults: [],
+      seconds: 0,
+      reacts: false,
+      claims: false,
+      growth: [],
     })
     t.equal(report.violation, null, `seed ${seed}\n${report.story.join('\n')}`)
     t.ok(report.accepted > 100, `${report.accepted} accepted`)

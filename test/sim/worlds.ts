@@ -26,8 +26,16 @@ export const worlds = {
   order(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')
     return {
-      ...{ seed, partitions: 3, clients: 2, seconds: 1.5, expect: null, growth: [], slowDisk: false },
-      ...{ ordered: true, clockJumps: true, claims: false },
+      seed,
+      partitions: 3,
+      clients: 2,
+      seconds: 1.5,
+      expect: null,
+      growth: [],
+      slowDisk: false,
+      ordered: true,
+      clockJumps: true,
+      claims: false,
       nodes: dice.pick([3, 3, 4]),
       reacts: dice.chance(0.4),
       upgrades: dice.chance(0.3),
@@ -39,8 +47,16 @@ export const worlds = {
   ends(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')
     return {
-      ...{ seed, clients: 2, seconds: 5, expect: null, growth: [], slowDisk: false, standstill: false },
-      ...{ ends: true, reacts: false, claims: false },
+      seed,
+      clients: 2,
+      seconds: 5,
+      expect: null,
+      growth: [],
+      slowDisk: false,
+      standstill: false,
+      ends: true,
+      reacts: false,
+      claims: false,
       nodes: dice.pick([3, 3, 4]),
       partitions: dice.pick([1, 2]),
       clockJumps: dice.chance(0.5),

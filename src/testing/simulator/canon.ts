@@ -1,6 +1,7 @@
 // What the cluster has committed, as the simulator knows it: one log per partition, built from what the replicas are told.
 // Everything else is measured against it.
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { applyEvent } from '../../core/decide.ts'
 import type { RenamedTypes } from '../../core/event-filter.ts'
@@ -133,11 +134,11 @@ export class Canon {
   }
 
   aggregate(key: AggregateKey): AggregateHistory | undefined {
-    return this.#aggregates.get(nameOf(key))
+    return this.#aggregates.get(aggregateName(key))
   }
 
   releasedThrough(key: AggregateKey): number {
-    return this.released.get(nameOf(key)) ?? 0
+    return this.released.get(aggregateName(key)) ?? 0
   }
 
   staysForEver(type: string): boolean {
@@ -153,7 +154,10 @@ export class Canon {
   /** Readers and replicas may lack it. */
   mayBeGone = ({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): boolean =>
     sequence <=
-    Math.max(this.releasedThrough({ type, id }), this.#init.releasedBefore?.get(nameOf({ type, id })) ?? 0)
+    Math.max(
+      this.releasedThrough({ type, id }),
+      this.#init.releasedBefore?.get(aggregateName({ type, id })) ?? 0,
+    )
 
   /** A replica was told that these entries are committed, in a term that it has reached. */
   committed(
@@ -211,7 +215,7 @@ export class Canon {
 
   #addCommand(partition: number, { index, payload }: Entry, record: CommandRecord): void {
     const { aggregate: key, commandId, firstSequence } = record
-    const name = nameOf(key)
+    const name = aggregateName(key)
     const about = { partition, aggregate: name }
     const definition = this.#init.aggregates.get(key.type)
     const isOwn = isSystemType(key.type)
@@ -259,12 +263,15 @@ export class Canon {
     for (const [id, sequence] of through) {
       const history = this.aggregate({ type, id })
       if (history === undefined) {
-        this.#init.violated(`entry ${by.index} releases events of ${type}/${id}, which has none`, by)
+        this.#init.violated(
+          `entry ${by.index} releases events of ${aggregateName({ type, id })}, which has none`,
+          by,
+        )
         continue
       }
       const rows = history.events.slice(0, sequence).filter(row => !this.mayBeGone(row))
       this.#init.onRelease?.({ history, by, rows, word: history.events[sequence] })
-      this.released.set(nameOf(history.key), Math.max(sequence, this.releasedThrough(history.key)))
+      this.released.set(aggregateName(history.key), Math.max(sequence, this.releasedThrough(history.key)))
     }
   }
 }
@@ -286,8 +293,6 @@ const newHistory = (key: AggregateKey, partition: number, definition: AnyAggrega
   states: [copyState(definition.emptyState, true)],
   commands: new Map(),
 })
-
-export const nameOf = ({ type, id }: AggregateKey): string => `${type}/${id}`
 
 export const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => {
   if (a.length !== b.length) return false

@@ -1,7 +1,8 @@
 // Who holds which claim, by what is committed: one at a time, and whoever was told that a claim is taken was told the truth.
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { claimsOf } from '../../core/claims.ts'
-import { type AggregateHistory, hasEnded, nameOf } from './canon.ts'
+import { type AggregateHistory, hasEnded } from './canon.ts'
 
 interface Holding {
   readonly by: string
@@ -25,7 +26,7 @@ export class ClaimWatch {
   committed(definition: AnyAggregate, history: AggregateHistory): string | null {
     const { key, states } = history
     if (definition.claims === undefined) return null
-    const by = nameOf(key)
+    const by = aggregateName(key)
     const before = this.#claims.get(by) ?? []
     const after = hasEnded(history) ? [] : claimsOf(definition, states.at(-1), key.id)
     this.#claims.set(by, after)

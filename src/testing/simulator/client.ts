@@ -5,6 +5,7 @@ import { orConflict } from '../../aggregates/outcomes.ts'
 import { readForLeader } from '../../api/execute-options.ts'
 import { nameOfQuery, typeOf } from '../../api/glyn-node.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { CommandOf, OutcomeOf, StateOf } from '../../core/aggregate-types.ts'
 import {
   type AggregateKey,
@@ -18,7 +19,6 @@ import type { Outcome } from '../../core/outcome.ts'
 import type { Position } from '../../core/position.ts'
 import { formatToken } from '../../core/token.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import { nameOf } from './canon.ts'
 import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'
 import { isKeyStoreFailure } from './simulated-disk.ts'
@@ -197,7 +197,7 @@ export function createClient(init: ClientInit): ClientHandle {
     options: { readonly attemptsMax: number; readonly retry: boolean },
   ): Promise<Outcome> {
     const { aggregate, commandId, command } = envelope
-    const name = nameOf(aggregate)
+    const name = aggregateName(aggregate)
     const what = `command ${commandId} (${command.type} of ${name})`
     unsettled.add(envelope)
     try {
@@ -228,7 +228,7 @@ export function createClient(init: ClientInit): ClientHandle {
     number: init.number,
     dice,
     pause,
-    seen: (aggregate, id) => sequences.get(nameOf({ type: typeOf(aggregate), id })) ?? 0,
+    seen: (aggregate, id) => sequences.get(aggregateName({ type: typeOf(aggregate), id })) ?? 0,
     expect(claim, text) {
       if (!claim) init.violated(text, {})
     },
@@ -265,7 +265,7 @@ export function createClient(init: ClientInit): ClientHandle {
     },
     load: (named: string | AnyAggregate, id: string): Promise<never> => {
       const aggregate = { type: typeOf(named), id }
-      const what = `loading ${nameOf(aggregate)}`
+      const what = `loading ${aggregateName(aggregate)}`
       return again(what, { attemptsMax: Number.POSITIVE_INFINITY }, async (node, timeoutMs) => {
         const asked = ledger.reads(aggregate, node.peerId)
         const loaded = await ask(node, timeoutMs, ({ api }) =>

@@ -1,10 +1,10 @@
 // What one named consumer received, compared with what is committed. It gets every event at least once and in the order of its aggregate, and
 // an acknowledgement that the cluster has confirmed is not lost.
 import type { ParkedEvent, PulledEvents } from '../../api/consumers-api.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { nameOf } from './canon.ts'
 import { differenceOf } from './event-watch.ts'
 import type { About } from './story.ts'
 
@@ -46,8 +46,8 @@ export function createConsumerWatch(init: {
   const confirmed = new Map<string, { readonly atMs: number; readonly term: number }>()
 
   function streamOf(aggregate: AggregateKey): Stream {
-    const stream = streams.get(nameOf(aggregate)) ?? { rows: [], handled: 0 }
-    streams.set(nameOf(aggregate), stream)
+    const stream = streams.get(aggregateName(aggregate)) ?? { rows: [], handled: 0 }
+    streams.set(aggregateName(aggregate), stream)
     return stream
   }
 
@@ -65,7 +65,7 @@ export function createConsumerWatch(init: {
       /** The index that may come next in this batch. */
       const next = new Map<Stream, number>()
       for (const event of events) {
-        const about = { partition: event.position.partition, aggregate: nameOf(event.aggregate) }
+        const about = { partition: event.position.partition, aggregate: aggregateName(event.aggregate) }
         const complain = (text: string): void => init.violated(`consumer ${init.name} ${text}`, about)
         const stream = streamOf(event.aggregate)
         const index = indexes.get(event.id) ?? stream.rows.length
@@ -92,7 +92,9 @@ export function createConsumerWatch(init: {
     },
     hasHandled: row => (indexes.get(eventIdOf(row)) ?? -1) < streamOf(aggregateOf(row)).handled,
     firstOpenEvent(parked) {
-      const listed = new Map(parked.map(({ aggregate, event }) => [nameOf(aggregate), indexes.get(event)]))
+      const listed = new Map(
+        parked.map(({ aggregate, event }) => [aggregateName(aggregate), indexes.get(event)]),
+      )
       for (const [name, { rows, handled }] of streams) {
         const row = rows[handled]
         if (row !== undefined && (listed.get(name) ?? rows.length) > handled) return eventIdOf(row)

@@ -3,12 +3,13 @@ import { isDeepStrictEqual } from 'node:util'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { controllerPlacement, placementChanges } from '../../cluster/wanted-placement.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { Placement } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { RaftStatus } from '../../raft/raft.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import { type Canon, nameOf, sameBytes } from './canon.ts'
+import { type Canon, sameBytes } from './canon.ts'
 import { dueTo, type FeedReader, handledBy, parkedBy } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import { decryptRow, decryptSnapshot } from './simulated-keys.ts'
@@ -218,7 +219,7 @@ function whatStoreDiffers(
 ): { readonly text: string; readonly about: About } | null {
   for (const { key, partition, events, states } of canon.aggregates()) {
     if (parts?.isLocal(partition) !== true) continue
-    const about = { partition, aggregate: nameOf(key) }
+    const about = { partition, aggregate: aggregateName(key) }
     const range = {
       partition,
       fromSequence: 1,
@@ -233,7 +234,7 @@ function whatStoreDiffers(
       rows.some((row, place) => row.sequence !== gone + place + 1 || row.data !== events[gone + place]?.data)
     ) {
       return {
-        text: `${peerId} holds ${rows.length} events of ${nameOf(key)}, not the ${events.length} that are committed`,
+        text: `${peerId} holds ${rows.length} events of ${aggregateName(key)}, not the ${events.length} that are committed`,
         about,
       }
     }
@@ -242,7 +243,7 @@ function whatStoreDiffers(
     const expected = JSON.parse(JSON.stringify(states[snapshot.sequence] ?? null)) as unknown
     const state = decryptSnapshot(snapshot)
     if (state === undefined || !isDeepStrictEqual(JSON.parse(state), expected)) {
-      const text = `${peerId} holds a snapshot of ${nameOf(key)} at ${snapshot.sequence} that its events do not make: ${state}`
+      const text = `${peerId} holds a snapshot of ${aggregateName(key)} at ${snapshot.sequence} that its events do not make: ${state}`
       return { text, about }
     }
   }

@@ -1,5 +1,6 @@
 // Events that go, measured against what is committed: none before its time, none that somebody has not handled, and in the end all that are due.
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { durationMs } from '../../core/delay.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { forgottenEventType, type Removed, removedEventType } from '../../core/system-types.ts'
@@ -13,7 +14,7 @@ import {
 } from '../../readers/process/process-aggregate.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { readsType } from '../../readers/reactions/pending-readers.ts'
-import { type AggregateHistory, type Canon, nameOf, type Release } from './canon.ts'
+import type { AggregateHistory, Canon, Release } from './canon.ts'
 import { dueTo } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import type { SimulatedConsumers } from './simulated-consumers.ts'
@@ -127,14 +128,14 @@ export function createEndWatch(init: {
     for (const { key, states } of init.canon().aggregates()) {
       if (processOf(key.type) === undefined) continue
       for (const [name, { again }] of Object.entries((states.at(-1) as InstanceState).timers))
-        if (again?.sequence === sequence && nameOf(again.aggregate) === nameOf({ type, id }))
-          return `the timer ${name} of ${nameOf(key)} needs ${type}/${id}/${sequence}`
+        if (again?.sequence === sequence && aggregateName(again.aggregate) === aggregateName({ type, id }))
+          return `the timer ${name} of ${aggregateName(key)} needs ${aggregateName({ type, id })}/${sequence}`
     }
     return null
   }
 
   function complain({ key, partition }: AggregateHistory, what: string, why: string | null): void {
-    if (why !== null) init.violated(`${what}, though ${why}`, { partition, aggregate: nameOf(key) })
+    if (why !== null) init.violated(`${what}, though ${why}`, { partition, aggregate: aggregateName(key) })
   }
 
   function whatStaysOf(history: AggregateHistory): string | null {
@@ -148,14 +149,16 @@ export function createEndWatch(init: {
         return reason !== undefined && isAwaited(reason)
       })
     if (isDue && events.every(row => whoseTimerNeeds(row) === null))
-      return `the time of events of ${nameOf(key)} is over, and they are not released`
+      return `the time of events of ${aggregateName(key)} is over, and they are not released`
     const range = { partition, fromSequence: 1, throughIndex: init.canon().log(partition).length, limit: 1 }
     const keeping = (through === 0 ? [] : init.nodes()).find(
       ({ parts, disk }) =>
         parts?.isLocal(partition) === true &&
         disk.durable.readAggregate(key, range)[0]?.sequence !== through + 1,
     )
-    return keeping === undefined ? null : `${keeping.peerId} does not begin ${nameOf(key)} at ${through + 1}`
+    return keeping === undefined
+      ? null
+      : `${keeping.peerId} does not begin ${aggregateName(key)} at ${through + 1}`
   }
 
   return {
@@ -183,11 +186,11 @@ export function createEndWatch(init: {
       if (word === undefined || reasonOf(word) !== 'ended' || init.isRestored(word)) return
       const end = endOf(history, word.sequence - 1)
       const why = end === undefined ? 'its last command is no end' : whyTooEarly(end, 'ended')
-      complain(history, `${nameOf(history.key)} is ended`, why)
+      complain(history, `${aggregateName(history.key)} is ended`, why)
     },
     released({ history, by, rows, word }) {
       if (init.isRestored(by)) return
-      const what = `events of ${nameOf(history.key)} are released`
+      const what = `events of ${aggregateName(history.key)} are released`
       const reason = word && reasonOf(word)
       if (word === undefined || reason === undefined) return complain(history, what, 'no word follows them')
       if (reason === 'carried') complain(history, what, whyTooEarly(word, reason))

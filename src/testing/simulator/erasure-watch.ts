@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { SubjectReport } from '../../api/erasure-reports.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
@@ -16,7 +17,7 @@ import { referenceOf } from '../../store/event-cipher.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { forgettableSubjects, idsOfSubject, person, secretPrefix, subjectOfId } from '../erasure-setup.ts'
-import { type Canon, nameOf } from './canon.ts'
+import type { Canon } from './canon.ts'
 import type { Fleet } from './fleet.ts'
 import { createOperator, type OperatorInit } from './operator.ts'
 import { convergenceMsMax } from './phases.ts'
@@ -126,7 +127,7 @@ export function createErasureWatch(
       for (const [id, owner] of keyOwners) {
         const hasKey = (disk.keys.find(id)?.key ?? null) !== null
         if (hasKey === mayBeForgotten(owner))
-          return `${peerId} ${hasKey ? 'still has' : 'lacks'} a key of ${nameOf(owner)}`
+          return `${peerId} ${hasKey ? 'still has' : 'lacks'} a key of ${aggregateName(owner)}`
       }
     return null
   }

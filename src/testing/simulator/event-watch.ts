@@ -1,6 +1,7 @@
 // Who reads committed events, whether as a feed or as a query, gets each of them once, in the order of its partition.
 import { createHash } from 'node:crypto'
 import type { Database } from 'better-sqlite3'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
 import type { Positions } from '../../core/position.ts'
@@ -208,7 +209,7 @@ function lineOf(
   event: Pick<EventEnvelope, 'id' | 'aggregate'>,
 ): string {
   if (onError !== 'park') return 'partition'
-  return afterParked === 'hold' ? `${event.aggregate.type}/${event.aggregate.id}` : event.id
+  return afterParked === 'hold' ? aggregateName(event.aggregate) : event.id
 }
 
 /** Of these events, those that the query asks for. */

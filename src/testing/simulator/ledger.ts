@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { LoadedState } from '../../aggregates/aggregate-host.ts'
 import { refuseOtherSequence, retriesKey } from '../../aggregates/outcomes.ts'
 import type { AnyAggregate, Rejection } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { claimed, claimedTwice, newClaims } from '../../core/claims.ts'
 import type { AggregateKey, CommandContext, CommandEnvelope } from '../../core/command.ts'
 import { decide } from '../../core/decide.ts'
@@ -17,7 +18,7 @@ import { forgottenEventType, removedEventType } from '../../core/system-types.ts
 import type { Configuration } from '../../raft/configuration.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { type AggregateHistory, type Canon, hasEnded, nameOf, sameBytes } from './canon.ts'
+import { type AggregateHistory, type Canon, hasEnded, sameBytes } from './canon.ts'
 import { ClaimWatch } from './claim-watch.ts'
 import type { About } from './story.ts'
 
@@ -103,7 +104,7 @@ export class Ledger {
     sent.commands.add(JSON.stringify(toDecide(envelope)))
     // Who sends it once more, and does not say so, wants it decided afresh.
     if (this.#final.get(key)?.ofRetry === false) this.#final.delete(key)
-    this.#retried.set(nameOf(retriesKey(aggregate)), aggregate)
+    this.#retried.set(aggregateName(retriesKey(aggregate)), aggregate)
     const wasCommitted = this.#historyOf(aggregate)?.commands.has(commandId) === true
     return { aggregate, of, seen: this.seenOf(aggregate), wasCommitted, moment: this.#claims.now }
   }
@@ -122,11 +123,11 @@ export class Ledger {
 
   /** Somebody has seen this event: nobody may be shown less from now on, who asks for the truth. */
   saw(aggregate: AggregateKey, sequence: number): void {
-    if (sequence > this.seenOf(aggregate)) this.#seen.set(nameOf(aggregate), sequence)
+    if (sequence > this.seenOf(aggregate)) this.#seen.set(aggregateName(aggregate), sequence)
   }
 
   seenOf(aggregate: AggregateKey): number {
-    return this.#seen.get(nameOf(aggregate)) ?? 0
+    return this.#seen.get(aggregateName(aggregate)) ?? 0
   }
 
   /** A command has been committed: its events, or that a retry of it led to none. */
@@ -137,11 +138,11 @@ export class Ledger {
     const wrong = definition === undefined ? null : this.#claims.committed(definition, history)
     if (wrong !== null) this.#violated(key, wrong)
     const { commandId, index } = row
-    const retried = this.#retried.get(nameOf(key))
+    const retried = this.#retried.get(aggregateName(key))
     const final = this.#final.get(keyOf(key, commandId))
     if (retried !== undefined) this.#checkKept(retried, row)
     else if (final !== undefined) {
-      const text = `command ${commandId} of ${nameOf(key)} took effect in entry ${index}, after its caller was answered: ${final.how}`
+      const text = `command ${commandId} of ${aggregateName(key)} took effect in entry ${index}, after its caller was answered: ${final.how}`
       this.#violated(key, text)
     }
   }
@@ -169,7 +170,7 @@ export class Ledger {
     const fate = own === undefined ? 'it is not committed' : `it has led to event ${own.sequence}`
     this.#violated(
       aggregate,
-      `command ${commandId} of ${nameOf(aggregate)} was answered with ${code}, which is not so: ${fate}`,
+      `command ${commandId} of ${aggregateName(aggregate)} was answered with ${code}, which is not so: ${fate}`,
     )
   }
 
@@ -185,7 +186,7 @@ export class Ledger {
   loaded(asked: Asked, loaded: Pick<LoadedState, 'sequence' | 'state'>): void {
     const { aggregate } = asked
     const history = this.#historyOf(aggregate)
-    const name = `${nameOf(aggregate)}, asked of ${asked.of},`
+    const name = `${aggregateName(aggregate)}, asked of ${asked.of},`
     const committed = history?.events.length ?? 0
     const { sequence, state } = loaded
     if (sequence < asked.seen) {
@@ -214,9 +215,9 @@ export class Ledger {
   #acceptedWithEvents(envelope: CommandEnvelope, asked: Asked, outcome: Accepted): void {
     const { aggregate, commandId } = envelope
     const { partition, index } = outcome.position
-    const told = `command ${commandId} of ${nameOf(aggregate)}`
+    const told = `command ${commandId} of ${aggregateName(aggregate)}`
     const complain = (text: string): void =>
-      this.#init.violated(text, { partition, aggregate: nameOf(aggregate) })
+      this.#init.violated(text, { partition, aggregate: aggregateName(aggregate) })
     const canonical = this.#init.canon.log(partition)[index - 1]
     if (canonical === undefined || canonical.record?.commandId !== commandId) {
       complain(`${told} was acknowledged at entry ${index}, where it is not committed`)
@@ -255,7 +256,7 @@ export class Ledger {
     if (asked.wasCommitted) {
       this.#violated(
         aggregate,
-        `command ${commandId} of ${nameOf(aggregate)} has events, and a retry was told of none`,
+        `command ${commandId} of ${aggregateName(aggregate)} has events, and a retry was told of none`,
       )
     }
     this.#makeFinal(envelope, 'without events')
@@ -273,7 +274,7 @@ export class Ledger {
     if (asked.wasCommitted) {
       this.#violated(
         aggregate,
-        `command ${commandId} of ${nameOf(aggregate)} is committed, and a retry was rejected: ${outcome.message}`,
+        `command ${commandId} of ${aggregateName(aggregate)} is committed, and a retry was rejected: ${outcome.message}`,
       )
     }
     this.#makeFinal(envelope, `rejected (${outcome.message})`)
@@ -296,7 +297,7 @@ export class Ledger {
     this.#final.set(key, { how, ofRetry })
     const entry = this.#historyOf(aggregate)?.commands.get(commandId)
     if (entry === undefined) return
-    const text = `command ${commandId} of ${nameOf(aggregate)} was answered: ${how}; it took effect in entry ${entry}`
+    const text = `command ${commandId} of ${aggregateName(aggregate)} was answered: ${how}; it took effect in entry ${entry}`
     this.#violated(aggregate, text)
   }
 
@@ -312,7 +313,7 @@ export class Ledger {
     const at = { definition, key, state, sequence: history?.events.length ?? 0, isTaken: () => true }
     const sent = [...(this.#sent.get(key)?.commands ?? [])].map(text => JSON.parse(text) as ToDecide)
     if (sent.some(command => this.#decidesSo(at, command, decided => isKeptAs(kept, decided)))) return
-    const text = `entry ${index} keeps ${kept.type} (${kept.data}) of command ${commandId} of ${nameOf(aggregate)}; the state before it does not decide so`
+    const text = `entry ${index} keeps ${kept.type} (${kept.data}) of command ${commandId} of ${aggregateName(aggregate)}; the state before it does not decide so`
     this.#violated(aggregate, text)
   }
 
@@ -333,12 +334,12 @@ export class Ledger {
     const states = this.#historyOf(aggregate)?.states ?? [definition.emptyState]
     const key = keyOf(aggregate, envelope.commandId)
     const isTaken = (claim: string): boolean =>
-      this.#claims.wasTaken(claim, { aggregate: nameOf(aggregate), since: asked.moment })
+      this.#claims.wasTaken(claim, { aggregate: aggregateName(aggregate), since: asked.moment })
     for (let sequence = asked.seen; sequence < states.length; sequence += 1) {
       const at = { definition, key, state: states[sequence], sequence, isTaken }
       if (this.#decidesSo(at, toDecide(envelope), fits)) return
     }
-    const text = `command ${envelope.commandId} of ${nameOf(aggregate)}, asked of ${asked.of}, was answered: ${how}; no state from sequence ${asked.seen} to ${states.length - 1} decides so`
+    const text = `command ${envelope.commandId} of ${aggregateName(aggregate)}, asked of ${asked.of}, was answered: ${how}; no state from sequence ${asked.seen} to ${states.length - 1} decides so`
     this.#violated(aggregate, text)
   }
 
@@ -414,7 +415,7 @@ export class Ledger {
   #violated(aggregate: AggregateKey, text: string): void {
     const partition = this.#historyOf(aggregate)?.partition
     this.#init.violated(text, {
-      aggregate: nameOf(aggregate),
+      aggregate: aggregateName(aggregate),
       ...(partition === undefined ? {} : { partition }),
     })
   }
@@ -439,5 +440,6 @@ const isKeptAs = (kept: StoredEvent, decided: ReturnType<typeof decide>): boolea
     ? kept.type === 'Rejected' && (JSON.parse(kept.data) as Rejection).code === decided.rejection.code
     : kept.type === 'Nothing' && decided.events.length === 0
 
-const keyOf = (aggregate: AggregateKey, commandId: string): string => `${nameOf(aggregate)} ${commandId}`
+const keyOf = (aggregate: AggregateKey, commandId: string): string =>
+  `${aggregateName(aggregate)} ${commandId}`
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null))

@@ -135,7 +135,12 @@ export function createPhases(init: {
     async changeSize() {
       const { addNode, start, present: nodes } = fleet
       const growth = createGrowth({
-        ...{ time, story, addNode, start, violated, nodes },
+        time,
+        story,
+        addNode,
+        start,
+        violated,
+        nodes,
         dice: dice.apart('growth'),
       })
       for (const step of plan.growth) {
@@ -148,7 +153,9 @@ export function createPhases(init: {
 
     async slowDown() {
       const slow = chooseSlowDisk({
-        ...{ story, nodes: fleet.ready(), dice: dice.apart('slow disk') },
+        story,
+        nodes: fleet.ready(),
+        dice: dice.apart('slow disk'),
         reports: promises.reports,
         partitions: Array.from({ length: plan.partitions }, (_, place) => place + 1),
       })

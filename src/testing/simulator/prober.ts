@@ -1,5 +1,7 @@
 // Somebody who asks for the truth all the time, of whomever, and most of all of those who may not know it any more. Clients
 // wait for an answer before they ask again, and so are seldom there when a former leader wakes up.
+
+import { aggregateName } from '../../core/aggregate-name.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { isSystemType } from '../../core/system-types.ts'
 import type { Canon } from './canon.ts'
@@ -41,7 +43,7 @@ export function startProber(init: ProberInit): void {
         (error: unknown) => {
           if (isGlynError(error) && (error.retryable || hasCode(error, 'SHUTTING_DOWN', 'MEMBER_REMOVED')))
             return
-          init.violated(`a read of ${key.type}/${key.id} failed for good: ${String(error)}`)
+          init.violated(`a read of ${aggregateName(key)} failed for good: ${String(error)}`)
         },
       )
   }

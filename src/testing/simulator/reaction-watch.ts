@@ -2,6 +2,7 @@
 // a process was told of each of its events once, and every command that it decided took effect once, or was refused once.
 
 import { keptOutcomeType } from '../../aggregates/outcomes.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
@@ -23,7 +24,7 @@ import {
 import type { ParkedInput } from '../../readers/process/process-waiting.ts'
 import { idempotencyKeyOf } from '../../readers/reactions/restores.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
-import { type Canon, hasEnded, nameOf } from './canon.ts'
+import { type Canon, hasEnded } from './canon.ts'
 import type { About } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
 
@@ -130,7 +131,9 @@ export class ReactionWatch {
     if (target === undefined) return false
     const { isGrouped } = this.#init
     const isOfGroup = isGrouped(target.type) && isGrouped(aggregate.type)
-    return isOfGroup ? groupOf(target.id) === groupOf(aggregate.id) : nameOf(target) === nameOf(aggregate)
+    return isOfGroup
+      ? groupOf(target.id) === groupOf(aggregate.id)
+      : aggregateName(target) === aggregateName(aggregate)
   }
 
   /** The event that made another command be refused, because of which this one was sent. */
@@ -259,7 +262,7 @@ export class ReactionWatch {
 
   /** What comes in order: the events of a partition, or, where some may be put aside, those of an aggregate. */
   #handledBy(handler: AnyHandler, partition: number, { type, id }: AggregateKey): Handled {
-    const of = handler.onError === 'park' ? `${type}/${id}` : `partition ${partition}`
+    const of = handler.onError === 'park' ? aggregateName({ type, id }) : `partition ${partition}`
     const key = `${handler.name} of ${of}`
     const known = this.#handled.get(key)
     if (known !== undefined) return known
@@ -367,7 +370,7 @@ export class ReactionWatch {
   #ends(decided: DecidedCommand, outcome: DecidedCommand['outcome'], row: StoredEvent): void {
     if (decided.outcome !== 'none') {
       const text = `command ${row.commandId} of process ${decided.process} was ${decided.outcome}, and then ${outcome}`
-      this.#init.violated(text, { partition: row.partition, aggregate: nameOf(decided.aggregate) })
+      this.#init.violated(text, { partition: row.partition, aggregate: aggregateName(decided.aggregate) })
     }
     decided.outcome = outcome
     this.commands += 1

@@ -26,8 +26,11 @@ export interface DiskHealth {
 
 /** A disk counts as slow after three seconds of the last ten, and as good after as many: nobody simulates minutes for that. */
 export const simulatedPace: PaceLimits = {
-  ...{ samplesMax: 40, slowSamplesMax: 12 },
-  ...{ goodMsMin: 10_000, goodMsMax: 20_000, forgivenMs: 60_000 },
+  samplesMax: 40,
+  slowSamplesMax: 12,
+  goodMsMin: 10_000,
+  goodMsMax: 20_000,
+  forgivenMs: 60_000,
 }
 
 /** Some entries fill a block. */

@@ -8,7 +8,7 @@ import type { CopyLimits } from '../../cluster/copying.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
+import { GlynError, hasCode, isGlynError, messageOf } from '../../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../../core/level.ts'
 import type { ObjectStore } from '../../features/archive/locations/object-store.ts'
 import type { MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
@@ -382,7 +382,7 @@ export function createSimulatedNode(
       story.tell(`${peerId} starts`)
       run(own, { bootstrap, ...(expect === undefined ? {} : { expect }) }).catch((error: unknown) => {
         if (process !== own) return
-        failure = error instanceof Error ? error.message : String(error)
+        failure = messageOf(error)
         story.tell(`${peerId} cannot start: ${failure}`)
         if (!isGlynError(error)) world.violated(`${peerId} cannot start: ${failure}`)
         end(own, 'failed')

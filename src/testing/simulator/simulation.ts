@@ -157,14 +157,24 @@ export async function runSimulation(
     restoredKeys: restored?.keys ?? [],
   })
   const ends = createEndWatch({
-    ...{ aggregates: init.aggregates, queries: init.queries, processes: init.processes, reactions, violated },
-    ...{ canon: () => canon, nodes: () => present(), now: time.now, clockDriftMax: plan.clockDriftMax },
+    aggregates: init.aggregates,
+    queries: init.queries,
+    processes: init.processes,
+    reactions,
+    violated,
+    canon: () => canon,
+    nodes: () => present(),
+    now: time.now,
+    clockDriftMax: plan.clockDriftMax,
     consumers,
     isRestored,
   })
   const isOrdered = plan.ordered || init.queries.some(({ order }) => order !== undefined)
   const cuts = createCutWatch({
-    ...{ canon: () => canon, now: time.now, violated, isAskedFor: isOrdered },
+    canon: () => canon,
+    now: time.now,
+    violated,
+    isAskedFor: isOrdered,
     olderMember: () => present().find(({ isOlder }) => isOlder)?.peerId,
   })
   const archive =
@@ -256,7 +266,11 @@ export async function runSimulation(
   })
 
   const promises = createPromiseWatch({
-    ...{ time, network, present, violated, nodes: () => [...fleet.nodes, ...fleet.copies] },
+    time,
+    network,
+    present,
+    violated,
+    nodes: () => [...fleet.nodes, ...fleet.copies],
     isRemovalDisabled: ends.isRemovalDisabled,
     hasRefusedCommands: () => refusedCommandsOf(canon).length > 0,
     failedChecks: () => archive?.failedChecks() ?? [],
@@ -271,7 +285,14 @@ export async function runSimulation(
 
   const { addNode, start, lose, putBack } = fleet
   const victims: Omit<NemesisInit, 'dice' | 'kinds' | 'paceMs' | 'crashElected'> = {
-    ...{ time, story, network, nodes: present, addNode, start, lose, putBack },
+    time,
+    story,
+    network,
+    nodes: present,
+    addNode,
+    start,
+    lose,
+    putBack,
     nodesMax: plan.nodesMax,
     setPluginsThrow(chance) {
       pluginsThrow = chance
@@ -280,7 +301,17 @@ export async function runSimulation(
   const { kinds, paceMs, crashElected } = plan
   const nemesis = createNemesis({ ...victims, dice: dice.apart('faults'), kinds, paceMs, crashElected })
   const phases: Phases = createPhases({
-    ...{ plan, dice, time, story, fleet, reactions, promises, victims, converging, violated, isViolated },
+    plan,
+    dice,
+    time,
+    story,
+    fleet,
+    reactions,
+    promises,
+    victims,
+    converging,
+    violated,
+    isViolated,
     queries: init.queries,
     handlers: init.handlers,
     processes: init.processes,
@@ -288,7 +319,17 @@ export async function runSimulation(
   })
   const { converge } = phases
   const orderPhases = createOrderPhases({
-    ...{ plan, time, story, fleet, network, canon, cuts, reactions, phases, violated, isViolated },
+    plan,
+    time,
+    story,
+    fleet,
+    network,
+    canon,
+    cuts,
+    reactions,
+    phases,
+    violated,
+    isViolated,
     dice: dice.apart('order'),
     queriesOf: world.queriesOf,
   })
@@ -379,7 +420,12 @@ export async function runSimulation(
     await archive?.start()
     if (plan.restores)
       backups = startBackups({
-        ...{ time, story, canon, ledger, reactions, violated },
+        time,
+        story,
+        canon,
+        ledger,
+        reactions,
+        violated,
         dice: dice.apart('backups'),
         isWithoutPoint: !plan.restorePoints,
         placeInOrder: () =>
@@ -410,7 +456,14 @@ export async function runSimulation(
     if (!isViolated()) await phases.handleParked()
     if (ends.hasRules && !isViolated())
       await seeEndsThrough({
-        ...{ dice: dice.apart('ends'), story, fleet, canon, ledger, ends, phases, isViolated },
+        dice: dice.apart('ends'),
+        story,
+        fleet,
+        canon,
+        ledger,
+        ends,
+        phases,
+        isViolated,
         client: clientOf(2 * plan.clients + visitors),
       })
     await consumers.finish()

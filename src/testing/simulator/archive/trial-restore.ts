@@ -1,5 +1,6 @@
 // Restores the archive and the key copy as they are at one moment, as after the loss of all nodes, and compares the result with what was promised.
 
+import { aggregateNameOfRow } from '../../../core/aggregate-name.ts'
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
 import type { Positions } from '../../../core/position.ts'
@@ -80,7 +81,7 @@ export function findLostKey({ store, keys }: TrialRestore, promised: Positions, 
   for (const [partition, throughIndex] of promised) {
     const range = { afterIndex: 0, throughIndex, limit: Number.MAX_SAFE_INTEGER }
     for (const row of store.readPartition(partition, range).events) {
-      const lost = `after a restore, event ${row.aggregateType}/${row.aggregateId}/${row.sequence} cannot be decrypted`
+      const lost = `after a restore, event ${aggregateNameOfRow(row)}/${row.sequence} cannot be decrypted`
       try {
         const key = keys.find(openRow(keys, row).key ?? '')
         if (key?.key === null && !canon.mayBeForgotten(key.aggregate))
