@@ -4,6 +4,7 @@ import type { AggregateBinding, AggregateHost } from '../aggregates/aggregate-ho
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { RemoteAggregates } from '../aggregates/remote-aggregates.ts'
 import type { CatchUp } from '../cluster/catch-up.ts'
+import type { ClusterLookup } from '../cluster/cluster-lookup.ts'
 import type { ClusterSettings, ClusterState } from '../cluster/cluster-state.ts'
 import type { Contacts } from '../cluster/contacts.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
@@ -13,7 +14,6 @@ import type { PaceLimits } from '../cluster/disk-pace.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'
 import type { Membership } from '../cluster/membership.ts'
-import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import type { Reconciler } from '../cluster/reconciler.ts'
 import type { ReplacingTimes } from '../cluster/replace-members.ts'
 import type { SlowDisks } from '../cluster/slow-disks.ts'
@@ -23,7 +23,7 @@ import type { GlynError } from '../core/errors.ts'
 import type { ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { RestorePoints } from '../features/backup/restore-points.ts'
-import type { DuplicateClaims } from '../features/claims/claim-reservations.ts'
+import type { ClaimReservations, DuplicateClaims } from '../features/claims/claim-reservations.ts'
 import type { Erasure } from '../features/erasure/erasure.ts'
 import type { EventOrder } from '../features/ordering/event-order.ts'
 import type { RemovalMarks } from '../features/retention/removal-marks.ts'
@@ -31,18 +31,21 @@ import type { Detours } from '../mesh/detours.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { StartThread } from '../plugin/start-thread.ts'
+import type { assemblePubsub } from '../pubsub/assemble-pubsub.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { MessageInbox } from '../pubsub/message-inbox.ts'
 import type { Publisher } from '../pubsub/publisher.ts'
 import type { SharedFeed } from '../pubsub/shared-feed.ts'
 import type { LogCopy } from '../readers/log-copy.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reactions/hosted-reactions.ts'
+import type { ReactionLeadership } from '../readers/reactions/reaction-leadership.ts'
 import type { Reactions } from '../readers/reactions/reactions.ts'
 import type { EventUpcaster } from '../readers/upcast-events.ts'
 import type { Announcer } from '../registry/announcer.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Router } from '../registry/router.ts'
+import type { LocalPartitions } from '../replication/local-partitions.ts'
 import type { GroupListener, RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
 import type { CreateSubjectKey } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
@@ -58,8 +61,8 @@ export interface NodePartsInit {
    * by Raft.
    */
   readonly shared?: SharedStore
-  /** Defaults to an in-memory store. The caller closes it. */
-  readonly keys?: KeyStore
+  /** The caller closes it. */
+  readonly keys: KeyStore
   /** Generates encryption keys. The default uses `node:crypto`. */
   readonly createSubjectKey?: CreateSubjectKey | undefined
   readonly clock: Clock
@@ -112,49 +115,63 @@ export interface NodePartsInit {
   readonly watch?: (partition: number, listener: GroupListener) => GroupListener
 }
 
-export interface NodeParts {
-  /** The supplied RPC layer, extended to route around broken links. */
+/** Raft, the members, and the routes to them. */
+export interface Kernel extends Pick<ClusterLookup, 'revision' | 'checkMember' | 'replicasOf' | 'missingOf'> {
+  /** The peer id of this node. */
+  readonly self: string
+  /** The supplied RPC layer, extended to route around broken links. Features use `members` instead. */
   readonly rpc: Detours
   readonly members: MemberCalls
   readonly memberContacts: MemberContacts
+  readonly contacts: Contacts
   readonly engine: RaftEngine
+  readonly table: LeaderTable
+  readonly lookup: ClusterLookup
+  readonly locals: LocalPartitions
+  readonly router: Router
+  readonly leaderWait: LeaderWait
+  readonly remote: RemoteAggregates
+  /** Returns the empty string before the cluster is known. */
+  clusterId(): string
+  state(): ClusterState
+  /** Returns 1 to the partition count, or nothing before the cluster is known. */
+  dataPartitions(): readonly number[]
+  isLocal(partition: number): boolean
+  isConnected(peerId: string): boolean
+}
+
+/** The parts that decide commands and deliver events. */
+export interface EventParts {
   readonly host: AggregateHost
   readonly quarantine: Quarantine
+  readonly claimReservations: ClaimReservations
+  readonly erasure: Erasure
   readonly upcaster: EventUpcaster
+  readonly pubsub: ReturnType<typeof assemblePubsub>
+  readonly publisher: Publisher
+  readonly feed: Feed
+  /** The same object as `feed` on a shared store, and otherwise undefined. */
+  readonly sharedFeed: SharedFeed | undefined
+  readonly inbox: MessageInbox
+  readonly reactions: Reactions
+  readonly reactionLeadership: ReactionLeadership
+  /** Returns the aggregate's partition, whether or not the aggregate exists. */
+  partitionOf(aggregate: AggregateKey): number
+}
+
+export interface NodeParts extends Kernel, EventParts {
   readonly controller: ControllerLog
   readonly membership: Membership
   readonly reconciler: Reconciler
   readonly leaving: Leaving
   /** Catches up with cluster changes that were made through other nodes. */
   readonly catchUp: CatchUp
-  readonly table: LeaderTable
-  readonly router: Router
-  readonly leaderWait: LeaderWait
-  readonly remote: RemoteAggregates
   readonly announcer: Announcer
-  readonly publisher: Publisher
-  readonly feed: Feed
-  /** The same object as `feed` on a shared store, and otherwise undefined. */
-  readonly sharedFeed: SharedFeed | undefined
   /** Undefined on a shared store, which has no global order. */
   readonly order: EventOrder | undefined
-  readonly erasure: Erasure
-  readonly inbox: MessageInbox
-  readonly reactions: Reactions
-  readonly contacts: Contacts
   readonly logCopy: LogCopy
   readonly removalMarks: RemovalMarks
   readonly restorePoints: RestorePoints
-  state(): ClusterState
-  /** Returns 1 to the partition count, or nothing before the cluster is known. */
-  dataPartitions(): readonly number[]
-  /** See {@link ClusterLookup.revision}. */
-  revision(): number
-  /** Returns the aggregate's partition, whether or not the aggregate exists. */
-  partitionOf(aggregate: AggregateKey): number
-  isLocal(partition: number): boolean
-  /** Returns the unreachable voters, or null if there are none. */
-  missingOf(partition: number): MissingReplicas | null
   readonly slowDisks: SlowDisks
   /** Why this node is about to stop. */
   failure(): Error | undefined

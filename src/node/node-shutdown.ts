@@ -1,8 +1,14 @@
 // Shuts a node down when it is closed, removed from its cluster or hit by a fatal error. Resources are closed in
 // reverse order of opening.
+
+import { waitUntil } from '../cluster/enter-cluster.ts'
+import type { Clock } from '../core/clock.ts'
 import type { GlynError } from '../core/errors.ts'
+import type { Log } from '../core/log.ts'
 import { closeInReverse } from '../platform/close-in-reverse.ts'
+import { pause } from '../time/waiting.ts'
 import type { CompleteNodeOptions } from './node-options.ts'
+import type { NodeParts } from './node-parts.ts'
 
 export interface NodeShutdown {
   /** Aborts startup when the caller cancels it or a fatal error occurs. */
@@ -95,5 +101,35 @@ export function createNodeShutdown({
     async whenClosed() {
       await closing
     },
+  }
+}
+
+/** How long a node that has handed over a leadership waits between its last answer and closing its connections. */
+const lingerMs = 300
+/** A leadership may still arrive during the first round. */
+const handOverRoundsMax = 3
+
+/** The first step of a graceful stop: finishes accepted work and hands over leaderships. Callers that still wait at the deadline get SHUTTING_DOWN. */
+export async function finishWork(
+  node: Pick<NodeParts, 'reactions' | 'host' | 'router' | 'leaderWait' | 'reconciler'> & {
+    readonly clock: Clock
+    readonly log: Log
+    readonly waitingQuestions: () => number
+  },
+  deadline: number,
+): Promise<void> {
+  const { reactions, host, router, leaderWait, reconciler, clock, log } = node
+  const leftMs = (): number => Math.max(0, deadline - clock.now())
+  await reactions.drain()
+  const isFinished = (): boolean =>
+    host.pendingCount() + router.underWay() + leaderWait.waiting() + node.waitingQuestions() === 0
+  for (let round = 0; round < handOverRoundsMax; round += 1) {
+    const { led, left } = await reconciler.handOver({ timeoutMs: leftMs() })
+    if (left > 0) log.warn({ left }, 'node: some leaderships could not be handed over in time')
+    const isDone = await waitUntil(isFinished, { clock, timeoutMs: leftMs() })
+    if (led === left || !isDone) break
+    // A closing connection costs the other nodes time just when they take over. The pause also lets requests arrive that were
+    // already on their way.
+    await pause(clock, lingerMs)
   }
 }

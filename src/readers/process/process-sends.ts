@@ -3,8 +3,7 @@
 
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { blame } from '../../core/blame.ts'
-import type { ErrorCode } from '../../core/errors.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
+import { type ErrorCode, GlynError, hasCode } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/outcome.ts'
 import type { StoredEvent } from '../../core/record.ts'

@@ -1,0 +1,26 @@
+// Describes the aggregates and queries that a node has loaded, for OpenAPI, shell completion and the dashboard.
+import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
+import type { NodeApi } from '../api/node-api.ts'
+import { eventIssues } from '../core/schema-issues.ts'
+import type { QueryHost } from '../readers/query/query-host.ts'
+
+export function describeDefinitions(
+  aggregates: ReadonlyMap<string, AggregateBinding>,
+  queries: Pick<QueryHost, 'status' | 'reads'>,
+): ReturnType<NodeApi['definitions']> {
+  const commands = [...aggregates].map(([type, { definition }]) => [type, definition.commands] as const)
+  return {
+    aggregates: new Map(
+      commands.map(([type, schemas]) => [type, schemas === undefined ? null : Object.keys(schemas)]),
+    ),
+    commands: new Map(
+      commands.flatMap(([type, schemas]) => (schemas === undefined ? [] : [[type, schemas]])),
+    ),
+    queries: queries.status().map(({ name }) => name),
+    questions: new Map(queries.reads().map(({ name, questions }) => [name, questions])),
+    eventIssues(type, event) {
+      const definition = aggregates.get(type)?.definition
+      return definition === undefined ? null : eventIssues(definition, event)
+    },
+  }
+}

@@ -1,0 +1,32 @@
+// Named access tokens of the HTTP API.
+
+import { checkPositive } from '../../api/check-arguments.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import type { CatchUp } from '../../cluster/catch-up.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { Clock } from '../../core/clock.ts'
+import { createTokensApi } from './access-tokens.ts'
+
+/** A request with an unknown token waits this long before it is refused. */
+const learnTokensMs = 2000
+
+export interface AccessNeeds {
+  readonly state: () => ClusterState
+  readonly controller: ControllerLog
+  readonly catchUp: CatchUp
+  readonly clock: Clock
+}
+
+export function startAccess(
+  needs: AccessNeeds,
+): Pick<NodeApi, 'tokens' | 'accessTokens' | 'learnAccessTokens'> {
+  const { state, controller, catchUp, clock } = needs
+  return {
+    tokens: createTokensApi({ tokens: () => state().tokens, controller, clock }),
+    accessTokens: () => state().tokens,
+    async learnAccessTokens({ timeoutMs = learnTokensMs } = {}) {
+      await catchUp({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })
+    },
+  }
+}

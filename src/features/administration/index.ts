@@ -1,0 +1,60 @@
+// Changes that an operator makes to the cluster: its settings and its members.
+
+import { checkSharedSettings } from '../../api/check-arguments.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import {
+  type ClusterSettings,
+  type ClusterState,
+  replaceAfterMsDefault,
+} from '../../cluster/cluster-state.ts'
+import type { ControllerLog } from '../../cluster/controller-log.ts'
+import type { Leaving } from '../../cluster/decommission/leaving.ts'
+import type { Membership } from '../../cluster/membership.ts'
+import { GlynError } from '../../core/errors.ts'
+
+const changeTimeoutMs = 10_000
+
+export interface AdministrationNeeds {
+  readonly state: () => ClusterState
+  readonly settings: ClusterSettings
+  readonly controller: Pick<ControllerLog, 'submit'>
+  readonly membership: Pick<Membership, 'refusal' | 'keepCluster'>
+  readonly leaving: Pick<Leaving, 'leave' | 'cancel'>
+  /** Resolves when the node has closed after leaving. */
+  readonly whenClosed: () => Promise<void>
+}
+
+export function startAdministration(
+  needs: AdministrationNeeds,
+): Pick<NodeApi, 'keepCluster' | 'changeSettings' | 'removeMember' | 'leave' | 'cancelLeave'> {
+  const { state, settings, controller, membership, leaving } = needs
+  return {
+    async keepCluster() {
+      if (membership.refusal() === null)
+        throw new GlynError('INVALID_ARGUMENT', 'this cluster takes commands already: nothing to change')
+      await membership.keepCluster()
+    },
+    async changeSettings(input) {
+      const changed = checkSharedSettings(input)
+      await controller.submit({ type: 'change-settings', settings: changed }, { timeoutMs: changeTimeoutMs })
+      // The change is committed, but this node's copy of the log may get it a moment later.
+      const { replicas, replaceAfterMs = replaceAfterMsDefault } = state().settings ?? settings
+      return { replicas, replaceAfterMs, ...changed }
+    },
+    async removeMember(peerId) {
+      const { nodes } = state()
+      if (!nodes.has(peerId)) {
+        const allowed = [...nodes.keys()]
+        throw new GlynError('ENTITY_NOT_FOUND', `no member ${peerId}; members: ${allowed.join(', ')}`, {
+          details: { allowed },
+        })
+      }
+      await controller.submit({ type: 'remove-node', peerId }, { timeoutMs: changeTimeoutMs })
+    },
+    async leave(options = {}) {
+      await leaving.leave(options)
+      await needs.whenClosed()
+    },
+    cancelLeave: () => leaving.cancel(),
+  }
+}

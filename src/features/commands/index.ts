@@ -1,0 +1,2 @@
+// Commands and reads of single aggregates.
+export { type AggregateApi, createAggregateApi } from './aggregate-api.ts'

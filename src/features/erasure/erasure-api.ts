@@ -1,0 +1,109 @@
+// Implements `forget`, `forgetStatus` and the search for lost keys.
+
+import { checkPositive } from '../../api/check-arguments.ts'
+import type { KeysReport, LostKeys, SubjectReport } from '../../api/erasure-reports.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import { timeoutMsMax } from '../../api/operation.ts'
+import type { ReadOptions } from '../../api/queries-api.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { MemberContacts } from '../../cluster/member-contacts.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Rpc } from '../../mesh/rpc.ts'
+import type { QueryHost } from '../../readers/query/query-host.ts'
+import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { LocalStore } from '../../store/store.ts'
+import { withHardDeadline } from '../../time/waiting.ts'
+import type { Erasure } from './erasure.ts'
+import { createRemainingCopies, findEndedAggregates, listLocalRemainingCopies } from './remaining-copies.ts'
+
+const forgetTimeoutMs = 10_000
+const statusTimeoutMs = 2000
+/** A leader that does not report the progress of consumers within this time is left out. */
+const consumersTimeoutMs = 1000
+
+type Deadline = { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined }
+
+export interface ErasureApiNeeds {
+  readonly self: string
+  readonly rpc: Rpc
+  readonly clock: Clock
+  readonly state: () => ClusterState
+  readonly memberContacts: Pick<MemberContacts, 'isThere'>
+  readonly erasure: Erasure
+  readonly parts: Parameters<typeof findEndedAggregates>[0]
+  readonly store: LocalStore
+  readonly reactions: Reactions
+  readonly queries: { readonly host: QueryHost }
+  readonly listConsumers: NodeApi['consumers']['list']
+  /** Finds failure reasons about these aggregates that an earlier release stored unencrypted. */
+  readonly findPlainReasons: Parameters<typeof listLocalRemainingCopies>[0]['plainReasons']
+  /** Completes a report with the state of the key copy. */
+  readonly addKeyCopy: (report: Omit<SubjectReport, 'keyCopy'>, deadline: Deadline) => Promise<SubjectReport>
+  /** The subject whose key keeps claims unique. It must never be forgotten. */
+  readonly claimsSubject: string
+  readonly closed: AbortSignal
+}
+
+export function createErasureApi(
+  needs: ErasureApiNeeds,
+): Pick<NodeApi, 'forget' | 'forgetStatus' | 'lostKeys' | 'forgetLostKeys'> {
+  const { clock, erasure, claimsSubject } = needs
+  const notReached = createRemainingCopies({
+    ...needs,
+    isConnected: needs.memberContacts.isThere,
+    here: reference =>
+      listLocalRemainingCopies({
+        aggregates: erasure.aggregatesOf(reference),
+        ended: keys => findEndedAggregates(needs.parts, needs.store, keys),
+        queries: needs.queries.host,
+        reactions: needs.reactions,
+        consumers: () => needs.listConsumers({ timeoutMs: consumersTimeoutMs }),
+        plainReasons: needs.findPlainReasons,
+      }),
+  })
+
+  /** Adds the key copy and the remaining copies of the data to the members' report on a subject. */
+  async function reportOn(
+    asked: Promise<KeysReport>,
+    { timeoutMs, signal }: Deadline,
+  ): Promise<SubjectReport> {
+    const deadline = clock.now() + timeoutMs
+    const keys = await asked
+    const report = { ...keys, notReached: await notReached(keys.reference) }
+    return await needs.addKeyCopy(report, { timeoutMs: deadline - clock.now(), signal })
+  }
+
+  async function findLostKeys({
+    timeoutMs = timeoutMsMax,
+    signal,
+    forget,
+  }: ReadOptions & { readonly forget: boolean }): Promise<LostKeys> {
+    const find = (ending: AbortSignal): Promise<LostKeys> => erasure.lostKeys.find({ forget, signal: ending })
+    return await withHardDeadline(clock, checkPositive('timeoutMs', timeoutMs), find, {
+      late: () => new GlynError('TIMEOUT', `the history could not be read for keys within ${timeoutMs} ms`),
+      outer: signal === undefined ? needs.closed : AbortSignal.any([needs.closed, signal]),
+    })
+  }
+
+  return {
+    async forget(subject, { timeoutMs = forgetTimeoutMs, ...options } = {}) {
+      if (subject === claimsSubject)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `subject is ${subject}, which keeps claims unique; allowed: yours`,
+        )
+      const bounded = { ...options, timeoutMs: checkPositive('timeoutMs', timeoutMs) }
+      return await reportOn(erasure.forget(subject, bounded), bounded)
+    },
+    async forgetStatus(subject, { timeoutMs = statusTimeoutMs, signal } = {}) {
+      const options = {
+        timeoutMs: checkPositive('timeoutMs', timeoutMs),
+        ...(signal === undefined ? {} : { signal }),
+      }
+      return await reportOn(erasure.status(subject, options), options)
+    },
+    lostKeys: options => findLostKeys({ ...options, forget: false }),
+    forgetLostKeys: options => findLostKeys({ ...options, forget: true }),
+  }
+}

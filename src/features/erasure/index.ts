@@ -1,0 +1,3 @@
+// Erasure of personal data: events are encrypted with a key for each subject, and `forget` destroys the keys.
+export { assembleErasure } from './assemble-erasure.ts'
+export { createErasureApi } from './erasure-api.ts'

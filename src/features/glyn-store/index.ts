@@ -1,0 +1,57 @@
+// Makes a running node available as an event store, through `glynStore`.
+import type { AggregateBinding } from '../../aggregates/aggregate-code.ts'
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import type { ClusterSettings } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import type { SharedFeed } from '../../pubsub/shared-feed.ts'
+import { decryptingFeed } from '../../readers/decrypt-events.ts'
+import type { LogCopy } from '../../readers/log-copy.ts'
+import type { Router } from '../../registry/router.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { SharedStore } from '../../store/shared-store.ts'
+import type { LocalStore } from '../../store/store.ts'
+import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { attachNode, type GlynStore } from './glyn-store.ts'
+import { replicatedStoreOfNode, sharedStoreOfNode } from './store-of-node.ts'
+
+export interface GlynStoreNeeds {
+  readonly settings: Pick<ClusterSettings, 'clusterId' | 'partitions'>
+  readonly clock: Clock
+  readonly store: LocalStore
+  /** Undefined if the nodes store the events. */
+  readonly gate: { readonly store: SharedStore } | undefined
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  readonly append: NodeApi['append']
+  readonly router: Router
+  readonly host: AggregateHost
+  readonly remote: RemoteAggregates
+  readonly engine: RaftEngine
+  readonly feed: Feed
+  readonly sharedFeed: SharedFeed | undefined
+  readonly logCopy: LogCopy
+  readonly erasure: { readonly cipher: SubjectCipher }
+  readonly partitionOf: (aggregate: AggregateKey) => number
+}
+
+/** Routes the methods of the store through this node, until the returned function is called. Throws ALREADY_RUNNING if another node runs on it. */
+export function attachStore(wrapper: GlynStore, needs: GlynStoreNeeds): () => void {
+  const { gate, sharedFeed, aggregates } = needs
+  const { cipher } = needs.erasure
+  const { clusterId, partitions } = needs.settings
+  const common = { ...needs, clusterId, partitions, scope: wrapper.scope }
+  return attachNode(
+    wrapper,
+    gate !== undefined && sharedFeed !== undefined
+      ? sharedStoreOfNode({ ...common, store: gate.store, feed: sharedFeed })
+      : replicatedStoreOfNode({
+          ...common,
+          feed: decryptingFeed(needs.feed, cipher),
+          cipher,
+          hasSubjects: type => aggregates.get(type)?.definition.subject !== undefined,
+        }),
+  )
+}

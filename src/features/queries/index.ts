@@ -1,0 +1,3 @@
+// The queries (projections) of a node, and the API that asks them.
+export { createQueriesApi } from './queries-api.ts'
+export { type NodeQueries, startQueries } from './start-queries.ts'

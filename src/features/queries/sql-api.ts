@@ -1,0 +1,36 @@
+// Runs read-only SQL on the read models of this node.
+
+import { checkPositive } from '../../api/check-arguments.ts'
+import type { SqlApi } from '../../api/queries-api.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Positions } from '../../core/position.ts'
+import type { QueryHost } from '../../readers/query/query-host.ts'
+import { createSqlRunner } from '../../readers/query/sql/run-sql.ts'
+import { sqlLimits } from '../../readers/query/sql/sql-limits.ts'
+
+export function createSqlApi(
+  host: Pick<QueryHost, 'ask' | 'readModelOf'>,
+  parseAfter: (token: string) => Positions,
+): SqlApi {
+  const run = createSqlRunner()
+  return {
+    async sql(name, text, parameters = {}, options = {}) {
+      const { limit: rows = sqlLimits.rowsDefault, signal, after } = options
+      const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? sqlLimits.timeoutMs)
+      if (typeof text !== 'string')
+        throw new GlynError('INVALID_ARGUMENT', 'sql: the statement is not a text')
+      const path = host.readModelOf(name)
+      if (path === null) {
+        const why = `query ${name} keeps its read model in memory, where SQL cannot reach it`
+        throw new GlynError('INVALID_ARGUMENT', `${why}; give the node a data directory`)
+      }
+      // The wait for the position token counts against the deadline.
+      const until = performance.now() + timeoutMs
+      if (after !== undefined) {
+        await host.ask(name, 'seen', {}, { kind: 'seen', timeoutMs, signal, after: parseAfter(after) })
+      }
+      const leftMs = Math.max(1, Math.ceil(until - performance.now()))
+      return await run({ name, path, text, parameters, rows, timeoutMs: leftMs, signal })
+    },
+  }
+}

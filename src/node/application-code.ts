@@ -1,0 +1,103 @@
+// The application code of a node: aggregates, handlers and process managers from the config directory and from the options.
+
+import { join } from 'node:path'
+import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
+import { gatherAggregates } from '../aggregates/loaded-aggregates.ts'
+import { nameLinkedCode } from '../aggregates/name-linked-code.ts'
+import { readClusterSettings } from '../cluster/node-settings.ts'
+import type { Clock } from '../core/clock.ts'
+import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
+import { watchCode } from '../features/reload/watch-code.ts'
+import { checkShareable } from '../features/shared-store/shared-start.ts'
+import type { HostedHandler, HostedProcess } from '../readers/reactions/hosted-reactions.ts'
+import { loadReactions } from '../readers/reactions/load-reactions.ts'
+import type { SharedStore } from '../store/shared-store.ts'
+import type { LocalStore } from '../store/store.ts'
+import type { CompleteNodeOptions } from './node-options.ts'
+import type { NodeParts } from './node-parts.ts'
+
+export interface ApplicationCode {
+  /** A reload replaces the entries of this map. */
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  readonly handlers: readonly HostedHandler[]
+  readonly processes: readonly HostedProcess[]
+  /** The files of process managers that failed to load. */
+  readonly unloadedProcesses: readonly string[]
+  /** One line for each aggregate file that failed to load. */
+  aggregateProblems(): readonly string[]
+  /** One line for each file that failed to load. A reload changes this array in place. */
+  readonly pluginProblems: readonly string[]
+  /** One line for each kind of stored event that the code cannot read. A reload changes this array in place. */
+  readonly historyProblems: readonly string[]
+  /** Identifies the code for the snapshots in this store, and logs the events that it cannot read. */
+  bindTo(store: LocalStore): Promise<void>
+  /** Watches the files until the returned function is called. `onProcess` gets each process manager that was reloaded. */
+  watch(
+    context: NodeParts & { readonly parts: NodeParts; readonly clock: Clock; readonly store: LocalStore },
+    onProcess: (name: string) => void,
+  ): () => Promise<void>
+}
+
+/** Logs the files that fail to load. Throws if the aggregates need what the shared store cannot do. */
+export async function loadApplicationCode(
+  options: CompleteNodeOptions,
+  shared: SharedStore | undefined,
+): Promise<ApplicationCode> {
+  const { configDirectory, log } = options
+  const loaded = await gatherAggregates({ configDirectory, aggregates: options.aggregates ?? [] })
+  const { bindings } = loaded
+  checkShareable(bindings, shared)
+  const files =
+    configDirectory === null
+      ? { handlers: [], processes: [], problems: [], unloaded: [], parts: [] }
+      : await loadReactions({
+          handlers: join(configDirectory, 'handlers'),
+          processes: join(configDirectory, 'processes'),
+        })
+  const handlers = [...(options.handlers ?? []), ...files.handlers]
+  const inCode = (options.processes ?? []).map(definition => ({ definition, file: null }))
+  let aggregateProblems = loaded.problems
+  const pluginProblems = [...loaded.problems, ...files.problems]
+  const historyProblems: string[] = []
+  for (const problem of pluginProblems) log.warn({}, problem)
+
+  const checkHistory = (store: LocalStore): void =>
+    replaceAll(historyProblems, coverageProblems(uncoveredKinds(store, bindings), bindings))
+
+  return {
+    aggregates: bindings,
+    handlers,
+    processes: [...inCode, ...files.processes],
+    unloadedProcesses: files.unloaded,
+    aggregateProblems: () => aggregateProblems,
+    pluginProblems,
+    historyProblems,
+    async bindTo(store) {
+      // A new node on a shared store finds snapshots of other nodes, whose code it does not know.
+      const hasOlder = shared === undefined || readClusterSettings(store) !== undefined
+      await nameLinkedCode(loaded, store, { hasOlder })
+      checkHistory(store)
+      for (const problem of historyProblems) log.error({}, `history: ${problem}`)
+    },
+    watch(context, onProcess) {
+      if (configDirectory === null) return async () => {}
+      return watchCode({
+        ...context,
+        options,
+        configDirectory,
+        bindings,
+        loaded: { aggregates: loaded.parts, processes: files.parts, handlers },
+        check: reloaded => checkShareable(reloaded, shared),
+        onProcess,
+        onProblems(problems) {
+          aggregateProblems = problems
+          replaceAll(pluginProblems, [...problems, ...files.problems])
+          checkHistory(context.store)
+        },
+      })
+    },
+  }
+}
+
+const replaceAll = (list: string[], lines: readonly string[]): void =>
+  void list.splice(0, list.length, ...lines)

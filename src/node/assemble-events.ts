@@ -1,0 +1,62 @@
+// Assembles the parts that decide commands and deliver events: the aggregate host, the feed, encryption, claims and reactions.
+import type { AggregateHost } from '../aggregates/aggregate-host.ts'
+import { createGroupedTypes } from '../aggregates/grouped-types.ts'
+import { createQuarantine } from '../aggregates/quarantine.ts'
+import { createClaimRegisters } from '../features/claims/claim-registers.ts'
+import { createClaimReservations } from '../features/claims/claim-reservations.ts'
+import { assembleErasure } from '../features/erasure/assemble-erasure.ts'
+import { assemblePubsub } from '../pubsub/assemble-pubsub.ts'
+import { assembleReactions } from '../readers/reactions/assemble-reactions.ts'
+import { createReactionLeadership } from '../readers/reactions/reaction-leadership.ts'
+import { createEventUpcaster } from '../readers/upcast-events.ts'
+import { assembleHost, guardHost } from './assemble-host.ts'
+import type { LaterParts } from './assemble-kernel.ts'
+import type { EventParts, Kernel, NodePartsInit } from './node-parts.ts'
+
+export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () => LaterParts): EventParts {
+  const base = {
+    ...init,
+    ...kernel,
+    level: () => kernel.state().level,
+    host: () => host,
+    controller: () => later().cluster.controller,
+    order: () => later().order,
+    logCopy: () => later().logCopy,
+  }
+  const { partitionOf, record: recordGrouped } = createGroupedTypes(base)
+  const pubsub = assemblePubsub({
+    ...base,
+    onSharedHead: (partition, index) => reactions.committed(partition, index),
+  })
+  const { feed, sharedFeed, publisher, inbox } = pubsub
+  const common = { ...base, partitionOf, feed, sharedFeed }
+  const upcaster = createEventUpcaster({ ...common, mayChange: init.codeMayChange })
+  const erasure = assembleErasure(common)
+  const { cipher, onForgotten } = erasure
+  const isPersonal = (type: string): boolean => init.aggregates.get(type)?.definition.subject !== undefined
+  const reactions = assembleReactions({ ...common, isPersonal, cipher, onForgotten, upcaster })
+  const reactionLeadership = createReactionLeadership({ ...common, reactions })
+  const quarantine = createQuarantine(common)
+  const registers = createClaimRegisters(common)
+  const claimReservations = createClaimReservations({ ...common, ...registers })
+  const claims = { ...registers, ready: claimReservations.ready }
+  const host: AggregateHost = guardHost(
+    assembleHost({ ...common, cipher, quarantine, reactions, pubsub, claims, recordGrouped }),
+    () => later().cluster.membership.refusal(),
+  )
+  return {
+    partitionOf,
+    pubsub,
+    feed,
+    sharedFeed,
+    publisher,
+    inbox,
+    upcaster,
+    erasure,
+    reactions,
+    reactionLeadership,
+    quarantine,
+    claimReservations,
+    host,
+  }
+}

@@ -1,0 +1,137 @@
+// Assembles the kernel of a node: Raft, what the node knows about the members, and the routes to leaders and members.
+import type { AggregateHost } from '../aggregates/aggregate-host.ts'
+import { createRemoteAggregates } from '../aggregates/remote-aggregates.ts'
+import type { assembleCluster } from '../cluster/assemble-cluster.ts'
+import { createClusterLookup } from '../cluster/cluster-lookup.ts'
+import type { ClusterState } from '../cluster/cluster-state.ts'
+import { createContacts } from '../cluster/contacts.ts'
+import { createMemberCalls } from '../cluster/member-calls.ts'
+import { createMemberContacts } from '../cluster/member-contacts.ts'
+import type { EventOrder } from '../features/ordering/event-order.ts'
+import { createDetours } from '../mesh/detours.ts'
+import type { LogCopy } from '../readers/log-copy.ts'
+import { createLeaderTable } from '../registry/leader-table.ts'
+import { createLeaderWait } from '../registry/leader-wait.ts'
+import { createRouter } from '../registry/router.ts'
+import { createLocalPartitions } from '../replication/local-partitions.ts'
+import { createRaftEngine, type RaftEngine } from '../replication/raft-engine.ts'
+import type { GroupListener } from '../replication/raft-groups.ts'
+import type { Kernel, NodePartsInit } from './node-parts.ts'
+
+/** The parts that are assembled after the kernel. It calls them only once the node has started. */
+export interface LaterParts {
+  readonly cluster: ReturnType<typeof assembleCluster>
+  readonly host: AggregateHost
+  readonly order: EventOrder | undefined
+  readonly logCopy: LogCopy
+  readonly listenerOf: (partition: number) => GroupListener
+}
+
+export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Kernel {
+  const { mesh, store, clock, random, log, settings } = init
+  const self = mesh.peerId
+  const clusterId = (): string => settings()?.clusterId ?? ''
+  let partitions: readonly number[] = []
+  // Every command calls this, so the list is cached.
+  const dataPartitions = (): readonly number[] => {
+    const count = settings()?.partitions ?? 0
+    if (partitions.length !== count) partitions = Array.from({ length: count }, (_, index) => index + 1)
+    return partitions
+  }
+  const state = (): ClusterState => later().cluster.controller.state()
+
+  const rpc = createDetours({
+    rpc: init.rpc,
+    mesh,
+    clock,
+    isMember: peerId => lookup.isMember(peerId),
+    ways: peerId => memberContacts.reachedBy(peerId),
+    onChange: peerId => memberContacts.changed(peerId),
+  })
+  const memberContacts = createMemberContacts({
+    mesh,
+    rpc: init.rpc,
+    clock,
+    log,
+    state,
+    isHeard: rpc.isResponsive,
+  })
+  const contacts = createContacts({ mesh, clock })
+  const engine: RaftEngine = createRaftEngine({
+    peerId: mesh.peerId,
+    store,
+    mesh,
+    // A node vouches only for the data directories that it meets directly, so this takes no detours.
+    rpc: init.rpc,
+    clock,
+    random,
+    log,
+    timing: init.timing,
+    caughtUpEntriesMax: init.caughtUpEntriesMax,
+    clusterId,
+    maySpeak: peerId => later().cluster.membership.maySpeak(peerId),
+    members: () => later().cluster.membership.others(),
+    memberReplicas: () => lookup.otherReplicas(),
+    isLedWithout: peerId => lookup.isLedWithout(peerId, dataPartitions()),
+    isPartition: partition => partition >= 0 && partition <= (settings()?.partitions ?? -1),
+    onFatal: init.onFatal,
+    onStoreFailed: error => void later().cluster.storeFailed(error),
+    nameOf: peerId => lookup.nameOf(peerId),
+    listenerOf(partition) {
+      const listener = later().listenerOf(partition)
+      return init.watch?.(partition, listener) ?? listener
+    },
+  })
+  const table = createLeaderTable({ fromConsensus: partition => engine.leaderOf(partition) })
+  const lookup = createClusterLookup({ mesh, clock, engine, table, contacts, memberContacts, state })
+  const { isReachable, replicasOf, missingOf } = lookup
+  const locals = createLocalPartitions({ engine, wanted: partition => state().wanted.get(partition) })
+
+  const leaderWait = createLeaderWait({
+    table,
+    clock,
+    isReplica: partition => engine.leaderOf(partition) !== undefined,
+  })
+  const router = createRouter({
+    self,
+    table,
+    clock,
+    random,
+    candidates(partition) {
+      const all = replicasOf(partition)
+      return [...all.filter(isReachable), ...all.filter(peerId => !isReachable(peerId))]
+    },
+    missing(partition) {
+      const found = missingOf(partition)
+      if (found !== null) return { text: found.text, details: { missing: found.missing } }
+      const obstacle = store.problems().find(({ stopsWrites }) => stopsWrites)
+      const isReplica = replicasOf(partition).includes(mesh.peerId)
+      return obstacle === undefined || !isReplica ? null : { text: obstacle.text, details: {} }
+    },
+  })
+  const members = createMemberCalls({ self, rpc, router, leaderWait, state, log })
+  const remote = createRemoteAggregates(rpc)
+  return {
+    self,
+    rpc,
+    members,
+    memberContacts,
+    contacts,
+    engine,
+    table,
+    lookup,
+    locals,
+    router,
+    leaderWait,
+    remote,
+    clusterId,
+    state,
+    dataPartitions,
+    revision: lookup.revision,
+    checkMember: lookup.checkMember,
+    replicasOf,
+    missingOf,
+    isLocal: partition => locals.has(partition),
+    isConnected: peerId => mesh.isConnected(peerId),
+  }
+}

@@ -1,0 +1,167 @@
+// The features of a node, in the order in which they start. Each takes the few things that it needs from the context, and
+// contributes its part of the node API. A feature stops when `closed` is aborted.
+import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
+import { persistRefusals } from '../aggregates/persist-refusals.ts'
+import type { NodeApi } from '../api/node-api.ts'
+import type { ClusterSettings } from '../cluster/cluster-state.ts'
+import type { Clock, Random } from '../core/clock.ts'
+import type { SubscriptionFilter } from '../core/event-filter.ts'
+import type { Log } from '../core/log.ts'
+import { createCallCounts } from '../diagnosis/call-counts.ts'
+import { startDiagnosis } from '../diagnosis/index.ts'
+import { startAccess } from '../features/access/index.ts'
+import { startAdministration } from '../features/administration/index.ts'
+import type { ObjectStore } from '../features/archive/locations/object-store.ts'
+import { createOffloadBounds } from '../features/archive/offload/offload-bounds.ts'
+import type { OffloadedHistory } from '../features/archive/offload/offloaded-history.ts'
+import { startArchiveServices } from '../features/archive/start-archive.ts'
+import type { FinalCopy } from '../features/archive/writer/final-copy.ts'
+import { createNoteBackup } from '../features/backup/note-backup.ts'
+import { claimsSubject } from '../features/claims/claim-registers.ts'
+import { createAggregateApi } from '../features/commands/aggregate-api.ts'
+import { startConsumers } from '../features/consumers/index.ts'
+import { startDeadLetters } from '../features/dead-letters/index.ts'
+import { findUnencryptedReasons } from '../features/dead-letters/unencrypted-reasons.ts'
+import { createErasureApi } from '../features/erasure/erasure-api.ts'
+import { startMessages } from '../features/messages/index.ts'
+import { createQueriesApi } from '../features/queries/queries-api.ts'
+import type { NodeQueries } from '../features/queries/start-queries.ts'
+import { startRetentionFeature } from '../features/retention/index.ts'
+import { createRunningCopies } from '../features/retention/running-copies.ts'
+import { createResumeReactions } from '../features/shared-store/resume-reactions.ts'
+import type { StoreGate } from '../features/shared-store/store-gate.ts'
+import { createLogApi } from '../features/subscriptions/log-api.ts'
+import type { Mesh } from '../mesh/mesh.ts'
+import type { DataDirectory } from '../platform/data-directory.ts'
+import type { KeyStore } from '../store/key-store.ts'
+import type { LocalStore } from '../store/store.ts'
+import type { ApplicationCode } from './application-code.ts'
+import type { CompleteNodeOptions } from './node-options.ts'
+import type { NodeParts } from './node-parts.ts'
+import type { NodeTuning } from './node-tuning.ts'
+
+/** What features can ask for. Each declares the subset that it uses. */
+export interface NodeContext extends NodeParts {
+  readonly parts: NodeParts
+  readonly mesh: Mesh
+  readonly name: string
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+  readonly directory: DataDirectory
+  readonly store: LocalStore
+  readonly keys: KeyStore
+  /** Guards the shared store. Undefined if the nodes store the events. */
+  readonly gate: StoreGate | undefined
+  readonly isShared: boolean
+  readonly sharedLocation: string | null
+  readonly settings: ClusterSettings
+  readonly partitions: number
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  readonly queries: NodeQueries
+  readonly createCommandId: () => string
+  readonly isServing: () => boolean
+  readonly whenClosed: () => Promise<void>
+  /** Aborted when the node closes. */
+  readonly closed: AbortSignal
+}
+
+/** What only single features need. */
+export interface FeatureInputs {
+  readonly options: CompleteNodeOptions
+  readonly tuning: NodeTuning
+  readonly archive: ObjectStore | undefined
+  readonly keysTo: ObjectStore | undefined
+  readonly offloadedHistory: OffloadedHistory | undefined
+  readonly code: Pick<ApplicationCode, 'pluginProblems' | 'historyProblems'>
+  readonly readiness: NodeApi['readiness']
+  /** When the node began to start, by the clock's `now`. */
+  readonly startedAt: number
+}
+
+export interface RunningFeatures {
+  readonly api: Omit<NodeApi, 'close'>
+  /** Brings the archive and the key copy up to date. Undefined without an archive. */
+  readonly finalCopy: FinalCopy | undefined
+  /** Redelivers the events that a process manager failed to handle. */
+  retryProcess(name: string): void
+}
+
+export function startFeatures(context: NodeContext, inputs: FeatureInputs): RunningFeatures {
+  const { options, tuning, code } = inputs
+  const { store, partitions } = context
+  const counts = createCallCounts()
+  const followed = new Set<SubscriptionFilter>()
+
+  const commands = createAggregateApi({ ...context, counts })
+  const queries = createQueriesApi({ ...context, counts })
+  const copies = createRunningCopies(context)
+  const subscriptions = createLogApi({ ...context, followed, copies })
+  const consumers = startConsumers({ ...context, commands, heads: subscriptions.heads })
+  const listConsumers = consumers.api.consumers.list
+  const deadLetters = startDeadLetters({ ...context, commands, consumers, queryControl: queries.control })
+  const archive = startArchiveServices({
+    ...context,
+    archive: inputs.archive,
+    keysTo: inputs.keysTo,
+    offloadedHistory: inputs.offloadedHistory,
+    keepLocalMs: options.keepLocalMs,
+    pace: tuning,
+    boundOf: createOffloadBounds({
+      ...context,
+      newestEntries: tuning.newestEntries,
+      consumers: () => listConsumers(),
+      offloads: options.keepLocalMs !== undefined,
+      isArchiveEnough: options.archiveAlone === true,
+    }),
+  })
+  const erasure = createErasureApi({
+    ...context,
+    listConsumers,
+    claimsSubject,
+    addKeyCopy: archive.addKeyCopy,
+    findPlainReasons: keys => findUnencryptedReasons(store, keys, partitions),
+  })
+  const retention = startRetentionFeature({ ...context, consumers, copies, archiveState: archive.state })
+  persistRefusals({ ...context, refusals: context.host.refusals })
+  const diagnosis = startDiagnosis({
+    ...context,
+    counts,
+    followed,
+    startedAt: inputs.startedAt,
+    pluginProblems: code.pluginProblems,
+    historyProblems: code.historyProblems,
+    certificateEnds: options.certificateEnds ?? (() => null),
+    archive: archive.state,
+    refusedCounts: deadLetters.refusedCounts,
+    heldUp: retention.blocked,
+    consumers: listConsumers,
+    loadEvents: commands.loadEvents,
+    questionTimings: queries.timings,
+  })
+
+  return {
+    api: {
+      peerId: context.self,
+      clusterId: context.settings.clusterId,
+      addresses: () => context.mesh.addresses(),
+      readiness: inputs.readiness,
+      ...commands,
+      ...queries.api,
+      ...subscriptions,
+      ...consumers.api,
+      ...deadLetters.api,
+      archive: archive.api,
+      ...erasure,
+      ...retention.api,
+      ...diagnosis,
+      ...startAccess(context),
+      ...startMessages(context),
+      ...startAdministration(context),
+      noteBackup: createNoteBackup(context),
+      resumeReactions: createResumeReactions(context),
+    },
+    finalCopy: archive.finalCopy,
+    retryProcess: deadLetters.retryProcess,
+  }
+}
