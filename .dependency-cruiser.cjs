@@ -67,6 +67,19 @@ module.exports = {
       to: { path: '^src/([^/]+)/(memory|sqlite|postgres|libp2p)/', pathNot: '^src/$1/' },
     },
     {
+      name: 'features-have-one-entry-point',
+      severity: 'error',
+      // The CLI and the library's entry import single files, because they must load as little as possible.
+      from: { path: '^src/(features/[^/]+|[^/]+)/', pathNot: '^src/cli/' },
+      to: { path: '^src/features/[^/]+/', pathNot: ['^src/$1/', '^src/features/[^/]+/index\\.ts$'] },
+    },
+    {
+      name: 'features-use-member-calls',
+      severity: 'error',
+      from: { path: '^src/(features|diagnosis)/' },
+      to: { path: '^src/mesh/(rpc|create-rpc|detours)\\.ts$' },
+    },
+    {
       name: 'threads-of-queries-know-no-host',
       severity: 'error',
       from: { path: '^src/readers/query/thread/' },

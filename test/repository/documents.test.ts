@@ -1,5 +1,5 @@
 // What the documents and the lock file say is so.
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
@@ -20,8 +20,7 @@ const documents = [
   join('examples', 'orders', 'README.md'),
   join('proto', 'README.md'),
   join('test', 'parity', 'README.md'),
-  join('src', 'query', 'README.md'),
-  join('src', 'raft', 'README.md'),
+  ...globSync('src/**/README.md', { cwd: root }),
 ]
 
 interface Package {
