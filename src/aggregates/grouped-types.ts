@@ -4,21 +4,17 @@
 
 import { type ClusterState, isGroupedType } from '../cluster/cluster-state.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
+import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
 import { partitionOf } from '../core/partition-of.ts'
-import type { Rpc } from '../mesh/rpc.ts'
-import type { LeaderWait } from '../registry/leader-wait.ts'
-import type { Router } from '../registry/router.ts'
 import { firstEvent } from '../store/event-page.ts'
 import { readWithFetch } from '../store/read-with-fetch.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import type { AggregateBinding, AggregateHost } from './aggregate-host.ts'
 
-const hasTypeMethod = 'aggregate.has-type'
 const timeoutMs = 5000
 const pollIntervalMs = 10
 
@@ -33,19 +29,16 @@ export interface GroupedTypes {
 }
 
 export function createGroupedTypes(init: {
-  readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly clock: Clock
-  readonly router: Router
-  readonly leaderWait: LeaderWait
   readonly host: () => Pick<AggregateHost, 'head'>
   readonly store: Pick<LocalStore, 'readPartition' | 'fetch'>
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly state: () => ClusterState
   readonly controller: () => Pick<ControllerLog, 'submit'>
   readonly dataPartitions: () => readonly number[]
-  readonly checkMember: (peerId: string) => void
 }): GroupedTypes {
-  const { rpc, clock, router, leaderWait, aggregates, state, dataPartitions } = init
+  const { members, clock, aggregates, state, dataPartitions } = init
   const recording = new Map<string, Promise<void>>()
 
   const isDeclared = (type: string): boolean => aggregates.get(type)?.definition.grouped === true
@@ -66,31 +59,20 @@ export function createGroupedTypes(init: {
     return first !== undefined
   }
 
-  rpc.serve(hasTypeMethod, async (from, body) => {
-    init.checkMember(from)
-    const { partition, type } = decodeJson<{ partition: number; type: string }>(body)
-    const answer = await leaderWait.run(partition, () => hasTypeLocally(partition, type))
-    return encodeJson(answer)
-  })
-
-  const hasType = (partition: number, type: string): Promise<boolean> =>
-    router.route({
-      partition,
-      timeoutMs,
-      here: () => hasTypeLocally(partition, type),
-      async there(peerId, attempt) {
-        const body = encodeJson({ partition, type })
-        const answer = await rpc.request(peerId, hasTypeMethod, body, { timeoutMs: attempt.timeoutMs })
-        return decodeJson<boolean>(answer)
-      },
-    })
+  const hasType = members.method<{ readonly partition: number; readonly type: string }, boolean>(
+    'aggregate.has-type',
+    ({ partition, type }) => hasTypeLocally(partition, type),
+    { partitionOf: ({ partition }) => partition },
+  )
 
   /**
    * Asks all leaders whether the type is new, and records the result. Only code without `grouped` could write a first
    * event in between, and running different code for one type is an error anyway.
    */
   async function record(type: string): Promise<void> {
-    const found = await Promise.all(dataPartitions().map(partition => hasType(partition, type)))
+    const found = await Promise.all(
+      dataPartitions().map(partition => hasType.onLeader(partition, { partition, type }, { timeoutMs })),
+    )
     const isGrouped = !found.includes(true)
     const command = { type: 'group-type', aggregateType: type, isGrouped } as const
     await init

@@ -6,7 +6,6 @@ import { firstLevel, type ReleaseLevels, releaseTooOld, thisRelease } from '../c
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import type { Erasure } from '../features/erasure/erasure.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
@@ -22,6 +21,7 @@ import { createLeaving, type Leaving } from './decommission/leaving.ts'
 import { createLeftReplicas, type LeftReplicas } from './decommission/left-replicas.ts'
 import { lastNodeObstacle, removalObstacle } from './decommission/removal-obstacle.ts'
 import type { PaceLimits } from './disk-pace.ts'
+import type { MemberCalls } from './member-calls.ts'
 import type { MemberContacts } from './member-contacts.ts'
 import { createMembership, type Membership } from './membership.ts'
 import {
@@ -31,7 +31,7 @@ import {
   rememberSecondCluster,
 } from './node-settings.ts'
 import { createLevelRaiser, type LevelRaiser } from './raise-level.ts'
-import { createReconciler, type Reconciler } from './reconciler.ts'
+import { createReconciler, type Reconciler, type ReconcilerInit } from './reconciler.ts'
 import { createMemberReplacing, type MemberReplacing, type ReplacingTimes } from './replace-members.ts'
 import { createReplicaSurvey } from './replica-survey.ts'
 import { createSlowDisks, type SlowDisks } from './slow-disks.ts'
@@ -71,6 +71,7 @@ export interface ClusterParts {
 export function assembleCluster(init: {
   readonly mesh: Mesh
   readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly store: LocalStore
   readonly clock: Clock
   readonly log: Log
@@ -90,7 +91,8 @@ export function assembleCluster(init: {
   readonly engine: RaftEngine
   readonly lookup: ClusterLookup
   readonly memberContacts: Pick<MemberContacts, 'isThere' | 'lastingLossesOf'>
-  readonly erasure: Pick<Erasure, 'gate'>
+  /** Erasure delays a change of voters until the new voters hold the encryption keys. */
+  readonly erasure: { readonly gate: Required<Pick<ReconcilerInit, 'mayChange'>> }
   /** Called when the replica of a partition has moved off this node. */
   readonly onReplicaRetired: (partition: number) => void
   /** Called when the local log of a partition is dropped and can no longer be read. */
@@ -109,8 +111,7 @@ export function assembleCluster(init: {
   let isRemoved = false
 
   const survey = createReplicaSurvey({
-    rpc,
-    log,
+    members: init.members,
     statuses: () =>
       engine.partitions().flatMap(partition => {
         const status = engine.status(partition)
@@ -118,7 +119,6 @@ export function assembleCluster(init: {
       }),
     peers: () =>
       members(state()).flatMap(({ peerId }) => (peerId !== mesh.peerId && isThere(peerId) ? [peerId] : [])),
-    checkMember: lookup.checkMember,
   })
   const shutdownReason = (): string | undefined =>
     hasCode(failure, 'STORE_OUTDATED')
@@ -129,6 +129,7 @@ export function assembleCluster(init: {
   const nameOf = (peerId: string): string => `${state().nodes.get(peerId)?.name ?? 'node'} (${peerId})`
   const controller = createControllerLog({
     rpc,
+    members: init.members,
     clock,
     log,
     group: () => engine.group(controllerPartition),
@@ -260,7 +261,7 @@ export function assembleCluster(init: {
       self: mesh.peerId,
       clock,
       log,
-      rpc,
+      members: init.members,
       controller,
       voters: controllerVoters,
       isReachable,
@@ -269,7 +270,7 @@ export function assembleCluster(init: {
     }),
     slowDisks,
     leaving,
-    catchUp: createCatchUp({ rpc, clock, controller }),
+    catchUp: createCatchUp({ members: init.members, clock, controller }),
     departures: createDepartures({ clock, log, controller, survey, isReachable: isThere }),
     leftReplicas: createLeftReplicas({
       clock,

@@ -2,13 +2,10 @@
 // the leader for its index before it reports that something does not exist.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
-import type { Rpc } from '../mesh/rpc.ts'
 import { pause, sharingNext } from '../time/waiting.ts'
-import { checkMember } from './cluster-state.ts'
 import { type ControllerLog, isTransientClusterError } from './controller-log.ts'
+import type { MemberCalls } from './member-calls.ts'
 
-const method = 'controller.through'
 const retryMs = 20
 /** A leader of an older release cannot report its index. Its followers learn of a commit within one heartbeat. */
 const olderLeaderMs = 200
@@ -20,23 +17,21 @@ const olderLeaderMs = 200
 export type CatchUp = (options: { readonly timeoutMs: number }) => Promise<void>
 
 export function createCatchUp(init: {
-  readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly clock: Clock
-  readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'leader' | 'describeLeader' | 'through'>
+  readonly controller: Pick<ControllerLog, 'isLeader' | 'leader' | 'describeLeader' | 'through'>
 }): CatchUp {
-  const { rpc, clock, controller } = init
+  const { members, clock, controller } = init
 
-  rpc.serve(method, from => {
-    checkMember(controller.state(), from)
+  const appliedIndex = members.method<undefined, { readonly through: number }>('controller.through', () => {
     if (!controller.isLeader()) throw new GlynError('NOT_LEADER', controller.describeLeader())
-    return encodeJson({ through: controller.through() })
+    return { through: controller.through() }
   })
 
   async function askLeader(timeoutMs: number): Promise<number> {
     const leader = controller.leader()
     if (leader === null) throw new GlynError('NOT_LEADER', controller.describeLeader())
-    const answer = await rpc.request(leader, method, new Uint8Array(), { timeoutMs })
-    return decodeJson<{ readonly through: number }>(answer).through
+    return (await appliedIndex.on(leader, undefined, { timeoutMs })).through
   }
 
   async function run(timeoutMs: number): Promise<void> {

@@ -21,6 +21,7 @@ import {
 } from './cluster-state.ts'
 import type { Obstacle } from './decommission/removal-obstacle.ts'
 import { createLevelLeft, type LevelLeft, levelError } from './level-wait.ts'
+import type { MemberCalls } from './member-calls.ts'
 
 /** The number of bytes to read from the log at a time. */
 const pageBytesMax = 1024 * 1024
@@ -29,6 +30,7 @@ const attemptMsMax = 2000
 
 export interface ControllerLogInit {
   readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly clock: Clock
   readonly log: Log
   /** The controller's Raft group, if this node has a replica of it. */
@@ -218,7 +220,13 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     )
   }
 
-  const levelLeftMs = createLevelLeft({ rpc, state: () => state, isLeader, leader, here: init.levelLeftMs })
+  const levelLeftMs = createLevelLeft({
+    members: init.members,
+    state: () => state,
+    isLeader,
+    leader,
+    here: init.levelLeftMs,
+  })
 
   async function requireLevel(
     needed: number,

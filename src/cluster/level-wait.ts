@@ -1,13 +1,11 @@
 // New features are refused until the cluster level rises. The error names the members that block the rise, or the
 // remaining time. Only the controller's leader knows since when all members have run the newer release.
-import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
+import { type ErrorCode, GlynError } from '../core/errors.ts'
 import { formatDuration } from '../core/format.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
 import { levelOf } from '../core/level.ts'
-import type { Rpc } from '../mesh/rpc.ts'
-import { type ClusterState, checkMember, members } from './cluster-state.ts'
+import { type ClusterState, members } from './cluster-state.ts'
+import type { MemberCalls } from './member-calls.ts'
 
-const method = 'cluster.level-left'
 const askMsMax = 1000
 
 /**
@@ -17,31 +15,26 @@ const askMsMax = 1000
 export type LevelLeft = () => Promise<number | null>
 
 export function createLevelLeft(init: {
-  readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly state: () => ClusterState
   readonly isLeader: () => boolean
   readonly leader: () => string | null
   /** Returns the remaining time if this node is the leader. */
   readonly here: () => number | null
 }): LevelLeft {
-  const { rpc, state, isLeader, leader, here } = init
-  rpc.serve(method, from => {
-    checkMember(state(), from)
-    return encodeJson({ leftMs: here() })
-  })
+  const { state, isLeader, leader, here } = init
+  const levelLeft = init.members.method<undefined, { readonly leftMs: number | null }>(
+    'cluster.level-left',
+    () => ({ leftMs: here() }),
+  )
   return async () => {
     const peerId = leader()
     // The level never exceeds what all members understand.
     if (Math.min(...members(state()).map(levelOf)) <= state().level) return null
     if (isLeader() || peerId === null) return here()
-    try {
-      const answer = await rpc.request(peerId, method, new Uint8Array(), { timeoutMs: askMsMax })
-      return decodeJson<{ readonly leftMs: number | null }>(answer).leftMs
-    } catch (error) {
-      // The leader may run an older release without this method, or be unreachable.
-      if (isGlynError(error)) return null
-      throw error
-    }
+    const reply = await levelLeft.tryOn(peerId, undefined, { timeoutMs: askMsMax })
+    // The leader may run an older release without this method, or be unreachable.
+    return reply.failure === null ? reply.answer.leftMs : null
   }
 }
 

@@ -12,27 +12,24 @@
 // was cut off or paused knows nothing about the others.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { formatDuration } from '../core/format.ts'
-import { encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { Placement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
-import { answerOf, type Rpc } from '../mesh/rpc.ts'
 import { majorityOf } from '../raft/quorum.ts'
 import { repeat } from '../time/waiting.ts'
 import {
   type ClusterNode,
   type ClusterState,
   type ControllerCommand,
-  checkMember,
   levelForReplacing,
   members,
   replaceAfterMsDefault,
   replicaIdOfNode,
 } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
+import { answersOf, type MemberCalls } from './member-calls.ts'
 import { placementChanges } from './wanted-placement.ts'
 
-const missingMethod = 'cluster.missing'
 const askMsMax = 1000
 const pollIntervalMs = 1000
 /** A longer gap between two polls means that this process was paused. */
@@ -145,7 +142,7 @@ export function createMemberReplacing(init: {
   readonly self: string
   readonly clock: Clock
   readonly log: Log
-  readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'submit'>
   /** The peer ids of the controller's voters. */
   readonly voters: () => readonly string[]
@@ -153,7 +150,7 @@ export function createMemberReplacing(init: {
   readonly isMember: (peerId: string) => boolean
   readonly times?: ReplacingTimes | undefined
 }): MemberReplacing {
-  const { self, clock, log, rpc, controller, isReachable, times = replacingTimes } = init
+  const { self, clock, log, controller, isReachable, times = replacingTimes } = init
   let stop: Cancel = () => {}
   let polledAt = Number.NEGATIVE_INFINITY
   const seen = new Map<string, Presence>()
@@ -161,21 +158,14 @@ export function createMemberReplacing(init: {
   const missingHere = (): readonly string[] =>
     members(controller.state()).flatMap(({ peerId }) => (isReachable(peerId) ? [] : [peerId]))
 
-  rpc.serve(missingMethod, from => {
-    checkMember(controller.state(), from)
-    return encodeJson(missingHere())
-  })
-
-  const silence = 'cluster: a member did not say whom it misses'
-  const ask = (peerId: string): Promise<readonly string[] | null> =>
-    answerOf(init, peerId, { method: missingMethod, timeoutMs: askMsMax, silence })
+  const missingMembers = init.members.method<undefined, readonly string[]>('cluster.missing', missingHere)
 
   /** Combines the views of the controller's voters on each member. */
   async function gatherViews(): Promise<(peerId: string) => View> {
     const here = missingHere()
     const voters = init.voters()
     const others = here.length === 0 ? [] : voters.filter(peerId => peerId !== self && isReachable(peerId))
-    const answers = (await Promise.all(others.map(ask))).filter(answer => answer !== null)
+    const answers = answersOf(await missingMembers.onAll(undefined, { peerIds: others, timeoutMs: askMsMax }))
     return peerId => {
       if (!here.includes(peerId)) return 'reached'
       const missing = answers.filter(answer => answer.includes(peerId)).length

@@ -1,13 +1,10 @@
 // Asks the leaders which replicas each group actually has. The controller's log holds only the desired placement.
 
-import { encodeJson } from '../core/json.ts'
-import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import { answerOf, type Rpc } from '../mesh/rpc.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import type { RaftStatus } from '../raft/raft.ts'
+import { answersOf, type MemberCalls } from './member-calls.ts'
 
-const surveyMethod = 'cluster.seats'
 const surveyTimeoutMs = 1000
 
 /** A group's configuration as one replica reports it. */
@@ -33,13 +30,10 @@ export interface GroupConfiguration {
 export type GroupConfigurations = ReadonlyMap<number, readonly GroupConfiguration[]>
 
 export interface ReplicaSurveyInit {
-  readonly rpc: Rpc
-  readonly log: Log
+  readonly members: MemberCalls
   readonly statuses: () => readonly (readonly [partition: number, status: RaftStatus])[]
-  /** The members that are believed to be working. */
+  /** The other members that are believed to be working. */
   readonly peers: () => readonly string[]
-  /** Throws unless the peer is a member. */
-  readonly checkMember: (peerId: string) => void
 }
 
 export interface ReplicaSurvey {
@@ -48,8 +42,6 @@ export interface ReplicaSurvey {
 }
 
 export function createReplicaSurvey(init: ReplicaSurveyInit): ReplicaSurvey {
-  const { rpc } = init
-
   const localReports = (): GroupConfiguration[] =>
     init
       .statuses()
@@ -64,21 +56,14 @@ export function createReplicaSurvey(init: ReplicaSurveyInit): ReplicaSurvey {
         configuration: status.configuration,
       }))
 
-  rpc.serve(surveyMethod, from => {
-    init.checkMember(from)
-    return encodeJson(localReports())
-  })
-
-  const silence = 'cluster: a member did not say whom its groups seat'
-  const ask = (peerId: string): Promise<readonly GroupConfiguration[] | null> =>
-    answerOf(init, peerId, { method: surveyMethod, timeoutMs: surveyTimeoutMs, silence })
+  const reports = init.members.method<undefined, readonly GroupConfiguration[]>('cluster.seats', localReports)
 
   return {
     async gather() {
-      const answers = await Promise.all(init.peers().map(ask))
-      const isIncomplete = answers.includes(null)
+      const replies = await reports.onAll(undefined, { peerIds: init.peers(), timeoutMs: surveyTimeoutMs })
+      const isIncomplete = replies.some(({ failure }) => failure !== null)
       const table = new Map<number, readonly GroupConfiguration[]>()
-      for (const report of [...localReports(), ...answers.flatMap(answer => answer ?? [])]) {
+      for (const report of [...localReports(), ...answersOf(replies).flat()]) {
         if (isIncomplete && !report.isSure) continue
         table.set(report.partition, mergeReport(table.get(report.partition) ?? [], report))
       }

@@ -16,7 +16,6 @@ import {
 } from '../../src/cluster/replace-members.ts'
 import { controllerPlacement, placementChanges } from '../../src/cluster/wanted-placement.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import { encodeJson } from '../../src/core/json.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { peerIdOf } from '../../src/core/replica-id.ts'
 import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
@@ -24,6 +23,7 @@ import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'
 import { add, membersOf, required, settle, startCluster, startMember } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { scriptedMembers } from './scripted-members.ts'
 
 const partitions = 16
 const node = (name: string, more: Partial<ClusterNode> = {}): ClusterNode => ({
@@ -230,15 +230,11 @@ async function decisions(seconds: number, answerOf: (second: number) => readonly
     self: idOf('a'),
     clock,
     log: silentLog,
-    rpc: {
-      serve() {},
-      close() {},
-      async request() {
-        const missing = answerOf(second())
-        if (missing === null) throw new GlynError('TIMEOUT', 'it is busy')
-        return encodeJson(missing)
-      },
-    },
+    members: scriptedMembers(idOf('a'), () => {
+      const missing = answerOf(second())
+      if (missing === null) throw new GlynError('TIMEOUT', 'it is busy')
+      return missing
+    }),
     controller: {
       state: () => state,
       isLeader: () => decided.length === 0,

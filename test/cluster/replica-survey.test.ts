@@ -2,8 +2,7 @@
 import t from 'tap'
 import { createReplicaSurvey, type GroupConfiguration } from '../../src/cluster/replica-survey.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import { encodeJson } from '../../src/core/json.ts'
-import { silentLog } from '../../src/core/log.ts'
+import { scriptedMembers } from './scripted-members.ts'
 
 /** `isSure`: it leads. Otherwise it knows of no leader, and has what it had when it last heard one. */
 const seating = (partition: number, voters: readonly string[], isSure: boolean): GroupConfiguration => ({
@@ -18,19 +17,13 @@ const seating = (partition: number, voters: readonly string[], isSure: boolean):
 /** What is known of the partitions when these members answer so, or not at all. */
 async function gather(answers: Readonly<Record<string, readonly GroupConfiguration[] | 'silent'>>) {
   const survey = createReplicaSurvey({
-    rpc: {
-      serve() {},
-      close() {},
-      async request(peerId) {
-        const answer = answers[peerId] ?? 'silent'
-        if (answer === 'silent') throw new GlynError('TIMEOUT', `${peerId} is busy`)
-        return encodeJson(answer)
-      },
-    },
-    log: silentLog,
+    members: scriptedMembers('self', peerId => {
+      const answer = answers[peerId] ?? 'silent'
+      if (answer === 'silent') throw new GlynError('TIMEOUT', `${peerId} is busy`)
+      return answer
+    }),
     statuses: () => [],
     peers: () => Object.keys(answers),
-    checkMember() {},
   })
   return Object.fromEntries(await survey.gather())
 }
