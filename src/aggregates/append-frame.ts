@@ -9,21 +9,24 @@
 //     string error = 4;     // of a failure: the JSON of an ErrorBody
 //   }
 import { type PbfReader, PbfWriter } from 'pbf'
-import type { GivenAppend } from '../api/node-api.ts'
 import { invariant } from '../core/assert.ts'
 import { type ErrorBody, fromErrorBody, GlynError, toErrorBody } from '../core/errors.ts'
 import { type StoredEvent, toStoredEvents } from '../core/record.ts'
 import { readProtobuf } from '../store/read-protobuf.ts'
 import { decodeRecord, encodeRecord } from '../store/record-codec.ts'
+import type { Append } from '../store/shared-store.ts'
 import type { AppendAnswer } from './external-appends.ts'
+
+/** An append inside a frame, which names the partition once for all of its appends. */
+export type FramedAppend = Omit<Append, 'partition'>
 
 export interface AppendRequest {
   readonly partition: number
-  readonly appends: readonly GivenAppend[]
+  readonly appends: readonly FramedAppend[]
 }
 
 /** Encodes an append in the log's record format. */
-export const encodeAppend = ({ expectedSequence, ...rest }: GivenAppend): Uint8Array =>
+export const encodeAppend = ({ expectedSequence, ...rest }: FramedAppend): Uint8Array =>
   encodeRecord({ ...rest, firstSequence: expectedSequence + 1 })
 
 export function encodeAppendRequest(partition: number, records: readonly Uint8Array[]): Uint8Array {
@@ -40,7 +43,7 @@ export function decodeAppendRequest(bytes: Uint8Array): AppendRequest {
 }
 
 function readRequest(pbf: PbfReader): AppendRequest {
-  const draft = { partition: 0, appends: [] as GivenAppend[] }
+  const draft = { partition: 0, appends: [] as FramedAppend[] }
   return pbf.readFields((tag, result: typeof draft) => {
     if (tag === 1) result.partition = pbf.readVarint()
     if (tag !== 2) return

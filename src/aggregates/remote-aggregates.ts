@@ -1,13 +1,18 @@
 // Both sides of the RPC methods that a leader serves for aggregates. Nodes and clients use the same wire format.
 
-import { refuseOwnNames } from '../api/check-arguments.ts'
-import { leaderOptions } from '../api/execute-options.ts'
-import { type AggregateKey, asRetry, type CommandEnvelope } from '../core/command.ts'
+import {
+  type AggregateKey,
+  asRetry,
+  type CommandEnvelope,
+  type CommandOptions,
+  commandOptionMethods,
+} from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { decodeJson } from '../core/json.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { StoredEvent } from '../core/record.ts'
+import { refuseOwnNames } from '../core/system-types.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Router } from '../registry/router.ts'
@@ -20,6 +25,7 @@ const loadMethod = 'aggregate.load'
 const eventsMethod = 'aggregate.events'
 const sequenceMethod = 'aggregate.sequence'
 const commandMethod = 'aggregate.command'
+const optionMethods = Object.entries(commandOptionMethods) as [keyof CommandOptions, string][]
 
 export interface EventRange {
   readonly fromSequence: number
@@ -101,9 +107,9 @@ export function createRemoteAggregates(rpc: Rpc): RemoteAggregates {
     decodeJson<T>(await rpc.request(peerId, method, encode(body), { timeoutMs }))
   return {
     async execute(peerId, partition, command, timeoutMs) {
-      const newest = leaderOptions.findLast(([name]) => command[name] !== undefined)
+      const newest = optionMethods.findLast(([name]) => command[name] !== undefined)
       if (newest === undefined) return await ask(peerId, executeMethod, { partition, command }, timeoutMs)
-      const [name, { request }] = newest
+      const [name, request] = newest
       try {
         return await ask(peerId, request, { partition, command }, timeoutMs)
       } catch (cause) {
@@ -187,7 +193,7 @@ export function serveAggregates(
 ): void {
   const { host, checkPartition, leaderWait, isMember } = init
   serveStoreLookups(rpc, init)
-  for (const method of [executeMethod, ...leaderOptions.map(([, { request }]) => request)])
+  for (const method of [executeMethod, ...Object.values(commandOptionMethods)])
     rpc.serve(method, async (from, body) => {
       const { partition, command } = decodeJson<{ partition: number; command: CommandEnvelope }>(body)
       if (!isMember(from)) refuseWhatNodesSend(command)

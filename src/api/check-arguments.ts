@@ -4,7 +4,7 @@ import type { Metadata } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { limits } from '../core/limits.ts'
-import { isSystemType, ownIdPrefix, systemPrefix } from '../core/system-types.ts'
+import { systemPrefix } from '../core/system-types.ts'
 import type { SharedSettings } from './node-api.ts'
 import type { ParkedSelection } from './queries-api.ts'
 
@@ -88,22 +88,6 @@ export function checkRetry({
     'INVALID_ARGUMENT',
     'retry is true and commandId is missing; allowed: with the commandId of the attempt that had no answer',
   )
-}
-
-/** Throws INVALID_ARGUMENT if the aggregate type or command id has a prefix reserved for glyn-node. */
-export function refuseOwnNames({
-  type,
-  commandId,
-}: {
-  readonly type: string
-  readonly commandId: string
-}): void {
-  const refuse = (field: string, value: string, prefix: string): never => {
-    const text = `${field} is ${JSON.stringify(value)}; allowed: one that does not begin with ${prefix}`
-    throw new GlynError('INVALID_ARGUMENT', text)
-  }
-  if (isSystemType(type)) refuse('aggregate type', type, systemPrefix)
-  if (commandId.startsWith(ownIdPrefix)) refuse('command id', commandId, ownIdPrefix)
 }
 
 /**

@@ -1,6 +1,6 @@
 // The single definition of command options. The library, HTTP, the OpenAPI document, clients, RPC and `send-command`
 // all use this table.
-import type { CommandOptions } from '../core/command.ts'
+import { type CommandOptions, commandOptionMethods } from '../core/command.ts'
 import { GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { checkName } from '../core/names.ts'
@@ -19,20 +19,11 @@ interface ExecuteOption extends Option {
   check(value: unknown, name: string, id?: string): void
 }
 
-/** An option that is forwarded with the command to the aggregate's leader. */
-interface LeaderOption extends ExecuteOption {
-  /**
-   * The RPC method that carries the option. A release that would ignore the option does not know the method, and
-   * refuses the request.
-   */
-  readonly request: string
-}
-
 const names = { minItems: 1, type: 'array', items: { type: 'string' } }
 
-/** Options are in release order, which `--help` also uses. The last option that is set determines the RPC method. */
+/** Options are in release order, which `--help` also uses. */
 export const executeOptions: {
-  readonly [Name in keyof SentOptions]-?: Name extends keyof CommandOptions ? LeaderOption : ExecuteOption
+  readonly [Name in keyof SentOptions]-?: ExecuteOption
 } = {
   commandId: {
     description: 'A retry with the same id returns the first outcome. Made when left out.',
@@ -65,7 +56,6 @@ export const executeOptions: {
       '--expected-sequence <number>',
       'refuse the command unless the aggregate is at this sequence, as `state` shows it; 0: it has no events',
     ],
-    request: 'aggregate.execute-at',
   },
   unless: {
     description:
@@ -90,7 +80,6 @@ export const executeOptions: {
       'for a group: refuse the command if something has happened in it after this token; or JSON with after, eventTypes, …',
     ],
     fromText: token => ({ after: token }),
-    request: 'aggregate.execute-unless',
   },
   after: {
     description:
@@ -104,7 +93,6 @@ export const executeOptions: {
       '--after <token>',
       'in the order of all events, the events of this command come after what a command with this token did',
     ],
-    request: 'aggregate.execute-after',
   },
   metadata: {
     description: 'Travels into the events. Names that begin with `glyn.` are left out: the node sets them.',
@@ -124,12 +112,9 @@ export const executeOptions: {
   },
 }
 
-/** The options that are forwarded to the leader, in table order. */
-export const leaderOptions = Object.entries(executeOptions).filter(([, option]) => 'request' in option) as [
-  keyof CommandOptions,
-  LeaderOption,
-][]
 const sentOptions = Object.entries(executeOptions) as [keyof SentOptions, ExecuteOption][]
+/** The options that are forwarded to the leader, in table order. */
+const leaderOptions = sentOptions.filter(([name]) => name in commandOptionMethods)
 
 /** Copies the serialisable options that are set. */
 export const pickSent = (options: object): SentOptions => pickOptions(options, executeOptions)

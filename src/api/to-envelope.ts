@@ -7,8 +7,9 @@ import {
   toJsonCommand,
 } from '../core/command.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
+import { refuseOwnNames } from '../core/system-types.ts'
 import { withCause } from '../readers/reactions/cause.ts'
-import { checkMetadata, checkRetry, refuseOwnNames } from './check-arguments.ts'
+import { checkMetadata, checkRetry } from './check-arguments.ts'
 import { createCommandId } from './command-id.ts'
 import { readForLeader } from './execute-options.ts'
 import type { ExecuteOptions } from './node-api.ts'

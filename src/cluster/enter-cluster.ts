@@ -3,12 +3,15 @@
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../core/level.ts'
-import type { CompleteNodeOptions } from '../node/node-options.ts'
-import type { NodeParts } from '../node/node-parts.ts'
+import type { Log } from '../core/log.ts'
+import type { LeaderTable } from '../registry/leader-table.ts'
+import type { RaftEngine } from '../replication/raft-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
-import type { ClusterSettings } from './cluster-state.ts'
+import type { ClusterSettings, ClusterState } from './cluster-state.ts'
+import type { ControllerLog } from './controller-log.ts'
 import type { PromiseRecord } from './forming.ts'
+import type { Membership } from './membership.ts'
 import {
   clusterSettingsRow,
   formedAloneRow,
@@ -21,27 +24,36 @@ import { removedError } from './removed-peers.ts'
 /** How long startup waits for every partition to have a leader. After that, each command does its own waiting. */
 const settleTimeoutMs = 10_000
 
-/** The node options that affect forming and joining. */
-export type EntryOptions = Pick<
-  CompleteNodeOptions,
-  | 'topic'
-  | 'scope'
-  | 'partitions'
-  | 'replicas'
-  | 'replaceAfterMs'
-  | 'role'
-  | 'bootstrap'
-  | 'log'
-  | 'onProgress'
-  | 'signal'
-> & {
+/** The components of the starting node that forming and joining use. */
+export interface EntryNeeds {
+  readonly engine: Pick<RaftEngine, 'id' | 'bootstrap'>
+  readonly membership: Pick<Membership, 'join' | 'learn' | 'putSelf'>
+  readonly controller: Pick<ControllerLog, 'isLeader' | 'submit'>
+  readonly table: Pick<LeaderTable, 'leaderOf'>
+  state(): ClusterState
+  dataPartitions(): readonly number[]
+  isLocal(partition: number): boolean
+}
+
+/** The node options that affect forming and joining. `NodeOptions` documents them. */
+export interface EntryOptions {
+  readonly topic: string
+  readonly scope: string
+  readonly partitions: number
+  readonly replicas: number
+  readonly replaceAfterMs?: number
+  readonly role: 'full' | 'query'
+  readonly bootstrap: readonly string[]
+  readonly log: Log
+  readonly onProgress?: (text: string) => void
+  readonly signal?: AbortSignal
   /** Omitted if the nodes store the events. */
   readonly storeMode?: 'shared' | undefined
   readonly expect?: number | undefined
 }
 
 export async function formCluster(
-  parts: NodeParts,
+  parts: EntryNeeds,
   chooseId: () => Promise<string>,
   options: EntryOptions,
 ): Promise<ClusterSettings> {
@@ -80,7 +92,7 @@ export const waitsForOthers = ({ bootstrap, expect, role }: EntryOptions): boole
 
 /** Returns undefined if no cluster exists and this node must form it for all waiting nodes. */
 export async function joinCluster(
-  parts: NodeParts,
+  parts: EntryNeeds,
   options: EntryOptions,
   store: LocalStore,
 ): Promise<ClusterSettings | undefined> {
@@ -113,7 +125,7 @@ export async function joinCluster(
  * Waits until this node has its own copy of the cluster state. Completes cluster formation if a crash interrupted it.
  */
 export async function awaitClusterState(
-  parts: NodeParts,
+  parts: EntryNeeds,
   settings: ClusterSettings,
   options: EntryOptions & { readonly clock: Clock; readonly release?: ReleaseLevels },
 ): Promise<void> {

@@ -110,6 +110,16 @@ export interface CommandOptions {
   readonly after?: string
 }
 
+/**
+ * The RPC method that carries each option to the leader, in release order. The last option that is set determines the
+ * method. A release that would ignore the option does not know the method, and refuses the request.
+ */
+export const commandOptionMethods: Readonly<Record<keyof CommandOptions, string>> = {
+  expectedSequence: 'aggregate.execute-at',
+  unless: 'aggregate.execute-unless',
+  after: 'aggregate.execute-after',
+}
+
 /** A command on its way to the leader of its aggregate. A retry carries the same `commandId`. */
 export interface CommandEnvelope extends CommandOptions {
   readonly aggregate: AggregateKey

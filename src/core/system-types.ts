@@ -1,6 +1,7 @@
 // System aggregates share the log with user aggregates. Feeds and queries skip them, and users can neither define them
 // nor send them commands.
 import type { Metadata } from './command.ts'
+import { GlynError } from './errors.ts'
 
 /** Types with this prefix are reserved for glyn-node. */
 export const systemPrefix = 'glyn.'
@@ -138,3 +139,19 @@ export const isSentByNodes = (commandId: string): boolean =>
   !commandId.startsWith(pastIdPrefix) &&
   !commandId.startsWith(removeIdPrefix) &&
   !commandId.startsWith(forgetIdPrefix)
+
+/** Throws INVALID_ARGUMENT if the aggregate type or command id has a prefix reserved for glyn-node. */
+export function refuseOwnNames({
+  type,
+  commandId,
+}: {
+  readonly type: string
+  readonly commandId: string
+}): void {
+  const refuse = (field: string, value: string, prefix: string): never => {
+    const text = `${field} is ${JSON.stringify(value)}; allowed: one that does not begin with ${prefix}`
+    throw new GlynError('INVALID_ARGUMENT', text)
+  }
+  if (isSystemType(type)) refuse('aggregate type', type, systemPrefix)
+  if (commandId.startsWith(ownIdPrefix)) refuse('command id', commandId, ownIdPrefix)
+}

@@ -3,12 +3,19 @@
 import type { Clock } from '../core/clock.ts'
 import { isGlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
-import type { NodeParts } from '../node/node-parts.ts'
 import { pause, within } from '../time/waiting.ts'
+import type { Feed } from './feed.ts'
 
 /** The longest time that startup waits for a partition without a quorum. */
 const waitMsMax = 3000
 const retryDelayMs = 1000
+
+export interface HeadSources {
+  readonly feed: Pick<Feed, 'updateHead'>
+  /** Asks the leader of a partition for its head. */
+  readonly logCopy: { head(partition: number, signal: AbortSignal): Promise<number> }
+  dataPartitions(): readonly number[]
+}
 
 export interface LearnedHeads {
   /** The number of partitions whose head is still unknown. Their leaders are asked until they answer. */
@@ -18,7 +25,7 @@ export interface LearnedHeads {
 
 /** Resolves when all leaders have answered, or after three seconds. Throws errors that are not retryable. */
 export async function learnHeads(
-  parts: Pick<NodeParts, 'dataPartitions' | 'feed' | 'logCopy'>,
+  parts: HeadSources,
   {
     clock,
     log,
