@@ -1,40 +1,42 @@
 // Manages the state left behind by handlers and processes whose files were deleted. Any node serves it by asking all
 // partition leaders.
 
-import { sendCommand } from '../../aggregates/remote-aggregates.ts'
-import { createCommandId } from '../../api/command-id.ts'
+import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
 import type { LeftBehind, LeftBehindApi } from '../../api/left-behind-api.ts'
-import type { ReadOptions } from '../../api/node-api.ts'
+import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
 import { type RefusedCommands, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
-import type { AggregateApi } from '../commands/aggregate-api.ts'
-import type { ConsumerLeaders } from '../consumers/consumer-leaders.ts'
+import type { LeftBehindAnswer, LeftBehindRequest } from '../../readers/reactions/left-behind.ts'
+import { canPark } from '../../readers/reactions/reaction.ts'
 
 const settleTimeoutMs = 10_000
 
-export function createLeftBehindApi({
-  leaders,
-  parts,
-  aggregates,
-  canPark,
-  createCommandId: createId = createCommandId,
-}: {
-  readonly leaders: Pick<ConsumerLeaders, 'askAll'>
-  readonly parts: Pick<NodeParts, 'router' | 'host' | 'remote' | 'partitionOf'>
-  readonly aggregates: Pick<AggregateApi, 'loadAggregate'>
-  /** False while older members do not support this feature. */
-  readonly canPark: () => boolean
-  /** Defaults to random ids. */
-  readonly createCommandId?: () => string
-}): LeftBehindApi {
-  async function ask(given: Parameters<typeof leaders.askAll<'leftBehind'>>[1], options: ReadOptions) {
-    if (!canPark())
+export interface LeftBehindNeeds extends CommandPath, Pick<NodeApi, 'loadAggregate'> {
+  /** Sends a request to the leaders until every partition is covered. */
+  readonly leaders: {
+    askAll(
+      type: 'leftBehind',
+      body: LeftBehindRequest,
+      options: ReadOptions,
+    ): Promise<readonly LeftBehindAnswer[]>
+  }
+  readonly state: () => ClusterState
+  readonly createCommandId: () => string
+}
+
+export function startLeftBehind(needs: LeftBehindNeeds): LeftBehindApi {
+  const { leaders, createCommandId } = needs
+  const send = createCommandSender(needs)
+
+  /** Sums up the answers per reader. A reader that any leader still runs is not left behind. */
+  async function ask(request: LeftBehindRequest, options: ReadOptions): Promise<readonly LeftBehind[]> {
+    if (!canPark({ level: () => needs.state().level }))
       throw new GlynError(
         'UNAVAILABLE',
         'what was left behind has to wait until all members run 0.4.0, and the level of the cluster has risen',
       )
-    const found = await leaders.askAll('leftBehind', given, options)
+    const found = await leaders.askAll('leftBehind', request, options)
     const owned = new Set(found.flatMap(one => one.owned))
     const all = Map.groupBy(
       found.flatMap(({ left }) => left).filter(({ kind, name }) => !owned.has(`${kind} ${name}`)),
@@ -61,19 +63,12 @@ export function createLeftBehindApi({
 
   async function settleRefused(name: string): Promise<void> {
     const aggregate = refusedKey(name)
-    const { state } = await aggregates.loadAggregate(aggregate.type, aggregate.id, {})
-    const { host, ...others } = parts
-    for (const entry of Object.keys(state as RefusedCommands))
-      await sendCommand(
-        { ...others, host: () => host },
-        {
-          aggregate,
-          command: { type: 'Settle', data: { entry } },
-          commandId: createId(),
-          metadata: {},
-        },
-        { timeoutMs: settleTimeoutMs, signal: undefined },
-      )
+    const { state } = await needs.loadAggregate(aggregate.type, aggregate.id, {})
+    for (const entry of Object.keys(state as RefusedCommands)) {
+      const command = { type: 'Settle', data: { entry } }
+      const envelope = { aggregate, command, commandId: createCommandId(), metadata: {} }
+      await send(envelope, { timeoutMs: settleTimeoutMs, signal: undefined })
+    }
   }
 
   return {
@@ -86,8 +81,8 @@ export function createLeftBehindApi({
     },
     async handOver(kind, name, { to }, options = {}) {
       const found = await find(kind, name, options)
-      const [given] = await ask({ action: 'hand-over', kind, name, to }, options)
-      return given ?? { ...found, timers: 0, parked: 0 }
+      const [remaining] = await ask({ action: 'hand-over', kind, name, to }, options)
+      return remaining ?? { ...found, timers: 0, parked: 0 }
     },
   }
 }
