@@ -4,17 +4,17 @@ import type { ParkedEventOutcome, ParkedEventSelection, ParkedEventsApi } from '
 import type { ReadOptions } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
-import type { ConsumerLeaders, Owner } from '../consumers/consumer-leaders.ts'
+import type { ParkedLeaders, ReaderName } from './parked-requests.ts'
 
 /**
  * `kind` is omitted for consumers. `canPark` is false while older members support only consumers; no other reader has
  * parked events then.
  */
 export function createParkedEventsApi(
-  leaders: Pick<ConsumerLeaders, 'askAll'>,
-  { kind, canPark = () => true }: Pick<Owner, 'kind'> & { readonly canPark?: () => boolean } = {},
+  leaders: ParkedLeaders,
+  { kind, canPark = () => true }: Pick<ReaderName, 'kind'> & { readonly canPark?: () => boolean } = {},
 ): ParkedEventsApi {
-  const ownerOf = (name: string): Owner => ({ name, ...(kind === undefined ? {} : { kind }) })
+  const readerOf = (name: string): ReaderName => ({ name, ...(kind === undefined ? {} : { kind }) })
 
   async function handle(
     action: ParkedAction,
@@ -23,8 +23,8 @@ export function createParkedEventsApi(
     options: ReadOptions,
   ): Promise<ParkedEventOutcome> {
     const chosen = checkSelection(selection, 'the id of an event or of an aggregate')
-    const given = { ...ownerOf(name), action, selection: chosen }
-    const found = canPark() ? await leaders.askAll('handleParked', given, options) : []
+    const request = { ...readerOf(name), action, selection: chosen }
+    const found = canPark() ? await leaders.askAll('handleParked', request, options) : []
     const handled = found.reduce((sum, one) => sum + one.handled, 0)
     if (handled > 0 || 'all' in chosen) return { handled }
     throw new GlynError(
@@ -35,7 +35,7 @@ export function createParkedEventsApi(
 
   return {
     async parked(name, options = {}) {
-      const found = canPark() ? await leaders.askAll('parked', ownerOf(name), options) : []
+      const found = canPark() ? await leaders.askAll('parked', readerOf(name), options) : []
       // During a leadership change, both leaders may report the same event.
       const byEvent = new Map(found.flatMap(({ events }) => events.map(one => [one.event, one])))
       return [...byEvent.values()].sort((a, b) => (a.time < b.time ? -1 : 1))

@@ -1,0 +1,162 @@
+// Retries or drops one entry in the list of a process manager's dead letters.
+
+import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
+import type { ParkedEventsApi } from '../../api/consumers-api.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import type { ParkedOptions } from '../../api/queries-api.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { CommandEnvelope } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { passesSinceRenamed } from '../../core/event-filter.ts'
+import { type Outcome, reasonNotKept } from '../../core/outcome.ts'
+import type { EventLocator, StoredEvent } from '../../core/record.ts'
+import { forgottenEventType } from '../../core/system-types.ts'
+import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
+import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
+import { outputAgainId, refusedId } from '../../readers/process/derived-id.ts'
+import { instanceType, type Reacted } from '../../readers/process/process-aggregate.ts'
+import { targetFaults } from '../../readers/process/process-sends.ts'
+import { dropInputCommand, type ParkedInput, tellAgain } from '../../readers/process/process-waiting.ts'
+import type { Reactions } from '../../readers/reactions/reactions.ts'
+import { readEvent } from '../../readers/read-event.ts'
+import type { EventUpcaster } from '../../readers/upcast-events.ts'
+
+export interface RefusedActionsNeeds extends CommandPath, Pick<NodeApi, 'loadEvents'> {
+  readonly clock: Clock
+  readonly reactions: Pick<Reactions, 'reads' | 'processNames'>
+  readonly upcaster: EventUpcaster
+  readonly createCommandId: () => string
+  /**
+   * Whether this aggregate type has a `subject`. Its reasons may contain personal data and are not stored in the list.
+   */
+  readonly isPersonal: (type: string) => boolean
+  /** The parked events for which `correlate` threw. */
+  readonly uncorrelated: ParkedEventsApi
+}
+
+/** `name` is the name under which the process is stored. Returns the updated entry if it stays in the list. */
+type RefusedAction = (
+  action: ParkedAction,
+  name: string,
+  refused: RefusedCommand,
+  options: Deadline,
+) => Promise<RefusedCommand | undefined>
+
+/** Returns the remaining time of a call. */
+export type Deadline = () => { readonly timeoutMs: number; readonly signal: AbortSignal | undefined }
+
+export const definedSignal = ({ timeoutMs, signal }: ReturnType<Deadline>): ParkedOptions =>
+  signal === undefined ? { timeoutMs } : { timeoutMs, signal }
+
+export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
+  const { clock, reactions, upcaster, createCommandId } = needs
+  const send = createCommandSender(needs)
+
+  async function settle(name: string, { entry }: RefusedCommand, options: Deadline): Promise<void> {
+    const command = { type: 'Settle', data: { entry } }
+    const envelope = { aggregate: refusedKey(name), command, commandId: createCommandId(), metadata: {} }
+    await send(envelope, options())
+  }
+
+  const reasonOf = ({ aggregate }: RefusedCommand, message: string): string =>
+    needs.isPersonal(aggregate.type) ? reasonNotKept : message
+
+  /** Finds the step that an entry refers to, with the command that it sent or the event that it parked. */
+  async function findStep(name: string, { entry, instance }: RefusedCommand, options: Deadline) {
+    const [sequence = 0, ordinal = 0] = entry.split('/', 1).join().split('.').map(Number)
+    const range = { fromSequence: sequence, limit: 1 }
+    const [step] = await needs.loadEvents(instanceType(name), instance, {
+      ...range,
+      ...definedSignal(options()),
+    })
+    const { sends, waits } = (step?.data ?? {}) as Partial<Reacted>
+    const sent = sends?.[ordinal]
+    if (step === undefined || (sent === undefined && waits?.type !== 'event'))
+      throw new GlynError('INTERNAL', `process ${name} has no step that decided ${entry}`)
+    return { step, sent, parked: waits?.type === 'event' ? waits : undefined }
+  }
+
+  /** Returns undefined if the command is accepted. */
+  async function retry(
+    name: string,
+    refused: RefusedCommand,
+    options: Deadline,
+  ): Promise<RefusedCommand | undefined> {
+    const { entry, instance, attempt } = refused
+    const { step, sent, parked } = await findStep(name, refused, options)
+    const commandId = outputAgainId(entry, name, attempt)
+    const envelopes =
+      sent === undefined
+        ? await redeliveryCommands({ process: name, instance, step: step.sequence }, parked, options)
+        : [{ ...sent, commandId, metadata: step.metadata, keepsOutcome: true }]
+    const time = new Date(clock.wallTime()).toISOString()
+    let outcome: Outcome | undefined
+    try {
+      for (const envelope of envelopes) outcome = await send(envelope, options())
+    } catch (error) {
+      // The command has no outcome yet, so it keeps its id and its position in the list.
+      if (!hasCode(error, ...targetFaults)) throw error
+      return { ...refused, code: error.code, message: reasonOf(refused, error.message), time }
+    }
+    if (outcome === undefined || outcome.type === 'accepted') {
+      await settle(name, refused, options)
+      return undefined
+    }
+    const { code, message } = outcome
+    const again = { ...refused, code, message: reasonOf(refused, message), time, attempt: attempt + 1 }
+    const command = { type: 'Refuse', data: again }
+    const listed = { aggregate: refusedKey(name), command, commandId: refusedId(entry, name, attempt + 1) }
+    await send({ ...listed, metadata: {} }, options())
+    return again
+  }
+
+  /** Returns the commands that redeliver a parked event. A removed or forgotten event is skipped. */
+  async function redeliveryCommands(
+    waiting: ParkedInput,
+    parked: EventLocator | undefined,
+    options: Deadline,
+  ): Promise<readonly CommandEnvelope[]> {
+    if (parked === undefined) return [dropInputCommand(waiting)]
+    const found = await readEvent(needs, parked, options())
+    const { filter = {} } =
+      reactions.reads().find(one => one.kind === 'process' && one.formerly === waiting.process) ?? {}
+    const { renamed } = upcaster
+    const isWanted = (row: StoredEvent): boolean =>
+      row.type !== forgottenEventType && passesSinceRenamed(filter, row, renamed)
+    return tellAgain(waiting, found.filter(isWanted))
+  }
+
+  /** Dropping a parked event releases the events that wait behind it. */
+  async function drop(name: string, refused: RefusedCommand, options: Deadline): Promise<undefined> {
+    const { step, sent } = await findStep(name, refused, options)
+    const waiting = { process: name, instance: refused.instance, step: step.sequence }
+    if (sent === undefined) await send(dropInputCommand(waiting), options())
+    await settle(name, refused, options)
+  }
+
+  /**
+   * An uncorrelated event is parked in its partition. That partition's leader removes it from the list once it is
+   * processed.
+   */
+  async function handleUncorrelated(
+    name: string,
+    refused: RefusedCommand,
+    { action, options }: { readonly action: ParkedAction; readonly options: Deadline },
+  ): Promise<undefined> {
+    const { retryParked, dropParked } = needs.uncorrelated
+    const chosen = { of: refused.entry }
+    try {
+      await (action === 'retry' ? retryParked : dropParked)(name, chosen, definedSignal(options()))
+    } catch (error) {
+      if (!hasCode(error, 'ENTITY_NOT_FOUND')) throw error
+      await settle(name, refused, options)
+      return
+    }
+    if (action === 'drop') await settle(name, refused, options)
+  }
+
+  return (action, name, refused, options) => {
+    if (refused.instance === '') return handleUncorrelated(name, refused, { action, options })
+    return action === 'retry' ? retry(name, refused, options) : drop(name, refused, options)
+  }
+}

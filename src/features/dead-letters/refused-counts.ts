@@ -1,0 +1,63 @@
+// Counts the dead letters of each process manager, for `status` and the list of failures.
+
+import type { NodeApi } from '../../api/node-api.ts'
+import { partitionOf } from '../../core/partition-of.ts'
+import {
+  applyRefused,
+  type RefusedCommands,
+  refusedAggregate,
+  refusedKey,
+} from '../../readers/dead-letters/refused-commands.ts'
+import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import { createAggregateFold } from '../../store/fold-aggregate.ts'
+import type { LocalStore } from '../../store/store.ts'
+
+/** How long `status` waits for a list of which this node has no replica. */
+const countTimeoutMs = 1000
+
+export interface RefusedCountsNeeds extends Pick<NodeApi, 'loadAggregate'> {
+  readonly engine: Pick<RaftEngine, 'status'>
+  readonly reactions: Pick<Reactions, 'processNames'>
+  readonly store: Pick<LocalStore, 'readAggregate'>
+  /** True if the events are in a shared store. */
+  readonly isShared: boolean
+  readonly isLocal: (partition: number) => boolean
+  readonly partitions: number
+}
+
+/** A count is null if this node has no replica of the list and its leader does not answer in time. */
+export type RefusedCounts = () => Promise<ReadonlyMap<string, number | null>>
+
+export function createRefusedCounts(needs: RefusedCountsNeeds): RefusedCounts {
+  const { engine, reactions, store, partitions } = needs
+  const localLists = new Map<string, (throughIndex: number) => RefusedCommands>()
+
+  function countLocal(name: string, partition: number): number {
+    const read =
+      localLists.get(name) ??
+      createAggregateFold(store, { key: refusedKey(name), partition, emptyState: {}, apply: applyRefused })
+    localLists.set(name, read)
+    return Object.keys(read(engine.status(partition)?.commitIndex ?? 0)).length
+  }
+
+  async function countRemote(name: string): Promise<number | null> {
+    try {
+      const options = { timeoutMs: countTimeoutMs }
+      const { state } = await needs.loadAggregate(refusedAggregate.type, name, options)
+      return Object.keys(state as RefusedCommands).length
+    } catch {
+      // `status` reports the cause separately, for the partition or its leader.
+      return null
+    }
+  }
+
+  return async () => {
+    const counts = reactions.processNames().map(async ({ name, formerly }) => {
+      const partition = partitionOf(refusedKey(formerly), partitions)
+      const isHere = !needs.isShared && needs.isLocal(partition)
+      return [name, isHere ? countLocal(formerly, partition) : await countRemote(formerly)] as const
+    })
+    return new Map(await Promise.all(counts))
+  }
+}
