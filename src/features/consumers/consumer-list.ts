@@ -1,14 +1,12 @@
 // The list of named consumers is an aggregate. It is read from the local replica, or else loaded from its leader.
 
-import { sendCommand } from '../../aggregates/remote-aggregates.ts'
+import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
 import { checkPositive } from '../../api/check-arguments.ts'
-import { createCommandId } from '../../api/command-id.ts'
-import type { ReadOptions } from '../../api/node-api.ts'
+import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { partitionOf } from '../../core/partition-of.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
 import {
   applyToConsumers,
   type Consumers,
@@ -16,13 +14,13 @@ import {
   noConsumers,
   type StoredConsumer,
 } from '../../readers/consumer/consumer.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import { createAggregateFold } from '../../store/fold-aggregate.ts'
 import type { LocalStore } from '../../store/store.ts'
-import type { AggregateApi } from '../commands/aggregate-api.ts'
 
 const callTimeoutMs = 10_000
 /** How long a node without a replica caches the list. */
 const listAgeMsMax = 1000
-const eventsPerRead = 1000
 
 export interface ConsumerList {
   /** Returns the local view, which may be slightly stale. It is empty if the list could never be read. */
@@ -34,47 +32,34 @@ export interface ConsumerList {
   change(command: { readonly type: string; readonly data: unknown }, options: ReadOptions): Promise<void>
 }
 
-export interface ConsumerListInit {
+export interface ConsumerListNeeds extends CommandPath, Pick<NodeApi, 'loadAggregate'> {
   readonly clock: Clock
   readonly log: Log
-  readonly parts: NodeParts
+  readonly engine: Pick<RaftEngine, 'status'>
   readonly store: Pick<LocalStore, 'readAggregate'>
   /** True if the events are in a shared store. */
   readonly isShared: boolean
+  readonly isLocal: (partition: number) => boolean
   readonly partitions: number
-  readonly aggregates: Pick<AggregateApi, 'loadAggregate'>
-  /** Defaults to random ids. */
-  readonly createCommandId?: () => string
+  readonly createCommandId: () => string
 }
 
-export function createConsumerList(init: ConsumerListInit): ConsumerList {
-  const { clock, log, parts, partitions, createCommandId: createId = createCommandId } = init
-  const { router, host, remote } = parts
+export function createConsumerList(needs: ConsumerListNeeds): ConsumerList {
+  const { clock, log, engine, store, partitions, createCommandId } = needs
+  const send = createCommandSender(needs)
   const partition = partitionOf(consumersKey, partitions)
-  let read = { sequence: 0, consumers: noConsumers }
+  const readLocal = createAggregateFold(store, {
+    key: consumersKey,
+    partition,
+    emptyState: noConsumers,
+    apply: applyToConsumers,
+  })
   let loaded = { atMs: Number.NEGATIVE_INFINITY, consumers: noConsumers }
-
-  function readLocal(): Consumers {
-    const throughIndex = parts.engine.status(partition)?.commitIndex ?? 0
-    for (;;) {
-      const range = { partition, fromSequence: read.sequence + 1, throughIndex, limit: eventsPerRead }
-      const rows = init.store.readAggregate(consumersKey, range)
-      const consumers = rows.reduce(
-        (before, { type, data }) =>
-          applyToConsumers(before, { type, data: JSON.parse(data) } as Parameters<
-            typeof applyToConsumers
-          >[1]),
-        read.consumers,
-      )
-      read = { sequence: read.sequence + rows.length, consumers }
-      if (rows.length < eventsPerRead) return consumers
-    }
-  }
 
   async function load(options: ReadOptions): Promise<Consumers> {
     try {
       const { type, id } = consumersKey
-      const consumers = (await init.aggregates.loadAggregate(type, id, options)).state as Consumers
+      const consumers = (await needs.loadAggregate(type, id, options)).state as Consumers
       loaded = { atMs: clock.now(), consumers }
       return consumers
     } catch (error) {
@@ -84,7 +69,8 @@ export function createConsumerList(init: ConsumerListInit): ConsumerList {
 
   return {
     async known() {
-      if (!init.isShared && parts.isLocal(partition)) return readLocal()
+      if (!needs.isShared && needs.isLocal(partition))
+        return readLocal(engine.status(partition)?.commitIndex ?? 0)
       if (clock.now() - loaded.atMs < listAgeMsMax) return loaded.consumers
       try {
         return await load({ timeoutMs: listAgeMsMax })
@@ -105,10 +91,9 @@ export function createConsumerList(init: ConsumerListInit): ConsumerList {
       throw new GlynError('ENTITY_NOT_FOUND', text, { details: { allowed } })
     },
     async change(command, { timeoutMs = callTimeoutMs, signal }) {
-      const envelope = { aggregate: consumersKey, command, commandId: createId(), metadata: {} }
-      const sending = { router, host: () => host, remote, partitionOf: parts.partitionOf }
+      const envelope = { aggregate: consumersKey, command, commandId: createCommandId(), metadata: {} }
       try {
-        const outcome = await sendCommand(sending, envelope, {
+        const outcome = await send(envelope, {
           timeoutMs: checkPositive('timeoutMs', timeoutMs),
           signal,
         })

@@ -2,19 +2,18 @@
 
 import type { NodeApi } from '../../api/node-api.ts'
 import { consumeEvents } from '../../client/consume.ts'
-import type { Clock, Random } from '../../core/clock.ts'
-import type { AggregateApi } from '../commands/aggregate-api.ts'
-import { type ConsumerLeaders, createConsumerLeaders } from './consumer-leaders.ts'
-import { type ConsumerList, createConsumerList } from './consumer-list.ts'
-import { createConsumersApi } from './consumers-api.ts'
+import type { Random } from '../../core/clock.ts'
+import { type ConsumerLeaders, type ConsumerLeadersNeeds, createConsumerLeaders } from './consumer-leaders.ts'
+import { type ConsumerList, type ConsumerListNeeds, createConsumerList } from './consumer-list.ts'
+import { type ConsumersApiNeeds, createConsumersApi } from './consumers-api.ts'
 
-export type ConsumersNeeds = Omit<Parameters<typeof createConsumerList>[0], 'aggregates'> &
-  Omit<Parameters<typeof createConsumerLeaders>[0], 'list'> &
-  Omit<Parameters<typeof createConsumersApi>[0], 'list' | 'leaders'> & {
-    readonly commands: AggregateApi
-    readonly clock: Clock
-    readonly random: Random
-  }
+export type ConsumersNeeds = Omit<
+  ConsumerListNeeds & ConsumerLeadersNeeds & ConsumersApiNeeds,
+  'list' | 'leaders' | 'loadAggregate'
+> & {
+  readonly commands: Pick<NodeApi, 'loadAggregate'>
+  readonly random: Random
+}
 
 export interface RunningConsumers {
   readonly api: Pick<NodeApi, 'consumers' | 'consume'>
@@ -24,7 +23,7 @@ export interface RunningConsumers {
 
 export function startConsumers(needs: ConsumersNeeds): RunningConsumers {
   const { closed } = needs
-  const list = createConsumerList({ ...needs, aggregates: needs.commands })
+  const list = createConsumerList({ ...needs, loadAggregate: needs.commands.loadAggregate })
   const leaders = createConsumerLeaders({ ...needs, list })
   const consumers = createConsumersApi({ ...needs, list, leaders })
   const consume: NodeApi['consume'] = (name, handle, { signal, ...options } = {}) => {

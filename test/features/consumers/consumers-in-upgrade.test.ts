@@ -1,15 +1,12 @@
 // Named consumers while some members still run a release without them.
 import t from 'tap'
+import { createMemberCalls, type MemberCallsInit } from '../../../src/cluster/member-calls.ts'
 import { silentLog } from '../../../src/core/log.ts'
-import { createConsumerLeaders } from '../../../src/features/consumers/consumer-leaders.ts'
-import { type ConsumerListInit, createConsumerList } from '../../../src/features/consumers/consumer-list.ts'
-import { createConsumersApi } from '../../../src/features/consumers/consumers-api.ts'
+import { type ConsumersNeeds, startConsumers } from '../../../src/features/consumers/index.ts'
 import { createRpc } from '../../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../../src/mesh/memory/memory-mesh.ts'
+import type { Route } from '../../../src/registry/router.ts'
 import { realClock } from '../../mesh/real-clock.ts'
-
-type Init = Parameters<typeof createConsumersApi>[0]
-type Route = Parameters<Init['parts']['router']['route']>[0]
 
 t.test('where an earlier release leads, a lease has ended, and errors say what to do', async t => {
   const network = createMemoryNetwork({ clock: realClock })
@@ -38,7 +35,7 @@ t.test('where an earlier release leads, a lease has ended, and errors say what t
   // The answer is waited for, however short the deadline of the call is.
   const request: typeof here.rpc.request = (peerId, method, body) =>
     here.rpc.request(peerId, method, body, { timeoutMs: 60_000 })
-  const given = {
+  const context = {
     self: 'new',
     rpc: { ...here.rpc, request },
     clock: realClock,
@@ -46,19 +43,14 @@ t.test('where an earlier release leads, a lease has ended, and errors say what t
     isShared: true,
     partitions: 1,
     closed: new AbortController().signal,
-    aggregates: { loadAggregate: async () => ({ state: { generation: 1, byName: { mail: consumer } } }) },
-    parts: {
-      table: { onChange() {}, leaderOf: () => ({ leader: 'old' }) },
-      router: { route: ({ there }: Route) => there('old', { timeoutMs: 1000, isRetry: false }) },
-      state: () => ({ nodes: new Map([['old', { peerId: 'old', state: 'active' }]]) }),
-      contacts: { of: () => ({ isConnected: true }) },
-      memberContacts: { isThere: () => true },
-      dataPartitions: () => [1],
-    },
-  } as unknown as Parameters<typeof createConsumerLeaders>[0] & ConsumerListInit
-  const list = createConsumerList(given)
-  const leaders = createConsumerLeaders({ ...given, list })
-  const consumers = createConsumersApi({ ...given, list, leaders, heads: async () => '' })
+    commands: { loadAggregate: async () => ({ state: { generation: 1, byName: { mail: consumer } } }) },
+    table: { onChange() {}, leaderOf: () => ({ leader: 'old' }) },
+    router: { route: ({ there }: Route<unknown>) => there('old', { timeoutMs: 1000, isRetry: false }) },
+    state: () => ({ nodes: new Map([['old', { peerId: 'old', state: 'active' }]]) }),
+    memberContacts: { isThere: () => true },
+    dataPartitions: () => [1],
+  } as unknown as ConsumersNeeds & MemberCallsInit
+  const { consumers } = startConsumers({ ...context, members: createMemberCalls(context) }).api
   await t.rejects(consumers.ack('mail', '1.1.1.1'), { code: 'LEASE_ENDED' })
   await t.rejects(consumers.parked('mail', { timeoutMs: 50 }), {
     code: 'UNAVAILABLE',

@@ -64,7 +64,7 @@ t.test('a consumer cannot be reset in place while a leader does not know its pos
   const api = createConsumersApi({
     clock: systemClock,
     partitions: 2,
-    parts: { dataPartitions: () => [1, 2] },
+    dataPartitions: () => [1, 2],
     list: {
       find: async () => consumer,
       known: async () => ({ byName: { mail: consumer } }),

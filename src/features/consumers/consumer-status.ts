@@ -1,0 +1,88 @@
+// Builds the status of each consumer from the reports of the partition leaders.
+
+import type { ConsumerStatus } from '../../api/consumers-api.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { Log } from '../../core/log.ts'
+import { formatToken } from '../../core/token.ts'
+import { newestError } from '../../plugin/error-text.ts'
+import type { StoredConsumer } from '../../readers/consumer/consumer.ts'
+import type { ConsumerReport } from '../../readers/consumer/consumer-host.ts'
+import type { ConsumerLeaders } from './consumer-leaders.ts'
+import type { ConsumerList } from './consumer-list.ts'
+import type { Answer } from './leader-requests.ts'
+
+export interface ConsumerStatusNeeds {
+  readonly log: Log
+  readonly state: () => ClusterState
+  readonly dataPartitions: () => readonly number[]
+  /** The global order. Undefined on a shared store, which has none. */
+  readonly order: { name(): Promise<string> } | undefined
+  readonly list: Pick<ConsumerList, 'known'>
+  readonly leaders: Pick<ConsumerLeaders, 'ask' | 'peers'>
+}
+
+/** The partitions of a leader that does not answer in time are listed as `unknown`. */
+export async function listStatuses(
+  needs: ConsumerStatusNeeds,
+  timeoutMs: number,
+): Promise<readonly ConsumerStatus[]> {
+  const { log, list, leaders } = needs
+  const { byName } = await list.known()
+  const all = Object.values(byName)
+  if (all.length === 0) return []
+  const found = await Promise.all(
+    leaders.peers().map(peerId =>
+      leaders.ask(peerId, 'report', {}, timeoutMs).catch((error: unknown): Answer<'report'> => {
+        log.debug({ peerId, error: String(error) }, 'consumers: a leader does not say how far they are')
+        return {}
+      }),
+    ),
+  )
+  // Asking for the order's name would start a new order after a restore has ended the old one.
+  const isOrdered = all.some(one => one.order !== undefined) && needs.state().settings?.cuts !== undefined
+  const order = isOrdered ? await needs.order?.name() : ''
+  return all
+    .map(consumer =>
+      toStatus(
+        consumer,
+        found.flatMap(reports => reports[consumer.name] ?? []).filter(one => one.partitions.length > 0),
+        { partitions: needs.dataPartitions(), order: consumer.order === undefined ? '' : (order ?? '') },
+      ),
+    )
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+function toStatus(
+  { generation: _, start: __, readings: ___, backfill: ____, ...consumer }: StoredConsumer,
+  reports: readonly ConsumerReport[],
+  { partitions, order }: { readonly partitions: readonly number[]; readonly order: string },
+): ConsumerStatus {
+  const known = new Set<number>()
+  const sum = (count: (report: ConsumerReport) => number): number =>
+    reports.reduce((total, report) => total + count(report), 0)
+  const silentMs = Math.min(...reports.map(report => report.silentMs))
+  const positions = new Map<number, number>()
+  // A former leader may report the same partition. The earlier position is the safe one.
+  for (const report of reports)
+    for (const [at, partition] of report.partitions.entries()) {
+      const position = report.places?.[at]
+      if (position === null) continue
+      known.add(partition)
+      if (position !== undefined)
+        positions.set(partition, Math.min(position, positions.get(partition) ?? position))
+    }
+  return {
+    ...consumer,
+    ...(partitions.every(partition => positions.has(partition))
+      ? { token: `${formatToken(positions)}${order}` }
+      : {}),
+    state: reports.some(({ isRetrying }) => isRetrying) ? 'retrying' : 'running',
+    lag: sum(({ lag }) => lag),
+    lagSeconds: Math.max(0, ...reports.map(({ lagMs = 0 }) => Math.round(lagMs / 100) / 10)),
+    leased: sum(({ leased }) => leased),
+    parked: sum(({ parked }) => parked),
+    silentSeconds: Number.isFinite(silentMs) ? Math.floor(silentMs / 1000) : 0,
+    unknown: partitions.filter(partition => !known.has(partition)),
+    lastError: newestError(reports.map(({ lastError }) => lastError)),
+  }
+}

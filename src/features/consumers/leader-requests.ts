@@ -1,0 +1,63 @@
+// The requests that a node serves for the partitions that it leads. Their names and bodies are protocol.
+
+import { notLeader } from '../../aggregates/leaderships.ts'
+import type { ConsumerReport } from '../../readers/consumer/consumer-host.ts'
+import type { Pulled, PullOptions, Settlement } from '../../readers/consumer/consumer-partition.ts'
+import type { LeftBehindAnswer, LeftBehindRequest } from '../../readers/reactions/left-behind.ts'
+import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
+import { createParkedRequests, type ParkedRequests } from '../dead-letters/index.ts'
+import type { ConsumerList } from './consumer-list.ts'
+
+/** Dead letters and left-behind state share the consumers' method, because released members expect them there. */
+export interface LeaderRequests extends ParkedRequests {
+  pull(body: { readonly name: string } & PullOptions): Promise<Pulled | null>
+  /** Waits until events may be available, or until the timeout. */
+  wait(body: { readonly name: string; readonly timeoutMs: number }): Promise<void>
+  settle(body: {
+    readonly name: string
+    readonly partition: number
+    readonly lease: string
+    readonly settlement: Settlement
+  }): Promise<void>
+  /** Returns the reports by consumer name. */
+  report(body: object): Promise<Readonly<Record<string, ConsumerReport>>>
+  /** Lists, drops or hands over the state of handlers and processes whose files were deleted. */
+  leftBehind(body: LeftBehindRequest): Promise<LeftBehindAnswer>
+}
+
+export type RequestType = keyof LeaderRequests
+export type RequestBody<Type extends RequestType> = Parameters<LeaderRequests[Type]>[0]
+export type Answer<Type extends RequestType> = Awaited<ReturnType<LeaderRequests[Type]>>
+
+export interface LeaderRequestsNeeds {
+  readonly engine: Pick<RaftEngine, 'status'>
+  readonly reactions: Pick<Reactions, 'consumers' | 'owners' | 'leftBehind'>
+  readonly list: Pick<ConsumerList, 'find' | 'known'>
+}
+
+export function createLeaderRequests({ engine, reactions, list }: LeaderRequestsNeeds): LeaderRequests {
+  return {
+    pull: async body => (await reactions.consumers.pull(await list.find(body.name), body)) ?? null,
+    wait: async ({ name, timeoutMs }) => await reactions.consumers.wait(await list.find(name), timeoutMs),
+    async settle(body) {
+      const status = engine.status(body.partition)
+      if (status?.role !== 'leader') throw notLeader(body.partition, status)
+      await reactions.consumers.settle(body.partition, body)
+    },
+    async report() {
+      const known = await list.known()
+      reactions.consumers.forgetOthers(known)
+      const reports = Object.values(known.byName).map(
+        async one => [one.name, await reactions.consumers.report(one)] as const,
+      )
+      return Object.fromEntries(await Promise.all(reports))
+    },
+    leftBehind: body => reactions.leftBehind(body),
+    ...createParkedRequests(async ({ kind, name }) =>
+      kind === undefined
+        ? await reactions.consumers.owners(await list.find(name))
+        : reactions.owners(kind, name),
+    ),
+  }
+}

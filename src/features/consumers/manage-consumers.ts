@@ -1,0 +1,153 @@
+// Creates, lists, resets and removes consumers.
+
+import { checkPositive } from '../../api/check-arguments.ts'
+import type { ConsumerStatus, ConsumersApi } from '../../api/consumers-api.ts'
+import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import { noOrder } from '../../core/event-order.ts'
+import { parseToken } from '../../core/token.ts'
+import { isTime, readingsThrough, type StoredConsumer } from '../../readers/consumer/consumer.ts'
+import { checkReactionName } from '../../readers/reactions/check-options.ts'
+import { canPark } from '../../readers/reactions/reaction.ts'
+import { checkTokenOrder } from '../ordering/ordered-pages.ts'
+import { allowedFrom, checkNew, differenceOf, invalid, type WantedConsumer } from './check-consumer.ts'
+import type { ConsumerList } from './consumer-list.ts'
+import { type ConsumerStatusNeeds, listStatuses } from './consumer-status.ts'
+
+const callTimeoutMs = 10_000
+
+export interface ManageConsumersNeeds extends ConsumerStatusNeeds, Pick<NodeApi, 'heads'> {
+  readonly clock: Clock
+  readonly partitions: number
+  readonly list: ConsumerList
+}
+
+/** What a consumer has read under its earlier filters. */
+type ReadHistory = Pick<StoredConsumer, 'readings' | 'backfill'>
+
+export function createManagementApi(
+  needs: ManageConsumersNeeds,
+): Pick<ConsumersApi, 'list' | 'create' | 'reset' | 'remove'> {
+  const { clock, partitions, list } = needs
+
+  async function statusOf(name: string): Promise<ConsumerStatus> {
+    await list.find(name)
+    const found = (await listStatuses(needs, callTimeoutMs)).find(status => status.name === name)
+    if (found === undefined) throw new GlynError('ENTITY_NOT_FOUND', `consumer ${name} was removed meanwhile`)
+    return found
+  }
+
+  /** Rejects a backfill while earlier releases are running, because they would redeliver processed events. */
+  function checkBackfill(name: string, change: { readonly from: unknown; readonly filter: unknown }): void {
+    if (change.from !== undefined || change.filter === undefined)
+      throw invalid('backfill', true, 'only with a filter, and without from')
+    if (!canPark({ level: () => needs.state().level }))
+      throw new GlynError(
+        'UNAVAILABLE',
+        `consumer ${name}: backfill has to wait until all members run 0.4.0, and the level of the cluster has risen`,
+      )
+  }
+
+  /**
+   * Returns the position from which a consumer continues with a new filter. Such a reset would discard parked events.
+   */
+  async function currentTokenOf(name: string): Promise<string> {
+    const { token, parked, unknown } = await statusOf(name)
+    if (parked > 0)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `consumer ${name} has parked ${parked === 1 ? 'an event' : `${parked} events`}, and would forget that: retry or drop it first`,
+      )
+    if (token !== undefined) return token
+    const where = unknown.length === 0 ? 'a node runs an earlier release' : `partition ${unknown.join(', ')}`
+    throw new GlynError('UNAVAILABLE', `consumer ${name}: nobody says how far it is: ${where}`)
+  }
+
+  /** Enables the global order. Throws if it is unavailable, or while a member does not support it. */
+  async function checkOrder({ order, from }: WantedConsumer): Promise<void> {
+    if (order === undefined) return
+    if (needs.order === undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
+    checkTokenOrder(from, await needs.order.name())
+  }
+
+  async function store(
+    name: string,
+    { from, filter, maxAttempts, order, ...before }: WantedConsumer & ReadHistory,
+    { replaces, ...options }: ReadOptions & { readonly replaces: boolean },
+  ): Promise<void> {
+    const isToken = from !== 'start' && from !== 'now' && !isTime(from)
+    const start = from === 'now' ? await needs.heads(options) : isToken ? from : ''
+    const created = new Date(clock.wallTime()).toISOString()
+    const inOrder = order === undefined ? {} : { order }
+    const consumer = { name, from, start, filter, ...inOrder, maxAttempts, created, ...before }
+    await list.change({ type: 'Create', data: { consumer, replaces } }, options)
+  }
+
+  return {
+    async list({ timeoutMs = callTimeoutMs } = {}) {
+      return await listStatuses(needs, checkPositive('timeoutMs', timeoutMs))
+    },
+    async create(name, definition = {}, options = {}) {
+      checkReactionName('consumer', name)
+      const wanted = checkNew(definition, { partitions, nowMs: clock.wallTime() })
+      const known = (await list.load(options)).byName
+      // Clients create their consumer at every start, even after a restore has ended the order of its start position.
+      if (!Object.hasOwn(known, name)) {
+        await checkOrder(wanted)
+        await store(name, wanted, { ...options, replaces: false })
+      }
+      // Another client may have created the consumer first.
+      const differing = differenceOf(await list.find(name), wanted)
+      if (differing === null) return await statusOf(name)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `consumer ${name} exists with ${differing}: it keeps what it was created with. Take another name, or remove it first`,
+      )
+    },
+    async reset(name, change, options = {}) {
+      const { from, filter, backfill } = Object(change) as typeof change
+      if (from === undefined && filter === undefined)
+        throw invalid('from', undefined, `${allowedFrom}; or only a filter, to go on where it is`)
+      const { maxAttempts, ...known } = await list.find(name)
+      const position = from ?? (await currentTokenOf(name))
+      if (backfill !== undefined && known.order !== undefined)
+        throw invalid(
+          'backfill',
+          backfill,
+          'only without an order: earlier events would come after later ones',
+        )
+      if (backfill !== undefined) checkBackfill(name, { from, filter })
+      if (from === undefined) checkBackfillDone(known, position)
+      const begin = backfill === undefined ? position : 'start'
+      const inOrder = known.order === undefined ? {} : { order: known.order }
+      const wanted = { from: begin, filter: filter ?? known.filter, ...inOrder, maxAttempts }
+      const checked = checkNew(wanted, { partitions, nowMs: clock.wallTime() })
+      await checkOrder(checked)
+      const before: ReadHistory = {
+        ...(from === undefined ? { readings: readingsThrough(known, position) } : {}),
+        ...(backfill === undefined ? {} : { backfill }),
+      }
+      await store(name, { ...checked, ...before }, { ...options, replaces: true })
+      return await statusOf(name)
+    },
+    async remove(name, options = {}) {
+      await list.find(name)
+      await list.change({ type: 'Remove', data: { name } }, options)
+    },
+  }
+}
+
+/** Rejects a reset during a backfill, because continuing from that position would redeliver processed events. */
+function checkBackfillDone(
+  { name, readings = [], ...known }: Omit<StoredConsumer, 'maxAttempts'>,
+  position: string,
+): void {
+  const positions = parseToken(position)
+  const through = known.backfill === undefined ? '' : (readings.at(-1)?.through ?? '')
+  if ([...parseToken(through)].some(([partition, index]) => (positions.get(partition) ?? 0) < index))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `consumer ${name} is still getting what it has missed: let it come to the end of that first, or say with from where it begins`,
+    )
+}
