@@ -1,2 +1,3 @@
-// Commands and reads of single aggregates.
+// Commands, appends and reads of single aggregates.
 export { type AggregateApi, createAggregateApi } from './aggregate-api.ts'
+export { prepareAppend } from './appender.ts'

@@ -19,7 +19,7 @@ import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { withDeadline } from '../../time/waiting.ts'
 import { readHeads } from '../backup/write-backup.ts'
-import { prepareAppend } from '../commands/appender.ts'
+import { prepareAppend } from '../commands/index.ts'
 import type { StoreOfNode } from './glyn-store.ts'
 
 const timeoutMs = 10_000

@@ -7,11 +7,10 @@ import { createClientCalls, type ServedNode, serveClients } from '../../../src/c
 import type { EventFilter } from '../../../src/core/event-filter.ts'
 import type { StoredEvent } from '../../../src/core/record.ts'
 import { createCallCounts } from '../../../src/diagnosis/call-counts.ts'
-import { createAggregateApi } from '../../../src/features/commands/aggregate-api.ts'
+import { type CommandsNeeds, createAggregateApi } from '../../../src/features/commands/aggregate-api.ts'
 import { subscribeToFeed } from '../../../src/features/subscriptions/subscription.ts'
 import { createRpc } from '../../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../../src/mesh/memory/memory-mesh.ts'
-import type { NodeParts } from '../../../src/node/node-parts.ts'
 import type { Feed } from '../../../src/pubsub/feed.ts'
 import { realClock } from '../../mesh/real-clock.ts'
 import { counter } from '../../support/counter.ts'
@@ -72,21 +71,19 @@ t.test('a long history is read for as long as the call may take, also for an ear
   let now = 0
   const { read } = history(5000)
   const api = createAggregateApi({
-    parts: {
-      router: { route: async ({ here }: { here(): Promise<unknown> }) => await here() },
-      host: {
-        async loadEvents(_partition: number, _aggregate: object, range: EventRange) {
-          now += 100
-          return await read(range)
-        },
+    router: { route: async ({ here }: { here(): Promise<unknown> }) => await here() },
+    host: {
+      async loadEvents(_partition: number, _aggregate: object, range: EventRange) {
+        now += 100
+        return await read(range)
       },
-      remote: {},
-      partitionOf: () => 1,
-    } as unknown as NodeParts,
+    },
+    remote: {},
+    partitionOf: () => 1,
     clock: { ...realClock, now: () => now },
     counts: createCallCounts(),
     aggregates: new Map([['counter', { definition: counter, hash: '' } as unknown as AggregateBinding]]),
-  })
+  } as unknown as CommandsNeeds)
   const late = { code: 'TIMEOUT', message: /the events of counter\/c could not be read within 250 ms/ }
   await t.rejects(api.loadAggregate('counter', 'c', { at: 4500, timeoutMs: 250 }), late)
   t.equal(now, 300)

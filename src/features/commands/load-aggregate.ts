@@ -1,0 +1,159 @@
+// Loads the state or the events of an aggregate from its leader. An earlier state is replayed on this node.
+
+import { type AggregateBinding, applyStored, findBinding } from '../../aggregates/aggregate-code.ts'
+import type { CommandPath } from '../../aggregates/command-path.ts'
+import {
+  collectPages,
+  type EventPage,
+  type EventRange,
+  readPage,
+} from '../../aggregates/remote-aggregates.ts'
+import { checkPositive } from '../../api/check-arguments.ts'
+import { callTimeoutMs, defaultEventsLimit } from '../../api/glyn-node.ts'
+import type { LoadedAggregate, NodeApi, ReadOptions } from '../../api/node-api.ts'
+import { suggesting } from '../../api/suggest.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError } from '../../core/errors.ts'
+import { checkAggregateKey } from '../../core/names.ts'
+import { copyState } from '../../core/own-state.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { type Removed, removedEventType } from '../../core/system-types.ts'
+import { toExactEnvelope } from '../../store/event-envelope.ts'
+import { checkMoment } from '../../time/moment.ts'
+
+/** The number of events per page of a replay. */
+const replayPageEvents = 1000
+const noEvents: EventPage = { events: [], isCut: false }
+
+export interface LoadNeeds extends CommandPath {
+  readonly clock: Clock
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+}
+
+export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' | 'loadEvents'> {
+  const { clock, aggregates, router, host, remote, partitionOf } = needs
+
+  /** Returns a page reader for the aggregate's events. All pages share the deadline of the call. */
+  function createPageReader(
+    aggregate: AggregateKey,
+    options: ReadOptions,
+  ): (page: EventRange) => Promise<EventPage> {
+    const partition = partitionOf(aggregate)
+    const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
+    const until = clock.now() + timeoutMs
+    return async page => {
+      const left = Math.ceil(until - clock.now())
+      if (left <= 0) {
+        const text = `the events of ${aggregateName(aggregate)} could not be read within ${timeoutMs} ms`
+        throw new GlynError('TIMEOUT', `${text}; a longer timeoutMs allows more`)
+      }
+      return await router.route({
+        partition,
+        timeoutMs: left,
+        signal: options.signal,
+        here: () => readPage(page, part => host.loadEvents(partition, aggregate, part)),
+        there: (peerId, attempt) =>
+          remote.loadEvents(peerId, partition, { aggregate, ...page }, attempt.timeoutMs),
+      })
+    }
+  }
+
+  /** Replays the events up to the given point, one page at a time. */
+  async function loadAt(
+    aggregate: AggregateKey,
+    point: HistoryPoint,
+    options: ReadOptions,
+  ): Promise<LoadedAggregate> {
+    const { type, id } = aggregate
+    const { definition } = await suggesting(
+      { UNKNOWN_AGGREGATE_TYPE: type },
+      (async () => findBinding(aggregates, type))(),
+    )
+    const read = createPageReader(aggregate, options)
+    const last = 'sequence' in point ? point.sequence : Number.POSITIVE_INFINITY
+    const position = { partition: partitionOf(aggregate), index: 0 }
+    let loaded: LoadedAggregate = {
+      aggregate,
+      sequence: 0,
+      state: copyState(definition.emptyState, true),
+      position,
+    }
+    for (;;) {
+      const range = {
+        fromSequence: loaded.sequence + 1,
+        limit: Math.min(replayPageEvents, last - loaded.sequence),
+      }
+      const { events, isCut } = range.limit === 0 ? noEvents : await read(range)
+      for (const event of events) {
+        const { sequence, partition, index } = event
+        const isBeyond = 'timeMs' in point ? event.timeMs > point.timeMs : sequence > last
+        // A `carried` tombstone does not change the state: the next event restores the previous one.
+        const isClosing = isCarryTombstone(event)
+        if (sequence > loaded.sequence + 1 && (isBeyond || (isClosing && sequence === last)))
+          throw removedBefore(event, isClosing ? sequence + 1 : sequence)
+        if (isBeyond) return loaded
+        const state =
+          isClosing && sequence === last ? loaded.state : applyStored(definition, loaded.state, event)
+        loaded = { aggregate, sequence, state, position: { partition, index } }
+      }
+      if (isCut || events.length === replayPageEvents) continue
+      if ('timeMs' in point || loaded.sequence === last) return loaded
+      const text = `at is ${last}, and ${aggregateName({ type, id })} is at sequence ${loaded.sequence}`
+      throw new GlynError('INVALID_ARGUMENT', `${text}; allowed: 1 to that one, or a moment`)
+    }
+  }
+
+  return {
+    async loadAggregate(type, id, options = {}) {
+      const aggregate = { type, id }
+      checkAggregateKey(aggregate)
+      if (options.at !== undefined) return await loadAt(aggregate, parseHistoryPoint(options.at), options)
+      const partition = partitionOf(aggregate)
+      const loading = router.route({
+        partition,
+        timeoutMs: checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs),
+        signal: options.signal,
+        here: () => host.load(partition, aggregate),
+        there: (peerId, attempt) => remote.load(peerId, partition, aggregate, attempt.timeoutMs),
+      })
+      const found = await suggesting({ UNKNOWN_AGGREGATE_TYPE: type }, loading)
+      const { sequence, state, index } = found
+      return { aggregate, sequence, state, position: { partition, index } }
+    },
+
+    async loadEvents(type, id, options = {}) {
+      const aggregate = { type, id }
+      checkAggregateKey(aggregate)
+      const range = {
+        fromSequence: checkPositive('fromSequence', options.fromSequence ?? 1),
+        limit: checkPositive('limit', options.limit ?? defaultEventsLimit),
+      }
+      const read = createPageReader(aggregate, options)
+      return (await collectPages(range, read)).map(toExactEnvelope)
+    },
+  }
+}
+
+const isCarryTombstone = ({ type, data }: StoredEvent): boolean =>
+  type === removedEventType && (JSON.parse(data) as Removed).reason === 'carried'
+
+/** `first` is the sequence of the earliest state that can still be rebuilt. */
+const removedBefore = ({ aggregateType, aggregateId, timeMs }: StoredEvent, first: number): GlynError =>
+  new GlynError(
+    'INVALID_ARGUMENT',
+    `at names a state of ${aggregateName({ type: aggregateType, id: aggregateId })} whose events are removed; allowed: from ${first} on, or from ${new Date(timeMs).toISOString()}`,
+  )
+
+/** A point in an aggregate's history, by sequence or by time: `--at 3`, `?at=2026-03-01T12:00Z`. */
+type HistoryPoint = { readonly sequence: number } | { readonly timeMs: number }
+
+/** Parses a sequence (a number or digits) or a timestamp. Throws INVALID_ARGUMENT that names `at`. */
+function parseHistoryPoint(at: unknown): HistoryPoint {
+  const text = typeof at === 'number' ? String(at) : at
+  if (typeof text === 'string' && /^\d{1,15}$/.test(text) && Number(text) > 0)
+    return { sequence: Number(text) }
+  const allowed = 'a sequence from 1 on, or the text of a moment, such as 2026-03-01T12:00Z'
+  return { timeMs: checkMoment('at', at, allowed) }
+}
