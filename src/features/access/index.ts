@@ -13,7 +13,7 @@ const learnTokensMs = 2000
 
 export interface AccessNeeds {
   readonly state: () => ClusterState
-  readonly controller: ControllerLog
+  readonly controller: Pick<ControllerLog, 'submit'>
   readonly catchUp: CatchUp
   readonly clock: Clock
 }

@@ -1,3 +1,4 @@
 // The queries (projections) of a node, and the API that asks them.
+export { eventSource } from './event-source.ts'
 export { createQueriesApi } from './queries-api.ts'
 export { type NodeQueries, startQueries } from './start-queries.ts'

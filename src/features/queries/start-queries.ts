@@ -1,35 +1,32 @@
-// The queries of a node: the files of the config directory and those given in code, fed from the node's feed.
+// Starts the queries (projections) of a node: the files in the config directory, and those passed in code.
+
 import { join } from 'node:path'
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { QueriesApi } from '../../api/queries-api.ts'
-import { entryPointUrl } from '../../core/entry-points.ts'
-import { formerNames, passesStored, toStoredFilter } from '../../core/event-filter.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { Log } from '../../core/log.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import type { CompleteNodeOptions } from '../../node/node-options.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
-import type { NodePorts } from '../../node/node-ports.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
 import { isTracing, traceBatch } from '../../platform/tracing.ts'
-import { decryptingFeed } from '../../readers/decrypt-events.ts'
+import type { StartThread } from '../../plugin/start-thread.ts'
+import type { AnyQuery, AnyQueryFunction } from '../../readers/query/define-query.ts'
 import { loadQueries } from '../../readers/query/load-queries.ts'
-import type { EventSource, QueryStatus } from '../../readers/query/query.ts'
+import type { QueryStatus } from '../../readers/query/query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
+import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
 import { watchQueries } from '../../readers/query/watch-queries.ts'
-import { upcastingFeed } from '../../readers/upcast-events.ts'
+import { type EventSourceNeeds, eventSource } from './event-source.ts'
 
 const askTimeoutMs = 10_000
-/** More entries are not looked at to say whether a query wants any of them. */
-const lookedAtMax = 16
 
 export interface NodeQueries {
   names(): readonly string[]
   status(): readonly QueryStatus[]
   deliver(message: QueryMessage): void
-  /** What is wrong with the folder of queries, a line each. */
+  /** Returns one line per problem in the folder of queries. */
   problems(): readonly string[]
   readonly api: Pick<QueriesApi, 'list' | 'rebuild' | 'pause' | 'resume'>
-  /** The answer as JSON in UTF-8. */
+  /** Returns the answer as JSON in UTF-8. */
   ask(
     name: string,
     question: string,
@@ -40,32 +37,41 @@ export interface NodeQueries {
       readonly after?: ReadonlyMap<number, number>
     },
   ): Promise<Uint8Array>
-  /** Questions without an answer yet. */
+  /** The number of questions that have no answer yet. */
   waiting(): number
   readonly host: QueryHost
   close(): Promise<void>
 }
 
-export async function startQueries(init: {
-  readonly options: CompleteNodeOptions
-  readonly directory: DataDirectory
-  readonly parts: NodeParts
+export interface QueriesNeeds extends EventSourceNeeds {
+  readonly clock: Clock
+  readonly log: Log
+  readonly options: {
+    readonly configDirectory: string | null
+    readonly queries?: readonly (AnyQuery | AnyQueryFunction)[]
+    readonly answerMbMax?: number
+  }
+  readonly directory: Pick<DataDirectory, 'path' | 'databasePath'>
+  /** Identifies the event history that the read models are built from. */
   readonly history: string
-  readonly ports: Pick<NodePorts, 'clock' | 'startThread' | 'readModels'>
-}): Promise<NodeQueries> {
-  const { options, directory, parts } = init
-  const { clock, startThread, readModels } = init.ports
-  const { configDirectory, log, answerMbMax } = options
+  readonly startThread: StartThread
+  /** Opens the read models of queries that are passed in code. By default they are files in the data directory. */
+  readonly readModels: { readonly directory: string; readonly connect: ConnectReadModel } | undefined
+}
+
+export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
+  const { options, directory, clock, log, startThread, readModels } = needs
+  const { configDirectory, answerMbMax } = options
   const queryDirectory = configDirectory === null ? null : join(configDirectory, 'queries')
   const folder = queryDirectory === null ? undefined : await loadQueries(queryDirectory)
   const host = createQueryHost({
     queries: [...(folder?.queries ?? []), ...(options.queries ?? [])],
     dataDirectory: readModels?.directory ?? directory.path,
     ...(readModels === undefined ? {} : { connect: readModels.connect }),
-    source: eventSource(parts, directory.databasePath),
+    source: eventSource(needs, directory.databasePath),
     clock,
     log,
-    history: init.history,
+    history: needs.history,
     startThread,
     ...(answerMbMax === undefined
       ? {}
@@ -105,54 +111,5 @@ export async function startQueries(init: {
       await watch?.close()
       await host.close()
     },
-  }
-}
-
-/** Workers read the log by themselves only where events need no upcast: the chains are functions of this thread. */
-export function eventSource(
-  {
-    feed: sealed,
-    sharedFeed,
-    erasure,
-    upcaster,
-    host,
-    order,
-  }: Pick<NodeParts, 'feed' | 'sharedFeed' | 'erasure' | 'upcaster' | 'host' | 'order'>,
-  databasePath: string | null,
-): EventSource {
-  const feed = upcastingFeed(decryptingFeed(sealed, erasure.cipher), upcaster)
-  return {
-    heads: feed.heads,
-    onAdvance: feed.onAdvance,
-    ...(feed.onTruncated === undefined ? {} : { onTruncated: feed.onTruncated }),
-    ...(order === undefined ? {} : { readCuts: order.readCuts }),
-    async read(partition, { filter, ...range }, options) {
-      if (filter === undefined) return await feed.read(partition, range, options)
-      const { renamed } = upcaster
-      const stored = { ...range, filter: toStoredFilter(filter, renamed) }
-      const page = await feed.read(partition, stored, options)
-      // What could not be upcast has its former name.
-      const isFormer = ({ aggregateType, type }: StoredEvent): boolean =>
-        renamed.get(aggregateType)?.has(type) === true
-      return formerNames(filter, renamed).length > 0 || page.events.some(isFormer)
-        ? { ...page, renamed }
-        : page
-    },
-    mayHold(filter, partition, { afterIndex, throughIndex }) {
-      if (filter.aggregateTypes === undefined && filter.eventTypes === undefined) return true
-      if (throughIndex - afterIndex > lookedAtMax) return true
-      const range = { afterIndex, throughIndex, limit: Number.POSITIVE_INFINITY }
-      const stored = toStoredFilter(filter, upcaster.renamed)
-      return host.recent(partition, range)?.some(event => passesStored(stored, event)) ?? true
-    },
-    localLog:
-      // The database of a node on a shared store holds no events.
-      databasePath === null || sharedFeed !== undefined || upcaster.isNeeded
-        ? null
-        : {
-            path: databasePath,
-            readerModule: entryPointUrl('readers/query/log-reader').href,
-            readableThrough: feed.readableThrough,
-          },
   }
 }

@@ -3,31 +3,47 @@
 // their own watcher and are always reloaded.
 import { existsSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
-import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
+import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { gatherAggregates, type LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
 import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
-import { hasCode, messageOf } from '../../core/errors.ts'
-import type { CompleteNodeOptions } from '../../node/node-options.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
+import { messageOf } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
 import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
 import { type FolderView, watchPluginFolder } from '../../plugin/watch-folder.ts'
 import type { HostedHandler } from '../../readers/reactions/hosted-reactions.ts'
 import { loadReactions } from '../../readers/reactions/load-reactions.ts'
+import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { EventUpcaster } from '../../readers/upcast-events.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { type ReplayNeeds, replayAggregates } from './replay-aggregates.ts'
 
 /** The plugins of a folder, with all their source files. */
 type Files = readonly Pick<CodePart, 'file' | 'hash'>[]
 
-/** The maximum number of aggregates per type that are replayed with new code, and the page size. */
-const replayedMax = 10_000
-const pageAggregates = 500
+interface CodeChange {
+  /** A hash of the folder's contents. Importing under a new generation bypasses the module cache. */
+  readonly generation: string
+  /** The files that were added, modified or deleted. */
+  readonly changed: readonly string[]
+  readonly view: FolderView
+}
 
-export interface CodeWatchInit {
-  readonly options: CompleteNodeOptions
+interface CodeFolder {
+  readonly name: string
+  readonly running: Files
+  /** Returns the files that run now. */
+  readonly reload: (change: CodeChange) => Promise<Files>
+}
+
+export interface ReloadNeeds extends ReplayNeeds {
+  readonly options: { readonly reload?: boolean; readonly aggregates?: readonly AnyAggregate[] }
   readonly configDirectory: string
   readonly clock: Clock
-  readonly parts: NodeParts
+  readonly host: Pick<AggregateHost, 'load' | 'codeChanged'>
+  readonly upcaster: Pick<EventUpcaster, 'codeChanged'>
+  readonly reactions: Pick<Reactions, 'reloadProcess' | 'reloadHandler' | 'setUnloadedProcesses'>
   readonly store: LocalStore
   /** All parts of the node share this map, so changes take effect immediately. */
   readonly bindings: Map<string, AggregateBinding>
@@ -46,12 +62,26 @@ export interface CodeWatchInit {
 }
 
 /** Returns a function that stops watching. */
-export function watchCode(init: CodeWatchInit): () => Promise<void> {
-  const { options, configDirectory, clock, parts, bindings, loaded } = init
-  const { log } = options
-  const isReloading = options.reload === true
-  const warned = new Set<string>()
+export function watchCode(needs: ReloadNeeds): () => Promise<void> {
+  const { loaded } = needs
   const stopped = new AbortController()
+  const handlerFiles = loaded.handlers.flatMap(one =>
+    typeof one === 'object' && 'contentHash' in one ? [one] : [],
+  )
+  const folders: readonly CodeFolder[] = [
+    {
+      name: 'aggregates',
+      running: loaded.aggregates,
+      reload: ({ generation }) => reloadAggregates(needs, generation, stopped.signal),
+    },
+    { name: 'processes', running: loaded.processes, reload: change => reloadProcesses(needs, change) },
+    {
+      name: 'handlers',
+      running: filesOf(handlerFiles),
+      reload: async change => reloadHandlers(needs, change),
+    },
+  ]
+  const warned = new Set<string>()
 
   /** Warns once per file. */
   function warnOutdated(files: readonly string[]): void {
@@ -59,171 +89,127 @@ export function watchCode(init: CodeWatchInit): () => Promise<void> {
       if (warned.has(file)) continue
       warned.add(file)
       const advice = 'start the node again, or develop with `glyn-node dev`'
-      log.warn({}, `${file} has changed since this node started, and is not used as it is now: ${advice}`)
-    }
-  }
-
-  async function reloadAggregates(generation: string): Promise<Files> {
-    const next = await gatherAggregates({ configDirectory, aggregates: options.aggregates ?? [], generation })
-    try {
-      init.check(next.bindings)
-    } catch (error) {
-      log.error({}, `the former code stays: ${messageOf(error)}`)
-      return next.parts
-    }
-    await nameLinkedCode(next, init.store)
-    const types = new Set([...bindings.keys(), ...next.bindings.keys()])
-    const changed = [...types].filter(
-      type => bindings.get(type)?.definitionId !== next.bindings.get(type)?.definitionId,
-    )
-    // The following updates must be synchronous, so that no command sees only some of them.
-    bindings.clear()
-    for (const [type, binding] of next.bindings) bindings.set(type, binding)
-    parts.host.codeChanged(new Set(changed))
-    parts.upcaster.codeChanged()
-    init.onProblems(next.problems)
-    for (const problem of next.problems) log.error({}, problem)
-    for (const type of changed) {
-      if (!bindings.has(type)) log.warn({}, `${type}: no file defines it now, and its commands are refused`)
-      else
-        void replay(type, bindings.get(type)).catch((error: unknown) =>
-          log.warn(
-            { error: String(error) },
-            `${type}: the new code is live, and its history was not replayed`,
-          ),
-        )
-    }
-    return next.parts
-  }
-
-  /** Replays the aggregates of this type that this node leads. The loader logs those that fail. */
-  async function replay(type: string, binding: AggregateBinding | undefined): Promise<void> {
-    const { engine, host } = parts
-    const isStale = (): boolean => stopped.signal.aborted || bindings.get(type) !== binding
-    let after: { readonly type: string; readonly id: string } | undefined
-    const found = { aggregates: 0, misfits: 0 }
-    for (let page = pageAggregates; page === pageAggregates && found.aggregates < replayedMax; ) {
-      const keys = init.store.aggregates({
-        type,
-        limit: pageAggregates,
-        commitIndexOf: partition => engine.status(partition)?.commitIndex ?? 0,
-        ...(after === undefined ? {} : { after }),
-      })
-      for (const key of keys) {
-        if (isStale()) return
-        const partition = parts.partitionOf(key)
-        if (engine.status(partition)?.canServe !== true) continue
-        found.aggregates += 1
-        try {
-          await host.load(partition, { type, id: key.id })
-        } catch (error) {
-          if (!hasCode(error, 'AGGREGATE_QUARANTINED')) throw error
-          found.misfits += 1
-        }
-      }
-      page = keys.length
-      after = keys.at(-1)
-    }
-    const { aggregates, misfits } = found
-    const text = `${type}: the new code is live`
-    if (aggregates === 0) log.info({}, text)
-    else if (misfits === 0) log.info({}, `${text}, and fits the history (aggregates replayed: ${aggregates})`)
-    else
-      log.error(
+      needs.log.warn(
         {},
-        `${text}, and does not fit the history of ${misfits} of ${aggregates} aggregates: see above`,
+        `${file} has changed since this node started, and is not used as it is now: ${advice}`,
       )
-  }
-
-  /** Warns about deleted handler and process files. */
-  function warnDeleted(changed: readonly string[]): void {
-    for (const file of changed)
-      if (!existsSync(file))
-        log.warn({}, `${file} is gone, and its code runs until the node is started again`)
-  }
-
-  /** Running instances keep their state. */
-  async function reloadProcesses(generation: string, changed: readonly string[]): Promise<Files> {
-    const folders = {
-      handlers: join(configDirectory, 'handlers'),
-      processes: join(configDirectory, 'processes'),
     }
-    const { processes, problems, unloaded, parts: files } = await loadReactions(folders, generation)
-    for (const problem of problems) log.error({}, problem)
-    for (const hosted of processes) {
-      const { name } = hosted.definition
-      try {
-        parts.reactions.reloadProcess(hosted)
-        log.info({}, `process ${name}: the code of its file is live`)
-        init.onProcess(name)
-      } catch (error) {
-        log.error({}, messageOf(error))
-      }
-    }
-    parts.reactions.setUnloadedProcesses(unloaded)
-    warnDeleted(changed)
-    return files
   }
 
-  async function reloadHandlers(_: string, changed: readonly string[], view: FolderView): Promise<Files> {
-    for (const plugin of view.files) {
-      if (!changed.includes(plugin.file)) continue
-      parts.reactions.reloadHandler(plugin)
-      log.info({}, `handler ${basename(plugin.file)}: the code of its file is live`)
-    }
-    warnDeleted(changed)
-    return filesOf(view.files)
-  }
-
-  const watches = [
-    watchFolder({ name: 'aggregates', running: loaded.aggregates, reload: reloadAggregates }),
-    watchFolder({ name: 'processes', running: loaded.processes, reload: reloadProcesses }),
-    watchFolder({
-      name: 'handlers',
-      running: filesOf(
-        loaded.handlers.flatMap(one => (typeof one === 'object' && 'contentHash' in one ? [one] : [])),
-      ),
-      reload: reloadHandlers,
-    }),
-  ]
-
-  function watchFolder(folder: {
-    readonly name: string
-    readonly running: Files
-    /** Returns the files that run now. */
-    readonly reload: (generation: string, changed: readonly string[], view: FolderView) => Promise<Files>
-  }) {
-    const directory = resolve(configDirectory, folder.name)
-    let running = new Map(folder.running.map(({ file, hash }) => [file, hash]))
-    let seen: ReadonlySet<string> | undefined
-    return watchPluginFolder({
-      directory,
-      clock,
-      parts: () => [...running.keys()],
-      async onChange(view) {
-        const others = [...running]
-          .filter(([file, hash]) => view.hashes.get(file) !== hash)
-          .map(([file]) => file)
-        const added = view.files.map(({ file }) => file).filter(file => seen !== undefined && !seen.has(file))
-        seen = new Set(view.files.map(({ file }) => file))
-        const changed = [...new Set([...others, ...added])]
-        if (changed.length === 0) return
-        if (!isReloading) {
-          warnOutdated(changed)
-          return
-        }
-        const text = JSON.stringify([view.files, view.helpersHash, [...view.hashes]])
-        const files = await folder.reload(hashBytes(Buffer.from(text)), changed, view)
-        running = new Map(files.map(({ file, hash }) => [file, hash]))
-      },
-      onTrouble: message => log.warn({}, message),
-    })
-  }
-
+  const watches = folders.map(folder => watchFolder(needs, folder, warnOutdated))
   return async () => {
     stopped.abort()
     await Promise.all(watches.map(watch => watch.close()))
   }
+}
+
+function watchFolder(
+  { options, configDirectory, clock, log }: ReloadNeeds,
+  folder: CodeFolder,
+  warnOutdated: (files: readonly string[]) => void,
+): { close(): Promise<void> } {
+  const directory = resolve(configDirectory, folder.name)
+  let running = new Map(folder.running.map(({ file, hash }) => [file, hash]))
+  let seen: ReadonlySet<string> | undefined
+  return watchPluginFolder({
+    directory,
+    clock,
+    parts: () => [...running.keys()],
+    async onChange(view) {
+      const modified = [...running]
+        .filter(([file, hash]) => view.hashes.get(file) !== hash)
+        .map(([file]) => file)
+      const added = view.files.map(({ file }) => file).filter(file => seen !== undefined && !seen.has(file))
+      seen = new Set(view.files.map(({ file }) => file))
+      const changed = [...new Set([...modified, ...added])]
+      if (changed.length === 0) return
+      if (options.reload !== true) {
+        warnOutdated(changed)
+        return
+      }
+      const text = JSON.stringify([view.files, view.helpersHash, [...view.hashes]])
+      const files = await folder.reload({ generation: hashBytes(Buffer.from(text)), changed, view })
+      running = new Map(files.map(({ file, hash }) => [file, hash]))
+    },
+    onTrouble: message => log.warn({}, message),
+  })
+}
+
+async function reloadAggregates(
+  needs: ReloadNeeds,
+  generation: string,
+  stopped: AbortSignal,
+): Promise<Files> {
+  const { options, configDirectory, bindings, log } = needs
+  const next = await gatherAggregates({ configDirectory, aggregates: options.aggregates ?? [], generation })
+  try {
+    needs.check(next.bindings)
+  } catch (error) {
+    log.error({}, `the former code stays: ${messageOf(error)}`)
+    return next.parts
+  }
+  await nameLinkedCode(next, needs.store)
+  const types = new Set([...bindings.keys(), ...next.bindings.keys()])
+  const changed = [...types].filter(
+    type => bindings.get(type)?.definitionId !== next.bindings.get(type)?.definitionId,
+  )
+  // The following updates must be synchronous, so that no command sees only some of them.
+  bindings.clear()
+  for (const [type, binding] of next.bindings) bindings.set(type, binding)
+  needs.host.codeChanged(new Set(changed))
+  needs.upcaster.codeChanged()
+  needs.onProblems(next.problems)
+  for (const problem of next.problems) log.error({}, problem)
+  for (const type of changed) {
+    const binding = bindings.get(type)
+    const isStale = (): boolean => stopped.aborted || bindings.get(type) !== binding
+    if (binding === undefined) log.warn({}, `${type}: no file defines it now, and its commands are refused`)
+    else
+      void replayAggregates(needs, type, isStale).catch((error: unknown) =>
+        log.warn({ error: String(error) }, `${type}: the new code is live, and its history was not replayed`),
+      )
+  }
+  return next.parts
+}
+
+/** Running instances keep their state. */
+async function reloadProcesses(needs: ReloadNeeds, { generation, changed }: CodeChange): Promise<Files> {
+  const { configDirectory, reactions, log } = needs
+  const folders = {
+    handlers: join(configDirectory, 'handlers'),
+    processes: join(configDirectory, 'processes'),
+  }
+  const { processes, problems, unloaded, parts: files } = await loadReactions(folders, generation)
+  for (const problem of problems) log.error({}, problem)
+  for (const hosted of processes) {
+    const { name } = hosted.definition
+    try {
+      reactions.reloadProcess(hosted)
+      log.info({}, `process ${name}: the code of its file is live`)
+      needs.onProcess(name)
+    } catch (error) {
+      log.error({}, messageOf(error))
+    }
+  }
+  reactions.setUnloadedProcesses(unloaded)
+  warnDeleted(log, changed)
+  return files
+}
+
+function reloadHandlers({ reactions, log }: ReloadNeeds, { changed, view }: CodeChange): Files {
+  for (const plugin of view.files) {
+    if (!changed.includes(plugin.file)) continue
+    reactions.reloadHandler(plugin)
+    log.info({}, `handler ${basename(plugin.file)}: the code of its file is live`)
+  }
+  warnDeleted(log, changed)
+  return filesOf(view.files)
+}
+
+/** Warns about deleted handler and process files. */
+function warnDeleted(log: Log, changed: readonly string[]): void {
+  for (const file of changed)
+    if (!existsSync(file)) log.warn({}, `${file} is gone, and its code runs until the node is started again`)
 }
 
 const filesOf = (files: readonly { readonly file: string; readonly contentHash: string }[]): Files =>

@@ -1,13 +1,10 @@
 // The extra startup steps of a node on a shared store: it waits for the store and binds to it.
 
-import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { readForming, rememberForming } from '../../cluster/node-settings.ts'
-import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import type { CompleteNodeOptions } from '../../node/node-options.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -114,62 +111,6 @@ export function startShared(init: {
       }
     },
   }
-}
-
-/**
- * A cluster stores its events either on its nodes or in a shared store. Throws CLUSTER_MISMATCH if this node differs.
- */
-export function checkStoreMode(
-  options: Pick<CompleteNodeOptions, 'dataDirectory'>,
-  settings: ClusterSettings | undefined,
-  shared: SharedStore | undefined,
-): void {
-  const mode = shared === undefined ? undefined : 'shared'
-  if (settings === undefined || settings.store === mode) return
-  const where = options.dataDirectory ?? 'this node'
-  throw new GlynError(
-    'CLUSTER_MISMATCH',
-    shared === undefined
-      ? `${where} belongs to cluster ${settings.clusterId}, whose events rest in a shared store; start it with the --store of its other nodes, or use another data directory`
-      : `${where} belongs to cluster ${settings.clusterId}, whose events rest on its nodes, and not in ${shared.location}; start it without --store, or use another data directory and move the events with export and import`,
-  )
-}
-
-/**
- * Throws INVALID_CONFIGURATION for features that need node-local stores. Subject keys live on a partition's replicas,
- * and refusing to start is better than storing personal data unencrypted. A deposed leader can still write to a shared
- * store, so a unique value could get a second holder.
- */
-export function checkShareable(
-  bindings: ReadonlyMap<string, AggregateBinding>,
-  shared: SharedStore | undefined,
-): void {
-  if (shared === undefined) return
-  const refuse = (isMeant: (definition: AnyAggregate) => boolean, why: string, advice: string): void => {
-    const types = [...bindings].filter(([, { definition }]) => isMeant(definition)).map(([type]) => type)
-    if (types.length === 0) return
-    throw new GlynError(
-      'INVALID_CONFIGURATION',
-      `aggregate ${types.join(', ')} ${why} in a shared store (${shared.location}); run it on nodes with stores of their own (without --store), or leave out ${advice}`,
-      { details: { types } },
-    )
-  }
-  refuse(
-    ({ subject }) => subject !== undefined,
-    'has a subject, whose data cannot be kept encrypted',
-    'its subject',
-  )
-  refuse(
-    ({ grouped }) => grouped === true,
-    'is grouped, and one command cannot change several aggregates',
-    '`grouped: true`',
-  )
-  refuse(({ claims }) => claims !== undefined, 'has claims, which cannot be kept unique', 'its claims')
-  refuse(
-    ({ ends, carry }) => ends !== undefined || carry !== undefined,
-    'has `ends` or `carry`, and no event can be removed',
-    'these',
-  )
 }
 
 // All nodes of a cluster must use the same shared store, or they would serve two different histories.

@@ -1,0 +1,2 @@
+// Watches the code files of a running node, and reloads them during development.
+export { watchCode } from './watch-code.ts'
