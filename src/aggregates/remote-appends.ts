@@ -1,7 +1,5 @@
 // Sends batches of external events to the leader of their partition.
 
-import { checkAppend } from '../api/check-append.ts'
-import type { GivenAppend } from '../api/node-api.ts'
 import { GlynError } from '../core/errors.ts'
 import { ownIdPrefix } from '../core/system-types.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -13,6 +11,7 @@ import {
   decodeAppendRequest,
   encodeAppendAnswers,
   encodeAppendRequest,
+  type FramedAppend,
 } from './append-frame.ts'
 import type { AppendAnswer } from './external-appends.ts'
 
@@ -42,6 +41,8 @@ export function serveAppends(
   rpc: Rpc,
   init: {
     readonly host: Pick<AggregateHost, 'append'>
+    /** Applies the same validation as the API. Throws an error whose message starts with `where`. */
+    readonly checkAppend: (input: FramedAppend, where: string) => FramedAppend
     readonly checkPartition: (partition: number, aggregate: Append['aggregate']) => void
     readonly leaderWait: LeaderWait
     readonly isMember: (peerId: string) => boolean
@@ -50,7 +51,7 @@ export function serveAppends(
   rpc.serve(appendMethod, async (from, body) => {
     const { partition, appends } = decodeAppendRequest(body)
     const checked = appends.map((input, index) => {
-      const append = checkAppend(input, `append ${index + 1}`)
+      const append = init.checkAppend(input, `append ${index + 1}`)
       init.checkPartition(partition, append.aggregate)
       if (!init.isMember(from)) refuseOwnIds(append)
       return { ...append, partition }
@@ -62,7 +63,7 @@ export function serveAppends(
 }
 
 /** A client may not use the command ids that are reserved for reactions. */
-function refuseOwnIds({ commandId }: GivenAppend): void {
+function refuseOwnIds({ commandId }: FramedAppend): void {
   if (!commandId.startsWith(ownIdPrefix)) return
   const text = `command id is ${JSON.stringify(commandId)}; allowed: one that does not begin with ${ownIdPrefix}`
   throw new GlynError('INVALID_ARGUMENT', text)

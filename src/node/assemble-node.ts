@@ -2,6 +2,7 @@
 
 import { checkPartition, serveAggregates } from '../aggregates/remote-aggregates.ts'
 import { serveAppends } from '../aggregates/remote-appends.ts'
+import { checkAppend } from '../api/check-append.ts'
 import { assembleCluster } from '../cluster/assemble-cluster.ts'
 import { createChangeLog } from '../cluster/change-log.ts'
 import { createClusterView } from '../cluster/cluster-view.ts'
@@ -98,5 +99,5 @@ function serveCommands(node: Kernel & EventParts & Pick<NodePartsInit, 'settings
     },
   }
   serveAggregates(node.rpc, served)
-  serveAppends(node.rpc, served)
+  serveAppends(node.rpc, { ...served, checkAppend })
 }
