@@ -8,7 +8,7 @@ import { readClusterSettings } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { watchCode } from '../features/reload/watch-code.ts'
-import { checkShareable } from '../features/shared-store/shared-start.ts'
+import { checkShareable } from '../features/shared-store/index.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reactions/hosted-reactions.ts'
 import { loadReactions } from '../readers/reactions/load-reactions.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -84,6 +84,7 @@ export async function loadApplicationCode(
       return watchCode({
         ...context,
         options,
+        log: options.log,
         configDirectory,
         bindings,
         loaded: { aggregates: loaded.parts, processes: files.parts, handlers },

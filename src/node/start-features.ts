@@ -23,6 +23,7 @@ import { startConsumers } from '../features/consumers/index.ts'
 import { startDeadLetters } from '../features/dead-letters/index.ts'
 import { findUnencryptedReasons } from '../features/dead-letters/unencrypted-reasons.ts'
 import { createErasureApi } from '../features/erasure/erasure-api.ts'
+import { startLeftBehind } from '../features/left-behind/index.ts'
 import { startMessages } from '../features/messages/index.ts'
 import { createQueriesApi } from '../features/queries/queries-api.ts'
 import type { NodeQueries } from '../features/queries/start-queries.ts'
@@ -151,6 +152,7 @@ export function startFeatures(context: NodeContext, inputs: FeatureInputs): Runn
       ...subscriptions,
       ...consumers.api,
       ...deadLetters.api,
+      leftBehind: startLeftBehind({ ...context, ...commands, leaders: consumers.leaders }),
       archive: archive.api,
       ...erasure,
       ...retention.api,

@@ -31,7 +31,7 @@ import {
 } from '../features/archive/offload/offloaded-history.ts'
 import { attachStore } from '../features/glyn-store/index.ts'
 import { startQueries } from '../features/queries/start-queries.ts'
-import { checkStoreMode, type SharedStart, startShared } from '../features/shared-store/shared-start.ts'
+import { checkStoreMode, type SharedStart, startShared } from '../features/shared-store/index.ts'
 import { createRpc } from '../mesh/create-rpc.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
@@ -286,7 +286,16 @@ async function createContext(
 ): Promise<NodeContext> {
   const { store, keys } = directory
   const history = readHistory(store, settings.clusterId)
-  const queries = await startQueries({ ...parts, options, directory, parts, history, ports })
+  const queries = await startQueries({
+    ...parts,
+    options,
+    directory,
+    history,
+    log: options.log,
+    clock: ports.clock,
+    startThread: ports.startThread,
+    readModels: ports.readModels,
+  })
   shutdown.onClose(() => queries.close())
   shutdown.onClose(parts.inbox.onMessage(message => queries.deliver(message)))
   return {
