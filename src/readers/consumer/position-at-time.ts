@@ -1,10 +1,10 @@
 // Finds the position in a partition at which the events since a given time begin. Leaders assign event times in order,
 // so sampling narrows the search. Only imported events have times that are out of order.
+
 import type { Clock } from '../../core/clock.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { pastIdPrefix } from '../../core/system-types.ts'
-import { requireProgress } from '../../store/event-page.ts'
-import { nextTurn } from '../../time/waiting.ts'
+import { scanPages } from '../../store/scan-pages.ts'
 import type { ReactionLog } from '../reactions/reaction.ts'
 
 /** The log is sampled in this many segments. A segment is scanned unless its ends show that it is entirely earlier. */
@@ -27,15 +27,13 @@ export async function positionAtTime(
     range: { readonly afterIndex: number; readonly throughIndex: number; readonly limit: number },
     isWanted: (row: StoredEvent) => boolean,
   ): Promise<StoredEvent | undefined> {
-    let { afterIndex, limit } = range
-    while (afterIndex < range.throughIndex) {
-      const read = await store.readPartition(partition, { ...range, afterIndex, limit })
-      const page = requireProgress(read, { partition, afterIndex })
-      const found = page.events.find(row => !row.commandId.startsWith(pastIdPrefix) && isWanted(row))
+    const read = (afterIndex: number): ReturnType<ReactionLog['readPartition']> => {
+      const limit = afterIndex === range.afterIndex ? range.limit : pageRows
+      return store.readPartition(partition, { ...range, afterIndex, limit })
+    }
+    for await (const { events } of scanPages(read, { ...range, partition, clock })) {
+      const found = events.find(row => !row.commandId.startsWith(pastIdPrefix) && isWanted(row))
       if (found !== undefined) return found
-      afterIndex = page.throughIndex
-      limit = pageRows
-      await nextTurn(clock)
     }
     return undefined
   }
