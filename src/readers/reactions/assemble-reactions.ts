@@ -2,14 +2,12 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { type RemoteAggregates, sendCommand } from '../../aggregates/remote-aggregates.ts'
+import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { toStoredFilter } from '../../core/event-filter.ts'
 import type { Log } from '../../core/log.ts'
-import type { StoredEvent } from '../../core/record.ts'
-import type { EventOrder } from '../../features/ordering/event-order.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
 import { traced } from '../../platform/tracing.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import type { Feed } from '../../pubsub/feed.ts'
@@ -32,8 +30,13 @@ import { readEvent } from '../read-event.ts'
 import { type EventUpcaster, upcastPage } from '../upcast-events.ts'
 import { createCheckpointNotes } from './checkpoint-notes.ts'
 import type { HostedHandler, HostedProcess } from './hosted-reactions.ts'
-import type { ReactionLog } from './reaction.ts'
+import type { ReactionEnvironment, ReactionLog } from './reaction.ts'
 import { createReactions, type Reactions } from './reactions.ts'
+
+/** The part of the global order that reactions and ordered consumers use. */
+interface GlobalOrder
+  extends Pick<AllEvents, 'readCuts' | 'findPassed'>,
+    Required<Pick<ReactionEnvironment, 'whenReached'>> {}
 
 export function assembleReactions(init: {
   readonly store: LocalStore
@@ -51,7 +54,7 @@ export function assembleReactions(init: {
   readonly onForgotten: (listener: () => void) => void
   readonly feed: Feed
   /** Returns undefined on a shared store. */
-  readonly order: () => EventOrder | undefined
+  readonly order: () => GlobalOrder | undefined
   /** Whether aggregates of this type have a `subject`. */
   readonly isPersonal: (type: string) => boolean
   readonly upcaster: EventUpcaster
@@ -61,10 +64,8 @@ export function assembleReactions(init: {
   readonly level: () => number
   readonly router: Router
   readonly remote: RemoteAggregates
-  readonly self: string
-  readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly engine: Pick<RaftEngine, 'status'>
-  readonly checkMember: (peerId: string) => void
   readonly isConnected: (peerId: string) => boolean
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]
@@ -73,36 +74,12 @@ export function assembleReactions(init: {
   readonly host: () => AggregateHost
 }): Reactions {
   const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host } = init
-  const opened = (
-    rows: readonly StoredEvent[] | Promise<readonly StoredEvent[]>,
-  ): readonly StoredEvent[] | Promise<readonly StoredEvent[]> =>
-    rows instanceof Promise ? rows.then(found => found.map(cipher.open)) : rows.map(cipher.open)
   const reactions: Reactions = createReactions({
     startThread: init.startThread,
     environment: {
       store:
         shared === undefined || sharedFeed === undefined
-          ? {
-              readAggregate: (aggregate, range) =>
-                upcastPage({ upcaster, clock }, range, page =>
-                  opened(readWithFetch(store, () => store.readAggregate(aggregate, { ...range, ...page }))),
-                ),
-              readPartition(partition, { filter, ...range }) {
-                const recent = filter === undefined ? host().recent(partition, range) : undefined
-                if (recent !== undefined)
-                  return { events: upcaster.upcast(recent), throughIndex: range.throughIndex }
-                const stored =
-                  filter === undefined ? {} : { filter: toStoredFilter(filter, upcaster.renamed) }
-                const openPage = ({ events, throughIndex }: EventPage): EventPage => ({
-                  events: upcaster.upcast(events.map(cipher.open)),
-                  throughIndex,
-                })
-                const page = readWithFetch(store, () =>
-                  store.readPartition(partition, { ...range, ...stored }),
-                )
-                return page instanceof Promise ? page.then(openPage) : openPage(page)
-              },
-            }
+          ? createLocalReactionLog(init)
           : createSharedReactionLog(shared, sharedFeed.log, { upcaster, clock }),
       ...(shared === undefined ? { all: readAll(init) } : {}),
       renamed: upcaster.renamed,
@@ -146,12 +123,12 @@ function readAll(init: {
   readonly upcaster: EventUpcaster
   readonly clock: Clock
   readonly partitionOf: (aggregate: AggregateKey) => number
-  readonly order: () => EventOrder | undefined
+  readonly order: () => GlobalOrder | undefined
   readonly onForgotten: (listener: () => void) => void
 }): AllEvents {
   const { upcaster, clock, partitionOf } = init
   const feed = decryptingFeed(init.feed, init.cipher)
-  const order = (): EventOrder => {
+  const order = (): GlobalOrder => {
     const found = init.order()
     invariant(found !== undefined, 'only on a shared store there is no order')
     return found
@@ -180,8 +157,36 @@ function readAll(init: {
   }
 }
 
-// Adapts the log of a shared store for reactions.
+/** Adapts this node's own log for reactions. Rows are decrypted and upcast. */
+function createLocalReactionLog(init: {
+  readonly store: LocalStore
+  readonly clock: Clock
+  readonly cipher: SubjectCipher
+  readonly upcaster: EventUpcaster
+  readonly host: () => Pick<AggregateHost, 'recent'>
+}): ReactionLog {
+  const { store, clock, cipher, upcaster, host } = init
+  const openPage = ({ events, throughIndex }: EventPage): EventPage => ({
+    events: upcaster.upcast(events.map(cipher.open)),
+    throughIndex,
+  })
+  return {
+    readAggregate: (aggregate, range) =>
+      upcastPage({ upcaster, clock }, range, page => {
+        const rows = readWithFetch(store, () => store.readAggregate(aggregate, { ...range, ...page }))
+        return rows instanceof Promise ? rows.then(found => found.map(cipher.open)) : rows.map(cipher.open)
+      }),
+    readPartition(partition, { filter, ...range }) {
+      const recent = filter === undefined ? host().recent(partition, range) : undefined
+      if (recent !== undefined) return { events: upcaster.upcast(recent), throughIndex: range.throughIndex }
+      const stored = filter === undefined ? {} : { filter: toStoredFilter(filter, upcaster.renamed) }
+      const page = readWithFetch(store, () => store.readPartition(partition, { ...range, ...stored }))
+      return page instanceof Promise ? page.then(openPage) : openPage(page)
+    },
+  }
+}
 
+/** Adapts the log of a shared store for reactions. */
 const createSharedReactionLog = (
   store: Pick<SharedStore, 'readStream'>,
   log: Pick<SharedLog, 'read'>,

@@ -2,10 +2,9 @@
 // voter keeps only the leader's latest note. A new leader also asks the other voters, because a newly promoted voter
 // has no note.
 
+import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import { hasCode } from '../../core/errors.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
 import type { LogReader } from '../../raft/raft.ts'
 import type { RaftEngine } from '../../replication/raft-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
@@ -13,8 +12,6 @@ import type { LocalStore } from '../../store/store.ts'
 import type { CheckpointPositions } from './checkpoint-keys.ts'
 import type { PositionStore } from './reaction.ts'
 
-const keepMethod = 'reactions.keep'
-const keptMethod = 'reactions.kept'
 /** Handlers wait for this request at the start of a leadership. */
 const askTimeoutMs = 1000
 /** How often a connected but silent voter is asked while no other voter has a note. */
@@ -34,15 +31,13 @@ interface Note {
 const settingOf = (partition: number): string => `places/${partition}`
 
 export function createCheckpointNotes(init: {
-  readonly self: string
-  readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly store: Pick<LocalStore, 'settings' | 'write' | 'log' | 'fetch'>
   readonly engine: Pick<RaftEngine, 'status'>
-  /** Throws unless the peer is a member. */
-  readonly checkMember: (peerId: string) => void
   readonly isConnected: (peerId: string) => boolean
 }): PositionStore {
-  const { self, rpc, store, engine } = init
+  const { members, store, engine } = init
+  const { self } = members
   let number = 0
 
   const noteOf = (partition: number): Note | undefined => {
@@ -63,30 +58,27 @@ export function createCheckpointNotes(init: {
     return true
   }
 
-  rpc.serve(keepMethod, async (from, body) => {
-    init.checkMember(from)
-    const { partition, note } = decodeJson<{ readonly partition: number; readonly note: Note }>(body)
-    return encodeJson(await saveLocally(partition, note))
-  })
-  rpc.serve(keptMethod, (from, body) => {
-    init.checkMember(from)
-    return encodeJson(noteOf(decodeJson<{ readonly partition: number }>(body).partition) ?? null)
-  })
+  const keepNote = members.method<{ readonly partition: number; readonly note: Note }, boolean>(
+    'reactions.keep',
+    ({ partition, note }) => saveLocally(partition, note),
+  )
+  const keptNote = members.method<{ readonly partition: number }, Note | null>(
+    'reactions.kept',
+    ({ partition }) => noteOf(partition) ?? null,
+  )
 
   const votersOf = (partition: number): readonly string[] =>
     engine.status(partition)?.configuration.voters.map(peerIdOf) ?? []
 
   /** Returns null if the peer is disconnected or its release does not support notes. */
-  async function ask<Answer>(
+  async function ask<Request, Answer>(
     peerId: string,
-    method: string,
-    request: object,
+    method: MemberMethod<Request, Answer>,
+    request: Request,
   ): Promise<Answer | null | 'silent'> {
     if (!init.isConnected(peerId)) return null
     try {
-      return decodeJson<Answer>(
-        await rpc.request(peerId, method, encodeJson(request), { timeoutMs: askTimeoutMs }),
-      )
+      return await method.on(peerId, request, { timeoutMs: askTimeoutMs })
     } catch (error) {
       return hasCode(error, 'INVALID_ARGUMENT') ? null : 'silent'
     }
@@ -96,7 +88,7 @@ export function createCheckpointNotes(init: {
   async function askOthers(partition: number): Promise<readonly Note[]> {
     const others = votersOf(partition).filter(peerId => peerId !== self)
     for (let asks = 1; ; asks += 1) {
-      const answers = await Promise.all(others.map(peerId => ask<Note>(peerId, keptMethod, { partition })))
+      const answers = await Promise.all(others.map(peerId => ask(peerId, keptNote, { partition })))
       const notes = answers.filter(answer => answer !== null && answer !== 'silent')
       const isKnown = notes.length > 0 || noteOf(partition) !== undefined || !answers.includes('silent')
       if (isKnown || asks === asksMax) return notes
@@ -122,9 +114,7 @@ export function createCheckpointNotes(init: {
       number += 1
       const note: Note = { term, number, positions, index, hash: toText(hash) }
       const kept = votersOf(partition).map(peerId =>
-        peerId === self
-          ? saveLocally(partition, note)
-          : ask<boolean>(peerId, keepMethod, { partition, note }),
+        peerId === self ? saveLocally(partition, note) : ask(peerId, keepNote, { partition, note }),
       )
       return (await Promise.all(kept)).every(isKept => isKept === true)
     },

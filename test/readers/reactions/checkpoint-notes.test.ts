@@ -1,5 +1,7 @@
 // How far handlers are, kept beside the log: on every voter, or else in the log, and of no other history.
+
 import t from 'tap'
+import { createMemberCalls, type MemberCallsInit } from '../../../src/cluster/member-calls.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import type { Outcome } from '../../../src/core/outcome.ts'
@@ -27,10 +29,22 @@ function createReplicas(names: readonly string[]) {
     const own = new Map<string, Served>()
     served.set(self, own)
     const facts = { term: 1, hash: (index: number): number | undefined => (index > 0 ? index : undefined) }
+    const rpc: MemberCallsInit['rpc'] = {
+      serve: (method, handler) => void own.set(method, handler),
+      async request(peerId, method, body) {
+        const handler = served.get(peerId)?.get(method)
+        const left = busy.get(peerId) ?? 0
+        busy.set(peerId, left - 1)
+        if (left > 0) throw new GlynError('TIMEOUT', `${peerId} is busy`)
+        if (handler === undefined) throw new GlynError('INVALID_ARGUMENT', `rpc method is "${method}"`)
+        return await handler(self, body)
+      },
+    }
+    const calls = createMemberCalls({ self, rpc, log: silentLog } as MemberCallsInit)
     const places = createCheckpointNotes({
-      self,
+      // Every replica counts as a member.
+      members: { self, method: (name, handle) => calls.method(name, handle, { authorize() {} }) },
       isConnected: peerId => !away.has(peerId),
-      checkMember() {},
       engine: {
         status: () =>
           ({
@@ -52,18 +66,6 @@ function createReplicas(names: readonly string[]) {
           term: () => undefined,
           entries: () => [],
         }),
-      },
-      rpc: {
-        serve: (method, handler) => void own.set(method, handler),
-        async request(peerId, method, body) {
-          const handler = served.get(peerId)?.get(method)
-          const left = busy.get(peerId) ?? 0
-          busy.set(peerId, left - 1)
-          if (left > 0) throw new GlynError('TIMEOUT', `${peerId} is busy`)
-          if (handler === undefined) throw new GlynError('INVALID_ARGUMENT', `rpc method is "${method}"`)
-          return await handler(self, body)
-        },
-        close() {},
       },
     })
     return { facts, places, forget: () => own.clear() }
