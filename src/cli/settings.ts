@@ -2,188 +2,35 @@
 // same name in every source.
 import { existsSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { multiaddr } from '@multiformats/multiaddr'
 import { z } from 'zod'
 import { GlynError } from '../core/errors.ts'
-import { limits } from '../core/limits.ts'
-import { archiveLocations, isArchiveLocation } from '../features/archive/locations/open-object-store.ts'
-import { contactAddresses, parseContactAddress } from '../mesh/listen-address.ts'
+import { type NodeSettings, nodeSettings } from '../options/node-settings.ts'
+import { type SettingValue, valueKinds } from '../options/setting-values.ts'
 import { cleanParts, cleanPath, cleanValue, findPath, findPlaceholder, isForeignPath } from './clean-value.ts'
 import { type Complaint, readGlynYaml } from './read-glyn-yaml.ts'
 import { findStrayVariables, variableOf } from './variables.ts'
 
-interface Setting {
-  readonly schema: z.ZodType
-  /** The description that follows "allowed: " in messages. */
-  readonly allowed: string
-  readonly isList?: boolean
-  /** True if the value is the path of a file or folder. */
-  readonly isPath?: boolean
-  /** True if the value may contain a password, which messages must redact. */
-  readonly hasSecret?: boolean
+const { file, httpUrl, contactAddress } = valueKinds
+
+/** The settings of the commands that call a node. The node's own settings come from the option table. */
+const clientSettings = {
+  'client-cert': file('a file with a certificate in PEM'),
+  'client-key': file('a file with the key of client-cert in PEM'),
+  url: { schema: httpUrl.optional(), allowed: 'http://host:port' },
+  peer: { ...contactAddress, schema: contactAddress.schema.optional() },
+} as const satisfies Record<string, SettingValue>
+
+const settings = { ...nodeSettings, ...clientSettings }
+
+type AllSettings = NodeSettings & {
+  readonly [Name in keyof typeof clientSettings]: z.output<(typeof clientSettings)[Name]['schema']>
 }
-
-const wholeNumber = (min: number, max: number) => z.coerce.number().int().min(min).max(max)
-const address = (isFine: (names: readonly string[]) => boolean) =>
-  z.string().refine(text => {
-    try {
-      return isFine(
-        multiaddr(text)
-          .getComponents()
-          .map(({ name }) => name),
-      )
-    } catch {
-      // The value is not a multiaddr. The complaint describes what is allowed.
-      return false
-    }
-  })
-const transport = address(names => names.includes('tcp'))
-function isContactAddress(text: string): boolean {
-  try {
-    parseContactAddress(text)
-    return true
-  } catch {
-    // The complaint says what is allowed.
-    return false
-  }
-}
-const boolean = z.preprocess(
-  value => (/^(true|1)$/i.test(String(value)) ? true : /^(false|0)$/i.test(String(value)) ? false : value),
-  z.boolean(),
-)
-const name = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/)
-const text = z.string().min(1)
-const hostAndPort = z
-  .string()
-  .regex(/^(\[[0-9a-fA-F:]+\]|[^\s:/[\]]+):\d{1,5}$/)
-  .refine(value => Number(value.slice(value.lastIndexOf(':') + 1)) <= 65_535)
-const nameForm = 'letters, digits, _ . -, at most 128'
-/** Accepts free-form names, such as those of machines. */
-const nameOfNode = z.string().regex(/^(?! )[^\p{Cc}\p{Cs}\uFEFF]{1,128}(?<! )$/u)
-
-/** This is more nodes than a deployment plausibly starts at once. */
-const expectMax = 100
-
-const keepAliveMsMax = 86_400_000
-/** The memory limit of a thread. */
-const answerMbHighest = 512
-
-/** Parses a duration to milliseconds. Only 0 needs no unit. */
-const duration = z.coerce
-  .string()
-  .regex(/^(0|\d{1,6}[smhd])$/)
-  .transform(value => Number.parseInt(value, 10) * (msOf[value.at(-1) ?? ''] ?? 0))
-const msOf: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
-
-const settings = {
-  topic: { schema: name, allowed: nameForm },
-  scope: { schema: name.default('default'), allowed: nameForm },
-  'data-dir': { schema: text.default('./data'), allowed: 'a folder', isPath: true },
-  store: {
-    schema: z
-      .string()
-      .regex(/^(sqlite|memory|postgres(ql)?:\/\/.+)$/)
-      .default('sqlite'),
-    allowed: 'sqlite, memory, postgres://user:password@host:5432/database',
-    hasSecret: true,
-  },
-  listen: {
-    schema: z.array(transport).min(1).default(['/ip4/127.0.0.1/tcp/0']),
-    allowed: 'multiaddrs with /tcp/, such as /ip4/127.0.0.1/tcp/4001',
-    isList: true,
-  },
-  announce: {
-    schema: z.array(transport).default([]),
-    allowed: 'multiaddrs with /tcp/, such as /dns4/node-1.example.org/tcp/4001',
-    isList: true,
-  },
-  bootstrap: {
-    schema: z.array(z.string().refine(isContactAddress)).default([]),
-    allowed: contactAddresses,
-    isList: true,
-  },
-  expect: {
-    schema: wholeNumber(1, expectMax).optional(),
-    allowed: `a whole number from 1 to ${expectMax}: how many empty nodes form the cluster`,
-  },
-  partitions: {
-    schema: wholeNumber(1, limits.partitionsMax).default(32),
-    allowed: `a whole number from 1 to ${limits.partitionsMax}`,
-  },
-  replicas: {
-    schema: wholeNumber(1, limits.replicasMax)
-      .refine(count => count % 2 === 1)
-      .default(3),
-    allowed: `an odd number from 1 to ${limits.replicasMax}`,
-  },
-  'replace-after': { schema: duration.optional(), allowed: '0 (never), or a time such as 90s, 10m, 2h' },
-  zone: {
-    schema: nameOfNode.optional(),
-    allowed: 'a text of at most 128 characters, without control characters',
-  },
-  role: { schema: z.enum(['full', 'query']).default('full'), allowed: 'full, query' },
-  http: { schema: hostAndPort.optional(), allowed: 'host:port, such as 127.0.0.1:8080' },
-  'http-token-file': { schema: text.optional(), allowed: 'a file', isPath: true },
-  'http-cert': { schema: text.optional(), allowed: 'a file with a certificate in PEM', isPath: true },
-  'http-key': { schema: text.optional(), allowed: 'a file with the key of http-cert in PEM', isPath: true },
-  'http-client-ca': { schema: text.optional(), allowed: 'a file with a certificate in PEM', isPath: true },
-  'http-origin': {
-    schema: z.array(z.url({ protocol: /^https?$/ }).transform(url => new URL(url).origin)).default([]),
-    allowed: 'the address that browsers show, such as https://glyn.example.org',
-    isList: true,
-  },
-  'http-keep-alive': {
-    schema: duration.refine(ms => ms > 0 && ms <= keepAliveMsMax).optional(),
-    allowed: 'a time of at most a day, such as 72s, 10m: longer than the load balancer in front keeps it',
-  },
-  'compress-after': {
-    schema: wholeNumber(0, Number.MAX_SAFE_INTEGER).optional(),
-    allowed: 'a whole number of events, such as 1000000',
-  },
-  archive: { schema: z.string().refine(isArchiveLocation).optional(), allowed: archiveLocations },
-  'keys-to': { schema: z.string().refine(isArchiveLocation).optional(), allowed: archiveLocations },
-  'keep-local': {
-    schema: duration.refine(ms => ms > 0).optional(),
-    allowed: 'a time above 0 with its unit, such as 12h, 30d',
-  },
-  'archive-alone': { schema: boolean.default(false), allowed: 'true, false' },
-  'answer-mb-max': {
-    schema: wholeNumber(1, answerMbHighest).optional(),
-    allowed: `a whole number from 1 to ${answerMbHighest}`,
-  },
-  'access-log': { schema: boolean.default(false), allowed: 'true, false' },
-  'secret-file': { schema: text.optional(), allowed: 'a file made by `glyn-node keygen`', isPath: true },
-  'next-secret-file': { schema: text.optional(), allowed: 'a file made by `glyn-node keygen`', isPath: true },
-  mdns: { schema: boolean.default(false), allowed: 'true, false' },
-  name: {
-    schema: nameOfNode.optional(),
-    allowed: 'a text of at most 128 characters, without control characters',
-  },
-  'log-level': {
-    schema: z.enum(['debug', 'info', 'warn', 'error', 'silent']).default('info'),
-    allowed: 'debug, info, warn, error, silent',
-  },
-  'client-cert': { schema: text.optional(), allowed: 'a file with a certificate in PEM', isPath: true },
-  'client-key': {
-    schema: text.optional(),
-    allowed: 'a file with the key of client-cert in PEM',
-    isPath: true,
-  },
-  url: { schema: z.url({ protocol: /^https?$/ }).optional(), allowed: 'http://host:port' },
-  peer: {
-    schema: z.string().refine(isContactAddress).optional(),
-    allowed: contactAddresses,
-  },
-} as const satisfies Record<string, Setting>
-
-export type SettingName = keyof typeof settings
-export type Settings<Name extends SettingName = SettingName> = {
-  readonly [Key in Name]: z.output<(typeof settings)[Key]['schema']>
-}
+export type SettingName = keyof AllSettings
+export type Settings<Name extends SettingName = SettingName> = Pick<AllSettings, Name>
 
 /** Parses one value as `loadSettings` does. Throws INVALID_ARGUMENT naming what is allowed. */
 export function parseSetting<Name extends SettingName>(key: Name, value: string): Settings<Name>[Name] {
-  const { schema, allowed }: Setting = settings[key]
+  const { schema, allowed }: SettingValue = settings[key]
   const result = schema.safeParse(value)
   if (result.success) return result.data as Settings<Name>[Name]
   throw new GlynError('INVALID_ARGUMENT', `${key} is ${JSON.stringify(value)}; allowed: ${allowed}`)
@@ -191,23 +38,25 @@ export function parseSetting<Name extends SettingName>(key: Name, value: string)
 
 /** Returns the values of an enum setting, or null for any other name. */
 export function choicesOf(name: string): readonly string[] | null {
-  const setting = Object.entries<Setting>(settings).find(([key]) => key === name)
+  const setting = Object.entries<SettingValue>(settings).find(([key]) => key === name)
   const schema = setting?.[1].schema
   const inner = schema instanceof z.ZodDefault ? schema.unwrap() : schema
   return inner instanceof z.ZodEnum ? inner.options.map(String) : null
 }
 
-/** Returns the description of a setting's allowed values. */
-export const allowedFor = (name: SettingName): string => settings[name].allowed
-
 /** Converts a setting's name to its key in glyn.yaml: `data-dir` becomes `dataDir`. */
 export const toFileKey = (key: string): string =>
   key.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
-/** The keys that glyn.yaml may contain. Client-only settings are excluded. */
-const fileSettings = Object.keys(settings)
-  .filter(key => !['url', 'peer', 'client-cert', 'client-key'].includes(key))
-  .map(toFileKey)
+/** The keys that glyn.yaml may contain, in the order in which a message about an unknown key lists them. */
+const fileSettings = withHistoryAfterHttp(Object.keys(nodeSettings)).map(toFileKey)
+
+/** Reorders the settings from the order of `--help`, which has the history settings before those of HTTP. */
+function withHistoryAfterHttp(names: readonly string[]): readonly string[] {
+  const history = names.slice(names.indexOf('compress-after'), names.indexOf('zone'))
+  const others = names.filter(name => !history.includes(name))
+  return others.toSpliced(others.indexOf('answer-mb-max'), 0, ...history)
+}
 
 export interface Sources {
   /** Values by long flag name. An absent flag is undefined, and a list is an array. */
@@ -243,7 +92,7 @@ export function loadSettings<const Name extends SettingName>(
   const explicit: Name[] = []
   const notes: string[] = []
   for (const key of keys) {
-    const setting: Setting = settings[key]
+    const setting: SettingValue = settings[key]
     const { value, source } = findValue(key, setting, { ...sources, file })
     if (value !== undefined) explicit.push(key)
     const doubt = typeof value === 'string' ? doubtOf(setting, value, sources) : undefined
@@ -283,7 +132,7 @@ export function loadSettings<const Name extends SettingName>(
  * is rejected, because it would be created empty.
  */
 function doubtOf(
-  { isPath = false, hasSecret = false }: Setting,
+  { isPath = false, hasSecret = false }: SettingValue,
   value: string,
   sources: Sources,
 ): { readonly text: string; readonly isRefused: boolean } | undefined {
@@ -304,7 +153,7 @@ const withoutSecret = (value: unknown): unknown =>
 
 function findValue(
   key: string,
-  setting: Setting,
+  setting: SettingValue,
   sources: Sources & { readonly file: Record<string, unknown> },
 ): { value: unknown; source: string } {
   const clean = (value: unknown): unknown => {

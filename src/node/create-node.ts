@@ -5,11 +5,11 @@ import { controlSocketName } from '../api/control-socket.ts'
 import type { GlynNode } from '../api/glyn-node.ts'
 import { GlynError } from '../core/errors.ts'
 import { silentLog } from '../core/log.ts'
+import { checkNodeOptions } from '../options/check-node-options.ts'
+import type { NodeOptions } from '../options/node-options.ts'
 import { clearingRealTimers, pinRealTimers } from '../platform/system-clock.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import type { ServedNode } from '../server/serve-node.ts'
-import { checkNodeOptions } from './check-node-options.ts'
-import type { NodeOptions } from './node-options.ts'
 
 /**
  * Starts a node. Resolves when the node belongs to a cluster and accepts commands. Throws GlynError: INVALID_ARGUMENT,

@@ -7,13 +7,18 @@ import { controlSocketName } from '../../api/control-socket.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import type { NodeOptions } from '../../node/node-options.ts'
+import type { NodeOptions } from '../../options/node-options.ts'
+import {
+  type NodeSettingName,
+  nodeFlags,
+  nodeSettingNames,
+  optionsFromSettings,
+} from '../../options/node-settings.ts'
 import { installResolveHook } from '../../plugin/resolve-hook.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
 import type { TlsFiles } from '../../server/tls-files.ts'
 import { exitProcess } from '../exit-process.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
-import { nodeSettingNames } from '../node-setting-names.ts'
 import { readSecret, readToken } from '../secret-files.ts'
 import { type LoadedSettings, loadSettings } from '../settings.ts'
 import { sourcesOf } from '../sources-of.ts'
@@ -45,7 +50,7 @@ aggregate whose code has changed is made anew from its events: what does not fit
 const sameSignalMs = 1000
 const notifyMsMax = 10_000
 
-type StartSettings = LoadedSettings<(typeof nodeSettingNames)[number]>
+type StartSettings = LoadedSettings<NodeSettingName>
 
 /** The factory that `start` creates its node with. Tests inject their own. */
 export type CreateNode = (options: NodeOptions) => Promise<NodeApi>
@@ -66,98 +71,14 @@ export function createStartCommand(
     ...value.split(',').map(part => part.trim()),
   ]
   const isDev = name === 'dev'
-  return new Command(name)
-    .description(isDev ? 'Runs a node that takes changed code at once.' : 'Runs a node.')
-    .option(
-      '--topic <topic>',
-      'required, here, as GLYN_TOPIC or in glyn.yaml: the gossipsub topic that committed events are published on',
-    )
-    .option(
-      '--scope <scope>',
-      'the namespace of the registry; nodes of two scopes never meet (default: default)',
-    )
-    .option('--config <dir>', 'the folder with aggregates/, queries/ and glyn.yaml (default: ./config)')
-    .option('--data-dir <dir>', 'identity, history, read models and the control socket (default: ./data)')
-    .option(
-      '--store <store>',
-      'sqlite; memory: gone when the node stops; or postgres://user:password@host/database, which all nodes share and which better stands in GLYN_STORE (default: sqlite)',
-    )
-    .option(
-      '--listen <multiaddr>',
-      'where other nodes connect; several times (default: /ip4/127.0.0.1/tcp/0)',
-      collect,
-    )
-    .option('--announce <multiaddr>', 'tell others these addresses instead; several times', collect)
-    .option(
-      '--bootstrap <address>',
-      'join through this member, such as node-1:4001; a name may stand for several hosts; several times',
-      collect,
-    )
-    .option('--expect <count>', 'so many empty nodes form one cluster when all of them are there')
-    .option('--partitions <count>', 'fixed when the cluster forms (default: 32)')
-    .option('--replicas <count>', 'voters of a partition at most, an odd number (default: 3)')
-    .option(
-      '--replace-after <time>',
-      'how long a member may be missing before others take its replicas; 0: never (default: 10m)',
-    )
-    .option(
-      '--compress-after <events>',
-      'compress old events, and keep so many of the newest as they are, such as 1000000 (default: compress none)',
-    )
-    .option(
-      '--archive <place>',
-      'copy the history there all the time, such as file:///mnt/archive or s3://bucket/prefix; the same for all members (default: nowhere)',
-    )
-    .option(
-      '--keys-to <place>',
-      'keep the newest copy of the keys of encrypted data there, which is no place of the archive (default: nowhere)',
-    )
-    .option(
-      '--keep-local <time>',
-      'leave compressed events to the archive when they are so old, such as 30d (default: keep all)',
-    )
-    .option('--archive-alone', 'with --keep-local: also when no other voter keeps them (default: false)')
-    .option(
-      '--zone <zone>',
-      'what fails at once with this node, such as a room: voters of a partition avoid a common one',
-    )
-    .option('--role <role>', 'full, or query: holds no replicas (default: full)')
-    .option(
-      '--http <host:port>',
-      'the HTTP API over TCP too, and a dashboard at /; off loopback with a token only',
-    )
-    .option('--http-token-file <file>', 'the token of the HTTP API; or set GLYN_HTTP_TOKEN')
-    .option('--http-cert <file>', 'TLS for --http: its certificate in PEM; read again when it changes')
-    .option('--http-key <file>', 'the key of that certificate')
-    .option(
-      '--http-client-ca <file>',
-      'the authority of client certificates: the common name is the caller, with the rights of the token of that name',
-    )
-    .option(
-      '--http-origin <url>',
-      'where browsers open this node behind a proxy, such as https://glyn.example.org; several times',
-      collect,
-    )
-    .option(
-      '--http-keep-alive <duration>',
-      'how long an HTTP connection without a call is kept; longer than the load balancer in front keeps it (default: 72s)',
-    )
-    .option(
-      '--answer-mb-max <megabytes>',
-      'the largest answer of a query that is given, in MiB (default: 512)',
-    )
-    .option(
-      '--access-log',
-      'a line in the log for each call of the HTTP API, but not for health checks (default: false)',
-    )
-    .option('--secret-file <file>', 'the secret of the mesh, made by `glyn-node keygen`')
-    .option(
-      '--next-secret-file <file>',
-      'the secret that will replace it: nodes that have it already are reached',
-    )
-    .option('--mdns', 'find nodes on the local network (default: false)')
-    .option('--name <name>', 'a name for people (default: the end of the peer id)')
-    .option('--log-level <level>', 'debug, info, warn, error or silent (default: info)')
+  const command = new Command(name).description(
+    isDev ? 'Runs a node that takes changed code at once.' : 'Runs a node.',
+  )
+  for (const { usage, description, value } of nodeFlags) {
+    if (value?.isList === true) command.option(usage, description, collect)
+    else command.option(usage, description)
+  }
+  return command
     .option('--json', 'the ready line as one JSON object')
     .addHelpText('after', isDev ? devExamples : examples)
     .action(async (flags: { readonly json?: boolean }) => {
@@ -217,31 +138,13 @@ async function runNode(
       signal: end.signal,
       create: ({ signal, onProgress, certificateEnds }) =>
         run.createNode({
-          topic: settings.topic,
-          scope: settings.scope,
+          ...optionsFromSettings(settings),
           dataDirectory: settings.store === 'memory' ? null : dataDirectory,
           ...store,
           configDirectory,
           ...(run.isDev ? { reload: true } : {}),
-          listen: settings.listen,
-          ...(settings.announce.length === 0 ? {} : { announce: settings.announce }),
-          bootstrap: settings.bootstrap,
-          ...(settings.expect === undefined ? {} : { expect: settings.expect }),
-          partitions: settings.partitions,
-          replicas: settings.replicas,
-          ...(settings['replace-after'] === undefined ? {} : { replaceAfterMs: settings['replace-after'] }),
-          ...(settings['compress-after'] === undefined ? {} : { compressAfter: settings['compress-after'] }),
-          ...(settings.archive === undefined ? {} : { archive: settings.archive }),
-          ...(settings['keys-to'] === undefined ? {} : { keysTo: settings['keys-to'] }),
-          ...(settings['keep-local'] === undefined ? {} : { keepLocalMs: settings['keep-local'] }),
-          ...(settings['archive-alone'] ? { archiveAlone: true } : {}),
-          ...(settings.zone === undefined ? {} : { zone: settings.zone }),
-          ...(settings['answer-mb-max'] === undefined ? {} : { answerMbMax: settings['answer-mb-max'] }),
-          role: settings.role,
-          ...(settings.name === undefined ? {} : { name: settings.name }),
           ...(secret === undefined ? {} : { secret }),
           ...(nextSecret === undefined ? {} : { nextSecret }),
-          mdns: settings.mdns,
           ownProcess: true,
           certificateEnds,
           log,

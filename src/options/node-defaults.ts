@@ -1,0 +1,16 @@
+// The defaults of `createNode`, collected from the option table.
+import type { NodeOptions } from './node-options.ts'
+import { type OptionTable, optionRows } from './option-table.ts'
+
+type NameWithDefault = {
+  [Name in keyof OptionTable]: OptionTable[Name] extends { readonly default: unknown } ? Name : never
+}[keyof OptionTable]
+
+/** The node options with defaults applied. */
+export type CompleteNodeOptions = NodeOptions &
+  Required<Pick<NodeOptions, NameWithDefault | 'topic' | 'dataDirectory'>>
+
+/** The default options: one node on loopback with 32 partitions. */
+export const nodeDefaults = Object.fromEntries(
+  optionRows.flatMap(([name, row]) => (row.default === undefined ? [] : [[name, row.default]])),
+) as Required<Pick<NodeOptions, NameWithDefault>>

@@ -1,0 +1,179 @@
+// The options of `createNode`. It reads no environment variables, and no files outside the configured folders.
+// Every field needs a row in `option-table.ts`.
+import type { AnyAggregate } from '../core/aggregate.ts'
+import type { Log } from '../core/log.ts'
+import type { GlynStore } from '../features/glyn-store/glyn-store.ts'
+import type { InnerStore } from '../features/glyn-store/inner-store.ts'
+import type { AnyHandler, AnyHandlerFunction } from '../readers/handler/define-handler.ts'
+import type { AnyProcess } from '../readers/process/define-process.ts'
+import type { AnyQuery, AnyQueryFunction } from '../readers/query/define-query.ts'
+import type { TlsFiles } from '../server/tls-files.ts'
+
+/** The options of `createNode`. `topic` and `dataDirectory` are required unless the store supplies them. */
+export interface NodeOptions {
+  /** The gossipsub topic that committed events are published on. Optional if a `glynStore` supplies it. */
+  readonly topic?: string
+  /** The namespace of the registry: nodes of two scopes never see each other. */
+  readonly scope?: string
+  /**
+   * The directory for the identity, the history and the read models. Null keeps everything in memory. Optional if
+   * `sqliteStore` or `memoryStore` supplies it. With a shared store, it holds the node's identity, votes and read
+   * models, but no events.
+   */
+  readonly dataDirectory?: string | null
+  /**
+   * Where events are stored. Defaults to SQLite in the data directory.
+   * - `sqliteStore({ path })` or `memoryStore()`: the nodes replicate the events.
+   * - A shared store (`postgresStore` or your own): all nodes connect to it. The node opens and closes it.
+   * - Any of these, wrapped in a `glynStore`.
+   */
+  readonly store?: InnerStore | GlynStore
+  /** The folder with `aggregates/`, `queries/`, `handlers/` and `processes/`; null loads no files. */
+  readonly configDirectory?: string | null
+  /**
+   * Reloads aggregate, handler and process files when they change, as `glyn-node dev` does. Query files are always
+   * reloaded. If omitted, the node keeps its original code and logs which files have changed.
+   */
+  readonly reload?: boolean
+  /** The multiaddrs to listen on. Addresses beyond loopback throw INSECURE_LISTEN unless `secret` is set. */
+  readonly listen?: readonly string[]
+  /** The multiaddrs to advertise instead of the listen addresses. */
+  readonly announce?: readonly string[]
+  /**
+   * The addresses of members to join through: `node-1:4001`, or multiaddrs with or without `/p2p/…`. A name may resolve
+   * to several hosts. If empty, the node forms a cluster or rejoins its own.
+   */
+  readonly bootstrap?: readonly string[]
+  /**
+   * The number of empty nodes that form a cluster together once all are present. A node that finds an existing member
+   * joins it instead. Ignored if the node already belongs to a cluster.
+   */
+  readonly expect?: number
+  /** Data partitions, 1 to `limits.partitionsMax`. Fixed when the cluster forms. */
+  readonly partitions?: number
+  /**
+   * The maximum number of voters per partition: odd, 1 to `limits.replicasMax`. Applies to a new cluster. Use
+   * `changeSettings` later.
+   */
+  readonly replicas?: number
+  /**
+   * How long a member may be down before its replicas move to other nodes, if there are enough. They move back when it
+   * returns. Defaults to ten minutes, and 0 disables it. Applies to a new cluster, like `replicas`.
+   */
+  readonly replaceAfterMs?: number
+  /**
+   * Keeps at least this many of the newest events uncompressed, and compresses older ones to a quarter of their size or
+   * less. If omitted, nothing is compressed. The setting is per node. Releases before 0.4 cannot open a data directory
+   * with compressed events.
+   */
+  readonly compressAfter?: number
+  /**
+   * A location outside the cluster to which the history is copied continuously, with a lag of about ten seconds:
+   * `file:///mnt/archive`, or `s3://bucket/prefix`, which needs the package `@aws-sdk/client-s3`. Use the same value on
+   * all members. `glyn-node restore` creates a new cluster from it, at any point in time.
+   */
+  readonly archive?: string
+  /**
+   * A location, separate from the archive, for the newest copy of the encryption keys. Older copies are deleted. Use
+   * the same value on all members.
+   */
+  readonly keysTo?: string
+  /**
+   * Offloads compressed events older than this to the archive, from which readers then fetch them. The local copy is
+   * deleted only when this node has verified the archived copy, all readers have processed the events, and another
+   * voter keeps them.
+   *
+   * Needs `archive` and `compressAfter`. If omitted, all events stay local. The setting is per node. A node that has
+   * offloaded events starts only with an archive.
+   */
+  readonly keepLocalMs?: number
+  /** With `keepLocalMs`, offloads events even if no other voter keeps them. The archive may then hold the only copy. */
+  readonly archiveAlone?: boolean
+  /**
+   * The node's failure domain, such as a room or a data centre. The voters of a partition are spread across zones where
+   * possible.
+   */
+  readonly zone?: string
+  /** `query` holds no replicas and answers queries only. */
+  readonly role?: 'full' | 'query'
+  /** A human-readable name. Defaults to the end of the peer id. */
+  readonly name?: string
+  /** The bytes of the swarm key file: only nodes with the same secret can connect. */
+  readonly secret?: Uint8Array
+  /** The secret that will replace `secret`. The node also connects to nodes that have only this one. */
+  readonly nextSecret?: Uint8Array
+  /**
+   * If true, `glyn-node` commands reach this node through `control.sock` in its data directory. A string sets the
+   * socket's path. If omitted, there is no control socket.
+   */
+  readonly control?: boolean | string
+  /**
+   * Serves the HTTP API over TCP, with the dashboard at `/`. A host beyond loopback throws INSECURE_LISTEN unless a
+   * token is set.
+   */
+  readonly http?: HttpOptions
+  /** The maximum size of a query result as JSON, in MiB. Defaults to 512, the memory limit of the query's thread. */
+  readonly answerMbMax?: number
+  /**
+   * Set this if nothing else runs in the OS process, as `glyn-node start` does. The node then releases memory after a
+   * few idle seconds, which pauses the process for about 100 ms.
+   */
+  readonly ownProcess?: boolean
+  /** Finds nodes on the local network by multicast DNS. */
+  readonly mdns?: boolean
+  readonly log?: Log
+  /** Aggregates in addition to those of the config directory. */
+  readonly aggregates?: readonly AnyAggregate[]
+  /** Queries in addition to those of the config directory. */
+  readonly queries?: readonly (AnyQuery | AnyQueryFunction)[]
+  /**
+   * Handlers in addition to those of the config directory. They run on the main thread, so an endless loop blocks the
+   * node.
+   */
+  readonly handlers?: readonly (AnyHandler | AnyHandlerFunction)[]
+  /** Process managers in addition to those of the config directory. */
+  readonly processes?: readonly AnyProcess[]
+  /** Raft's timing. `electionTicks` is the lower bound of the election timeout. */
+  readonly timing?: {
+    readonly tickMs: number
+    readonly electionTicks: number
+    readonly heartbeatTicks: number
+  }
+  /**
+   * Returns the expiry date of the TLS certificate of your own server in front of the node. `status` and an alert warn
+   * two weeks ahead. Not needed with `http`.
+   */
+  readonly certificateEnds?: () => Date | null
+  /** Receives human-readable progress lines during startup, such as `joining via /ip4/…`. */
+  readonly onProgress?: (text: string) => void
+  /**
+   * Called if the store fails, an invariant breaks or the node is removed (MEMBER_REMOVED). The node has closed itself
+   * and acknowledges nothing more.
+   */
+  readonly onFatal?: (error: Error) => void
+  /** Called when the node has left the cluster and closed itself. The `leave` request may predate a restart. */
+  readonly onLeft?: () => void
+  /** Cancels startup. The promise rejects with the signal's reason, and all resources are closed. */
+  readonly signal?: AbortSignal
+}
+
+/** The settings of a node's HTTP server. */
+export interface HttpOptions {
+  /** Defaults to `127.0.0.1`. */
+  readonly host?: string
+  /** Port 0 picks a free port, which `node.http` reports. */
+  readonly port: number
+  /** Callers send it as `authorization: Bearer <token>`. */
+  readonly token?: string
+  /** PEM files for TLS: `{ cert, key, clientCa? }`. They are read again when they change. */
+  readonly tls?: TlsFiles
+  /** The origins under which browsers reach this node through a proxy, such as `https://glyn.example.org`. */
+  readonly origins?: readonly string[]
+  /** Logs every request except health checks. */
+  readonly accessLog?: boolean
+  /**
+   * How long an idle connection stays open. Defaults to 72,000 ms. A load balancer in front must use a shorter idle
+   * timeout.
+   */
+  readonly keepAliveMs?: number
+}

@@ -1,0 +1,90 @@
+// The kinds of values that flags, GLYN_* variables and glyn.yaml can hold. Only the CLI loads this file. It passes
+// `valueKinds` to the rows of the option table, so that the library does not load a schema library.
+import { multiaddr } from '@multiformats/multiaddr'
+import { z } from 'zod'
+import { archiveLocations, isArchiveLocation } from '../features/archive/locations/open-object-store.ts'
+import { contactAddresses, parseContactAddress } from '../mesh/listen-address.ts'
+
+/** How the text of a setting is parsed. */
+export interface SettingValue<Value = unknown> {
+  /** Receives undefined if the setting is absent. A schema that rejects undefined makes the setting required. */
+  readonly schema: z.ZodType<Value>
+  /** The description that follows "allowed: " in messages. */
+  readonly allowed: string
+  /** True if the flag may be repeated, and the value may be a comma-separated list. */
+  readonly isList?: boolean
+  /** True if the value is the path of a file or folder. */
+  readonly isPath?: boolean
+  /** True if the value may contain a password, which messages must redact. */
+  readonly hasSecret?: boolean
+}
+
+const msOfUnit: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+
+export const valueKinds = {
+  z,
+  wholeNumber: (min: number, max: number) => z.coerce.number().int().min(min).max(max),
+  /** Parses a duration to milliseconds. Only 0 needs no unit. */
+  duration: z.coerce
+    .string()
+    .regex(/^(0|\d{1,6}[smhd])$/)
+    .transform(value => Number.parseInt(value, 10) * (msOfUnit[value.at(-1) ?? ''] ?? 0)),
+  tcpAddress: z.string().refine(isTcpAddress),
+  hostAndPort: z
+    .string()
+    .regex(/^(\[[0-9a-fA-F:]+\]|[^\s:/[\]]+):\d{1,5}$/)
+    .refine(value => Number(value.slice(value.lastIndexOf(':') + 1)) <= 65_535),
+  httpUrl: z.url({ protocol: /^https?$/ }),
+
+  // The following kinds are complete: they include the description of what is allowed.
+  /** A flag without an argument. It is false if absent. */
+  toggle: {
+    schema: z.preprocess(parseBoolean, z.boolean()).default(false),
+    allowed: 'true, false',
+  },
+  identifier: {
+    schema: z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/),
+    allowed: 'letters, digits, _ . -, at most 128',
+  },
+  /** An optional free-form name, such as that of a machine. */
+  label: {
+    schema: z
+      .string()
+      .regex(/^(?! )[^\p{Cc}\p{Cs}\uFEFF]{1,128}(?<! )$/u)
+      .optional(),
+    allowed: 'a text of at most 128 characters, without control characters',
+  },
+  contactAddress: { schema: z.string().refine(isContactAddress), allowed: contactAddresses },
+  archiveLocation: { schema: z.string().refine(isArchiveLocation).optional(), allowed: archiveLocations },
+  /** The path of an optional file. */
+  file: (allowed: string) => ({ schema: z.string().min(1).optional(), allowed, isPath: true }),
+}
+
+/** An interface, so that the declaration file of the option table can refer to it by name. */
+export interface ValueKinds extends Readonly<typeof valueKinds> {}
+
+function parseBoolean(value: unknown): unknown {
+  if (/^(true|1)$/i.test(String(value))) return true
+  return /^(false|0)$/i.test(String(value)) ? false : value
+}
+
+function isTcpAddress(text: string): boolean {
+  try {
+    return multiaddr(text)
+      .getComponents()
+      .some(({ name }) => name === 'tcp')
+  } catch {
+    // The value is not a multiaddr. The caller reports what is allowed.
+    return false
+  }
+}
+
+function isContactAddress(text: string): boolean {
+  try {
+    parseContactAddress(text)
+    return true
+  } catch {
+    // The caller reports what is allowed.
+    return false
+  }
+}
