@@ -1,18 +1,15 @@
 // Keeps effects after their causes in the global order. A reader acts on an event only after a cut (an ordering
 // barrier) has covered it, so anything committed later falls into a later cut. The wait is bounded: if cuts stop, work
 // continues without them and `status` reports that.
+import type { CallOptions } from '../../cluster/member-calls.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import { cutsPartition, type Reach } from '../../core/event-order.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
+import type { Reach } from '../../core/event-order.ts'
 import type { Log } from '../../core/log.ts'
 import type { Position, Positions } from '../../core/position.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
-import type { Router } from '../../registry/router.ts'
 import { pause, withDeadline } from '../../time/waiting.ts'
-import type { CutWriter, ReachRequest } from './cut-writer.ts'
+import type { ReachRequest } from './cut-writer.ts'
 
-const method = 'order.reach'
 /** How long handlers and processes wait for a cut. */
 const patienceMs = 2000
 /**
@@ -70,29 +67,22 @@ interface UnorderedRange {
 export function createCutWaits(init: {
   readonly clock: Clock
   readonly log: Log
-  readonly rpc: Rpc
-  readonly router: Pick<Router, 'route'>
-  readonly writer: Pick<CutWriter, 'reach'>
+  /** Calls `reach` of the cut writer, on whichever member leads partition 1. */
+  readonly askWriter: (request: ReachRequest, options: CallOptions) => Promise<readonly Reach[] | null>
   /** Whether the global order is enabled. */
   readonly isOn: () => boolean
-  /** Throws unless the peer is a member. */
-  readonly checkMember: (peerId: string) => void
 }): CutWaits {
-  const { clock, log, rpc, router, writer } = init
+  const { clock, log } = init
   const stopped = new AbortController()
   const reached = new Map<number, number>()
   /** The pending waits, oldest first. */
   const waits = new Set<Wait>()
   const unorderedRanges = new Map<number, UnorderedRange>()
+  /** The error of the last request to the writer, or undefined if it succeeded. */
   let why: string | undefined
   /** Set while the request loop is running. */
   let asking: AbortController | undefined
-  let cancelWatch: Cancel | undefined
-
-  rpc.serve(method, async (from, body) => {
-    init.checkMember(from)
-    return encodeJson(await writer.reach(decodeJson<ReachRequest>(body)))
-  })
+  let cancelTimeout: Cancel | undefined
 
   const isReached = ({ partition, index }: Position): boolean => index <= (reached.get(partition) ?? 0)
   const isNeeded = (): boolean => waits.size + unorderedRanges.size > 0 && !stopped.signal.aborted
@@ -115,7 +105,7 @@ export function createCutWaits(init: {
   }
 
   /** Returns, per partition, the first awaited index and the last index known to be committed. */
-  function wanted(): ReachRequest {
+  function nextRequest(): ReachRequest {
     const awaited = new Map<number, number>()
     const committed = new Map<number, number>()
     for (const { partition, index, isStrict } of waits) {
@@ -135,21 +125,11 @@ export function createCutWaits(init: {
     while (isNeeded()) {
       asking = new AbortController()
       const { signal } = asking
-      const asked = wanted()
       try {
-        const found = await router.route({
-          partition: cutsPartition,
-          timeoutMs: askMsMax,
-          signal,
-          here: () => writer.reach(asked),
-          there: async (peerId, { timeoutMs }) =>
-            decodeJson<readonly Reach[] | null>(
-              await rpc.request(peerId, method, encodeJson(asked), { timeoutMs }),
-            ),
-        })
+        const found = await init.askWriter(nextRequest(), { timeoutMs: askMsMax, signal })
         why = undefined
         if (found === null) releaseAll()
-        else for (const [partition, index] of found) learn(partition, index)
+        else for (const [partition, index] of found) recordReach(partition, index)
       } catch (error) {
         if (signal.aborted) continue
         why = messageOf(error)
@@ -165,15 +145,15 @@ export function createCutWaits(init: {
     for (const { end } of [...waits]) end()
   }
 
-  function learn(partition: number, index: number): void {
+  function recordReach(partition: number, index: number): void {
     reached.set(partition, Math.max(index, reached.get(partition) ?? 0))
     for (const one of [...waits]) if (isReached(one)) one.end()
-    const late = unorderedRanges.get(partition)
-    if (late === undefined) return
-    if (index >= late.from) late.isBypassed = false
-    if (index < late.through) return
+    const range = unorderedRanges.get(partition)
+    if (range === undefined) return
+    if (index >= range.from) range.isBypassed = false
+    if (index < range.through) return
     unorderedRanges.delete(partition)
-    const since = new Date(late.sinceMs).toISOString()
+    const since = new Date(range.sinceMs).toISOString()
     log.info(
       { partition, since },
       `order of events: effects come after their causes again, not so since ${since}`,
@@ -183,9 +163,9 @@ export function createCutWaits(init: {
   /** Schedules a check for when the oldest wait times out. */
   function scheduleTimeout(): void {
     const [oldest] = waits
-    if (cancelWatch !== undefined || oldest === undefined || stopped.signal.aborted) return
-    cancelWatch = clock.after(Math.max(1, oldest.fromMs + patienceMs - clock.now()), () => {
-      cancelWatch = undefined
+    if (cancelTimeout !== undefined || oldest === undefined || stopped.signal.aborted) return
+    cancelTimeout = clock.after(Math.max(1, oldest.fromMs + patienceMs - clock.now()), () => {
+      cancelTimeout = undefined
       const lateMs = clock.now() - patienceMs
       for (const one of [...waits]) if (one.fromMs <= lateMs && !one.isStrict) proceedWithoutCut(one)
       scheduleTimeout()
@@ -194,13 +174,13 @@ export function createCutWaits(init: {
 
   /** Proceeds without a cut, along with all other non-strict waits of this partition. */
   function proceedWithoutCut({ partition, index }: Wait): void {
-    const late = unorderedRanges.get(partition)
-    if (late?.isBypassed !== true) {
-      const sinceMs = late?.sinceMs ?? clock.wallTime()
+    const range = unorderedRanges.get(partition)
+    if (range?.isBypassed !== true) {
+      const sinceMs = range?.sinceMs ?? clock.wallTime()
       unorderedRanges.set(partition, {
         sinceMs,
         from: index,
-        through: late?.through ?? index,
+        through: range?.through ?? index,
         isBypassed: true,
       })
       const text = `order of events: no cut has reached event ${partition}:${index} for ${patienceMs / 1000} s. Handlers and processes go on, and what they do may come before its cause`
@@ -214,8 +194,8 @@ export function createCutWaits(init: {
   }
 
   function recordUnordered({ partition, index }: Position): void {
-    const late = unorderedRanges.get(partition)
-    if (late !== undefined) late.through = Math.max(late.through, index)
+    const range = unorderedRanges.get(partition)
+    if (range !== undefined) range.through = Math.max(range.through, index)
   }
 
   return {
@@ -250,7 +230,7 @@ export function createCutWaits(init: {
     stop() {
       // Pending waits are not resolved, because that would look like a cut. They end when leadership moves.
       stopped.abort()
-      cancelWatch?.()
+      cancelTimeout?.()
       asking?.abort()
     },
   }

@@ -5,7 +5,6 @@ import { GlynError } from '../../../src/core/errors.ts'
 import type { Reach } from '../../../src/core/event-order.ts'
 import type { Log } from '../../../src/core/log.ts'
 import { type CutWaits, createCutWaits } from '../../../src/features/ordering/cut-waits.ts'
-import type { Rpc } from '../../../src/mesh/rpc.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 
 /** Partition 1 leads here, and cuts come when a test says so. */
@@ -38,19 +37,14 @@ function createWorld() {
   const waits: CutWaits = createCutWaits({
     clock,
     log,
-    rpc: { serve() {} } as unknown as Rpc,
-    router: { route: ({ here }) => here({ timeoutMs: 1500, isRetry: false }) },
-    writer: {
-      async reach({ places }) {
-        world.asked += 1
-        if (world.failure !== undefined) throw world.failure
-        if (!world.hasBegun) return null
-        if (howFar(places).every(([, index], place) => index < (places[place]?.[1] ?? 0))) await next.promise
-        return howFar(places)
-      },
+    async askWriter({ places }) {
+      world.asked += 1
+      if (world.failure !== undefined) throw world.failure
+      if (!world.hasBegun) return null
+      if (howFar(places).every(([, index], place) => index < (places[place]?.[1] ?? 0))) await next.promise
+      return howFar(places)
     },
     isOn: () => world.isOn,
-    checkMember() {},
   })
   t.teardown(() => waits.stop())
   return { ...waits, world }

@@ -14,7 +14,7 @@ t.test('the feed is told how far cuts reach, where it has not heard that a momen
   const order = createEventOrder({
     clock,
     log: silentLog,
-    rpc: { serve() {} },
+    members: { method() {} },
     table: { leaderOf: () => ({ leader: null }) },
     controller: { state: () => ({ settings: { cuts: 'list' } }), onChange() {} },
     feed: {
