@@ -119,7 +119,7 @@ export function replicatedStoreOfNode(
     readonly hasSubjects: (type: string) => boolean
   },
 ): StoreOfNode {
-  const { clock, store, feed, logCopy, engine, partitions, partitionOf, router, host, remote } = init
+  const { clock, store, logCopy, engine, partitions, partitionOf, router, host, remote } = init
   const commitIndexOf = (partition: number): number => engine.status(partition)?.commitIndex ?? 0
   const append = throughLeaders(init)
   const readStream: StoreOfNode['readStream'] = async (aggregate, range) => {
@@ -180,26 +180,8 @@ export function replicatedStoreOfNode(
           remote.readCommand(peerId, partition, { aggregate, commandId }, attempt.timeoutMs),
       })
     },
-    readLog: (partition, { afterIndex, limit }) =>
-      withDeadline(clock, timeoutMs, async signal => {
-        let after = Math.max(0, afterIndex)
-        let head = feed.heads().get(partition) ?? 0
-        let isAsked = false
-        for (;;) {
-          if (after < head) {
-            const page = await feed.read(partition, { afterIndex: after, limit }, { signal })
-            if (page.events.length > 0) return page.events
-            if (page.throughIndex <= after) await advance(feed, signal)
-            else after = page.throughIndex
-          } else if (isAsked) {
-            return []
-          } else {
-            // This node may not have received what another node has just acknowledged.
-            head = await logCopy.head(partition, signal)
-            isAsked = true
-          }
-        }
-      }),
+    readLog: (partition, range) =>
+      withDeadline(clock, timeoutMs, signal => readLog(init, partition, range, signal)),
     async heads() {
       const all = Array.from({ length: partitions }, (_, index) => index + 1)
       const heads = await withDeadline(clock, timeoutMs, signal => readHeads(logCopy, all, signal))
@@ -238,18 +220,44 @@ export function replicatedStoreOfNode(
   }
 }
 
+/** Returns the first page that has events. An empty result means that the leader has no later events either. */
+async function readLog(
+  { feed, logCopy }: { readonly feed: Feed; readonly logCopy: LogCopy },
+  partition: number,
+  { afterIndex, limit }: Parameters<StoreOfNode['readLog']>[1],
+  signal: AbortSignal,
+): ReturnType<StoreOfNode['readLog']> {
+  let after = Math.max(0, afterIndex)
+  let head = feed.heads().get(partition) ?? 0
+  let hasAskedLeader = false
+  for (;;) {
+    if (after < head) {
+      const page = await feed.read(partition, { afterIndex: after, limit }, { signal })
+      if (page.events.length > 0) return page.events
+      if (page.throughIndex <= after) await advance(feed, signal)
+      else after = page.throughIndex
+    } else if (hasAskedLeader) {
+      return []
+    } else {
+      // This node may not have received what another node has just acknowledged.
+      head = await logCopy.head(partition, signal)
+      hasAskedLeader = true
+    }
+  }
+}
+
 /** Resolves when the feed advances. */
 function advance(feed: Feed, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (settle: () => void) => (): void => {
-      forget()
+      unsubscribe()
       signal.removeEventListener('abort', fail)
       settle()
     }
     const fail = end(() =>
       reject(new GlynError('UNAVAILABLE', `this node has not caught up within ${timeoutMs} ms`)),
     )
-    const forget = feed.onAdvance(end(resolve))
+    const unsubscribe = feed.onAdvance(end(resolve))
     signal.addEventListener('abort', fail)
     if (signal.aborted) fail()
   })
