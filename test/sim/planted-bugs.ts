@@ -141,9 +141,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/ordering/cut-writer.ts',
-        find: 'newReaches(feed.heads(), reached) : await',
+        find: 'newReaches(feed.heads(), covered.reached)',
         replace:
-          'newReaches(new Map([...feed.heads()].map(([id, head]) => [id, engine.status(id)?.lastIndex ?? head])), reached) : await',
+          'newReaches(new Map([...feed.heads()].map(([id, head]) => [id, engine.status(id)?.lastIndex ?? head])), covered.reached)',
       },
     ],
   },
@@ -155,8 +155,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/ordering/cut-writer.ts',
-        find: '?? 0) > lastIndex ||',
-        replace: '?? 0) >= lastIndex ||',
+        find: '?? 0) > covered.lastIndex ||',
+        replace: '?? 0) >= covered.lastIndex ||',
       },
     ],
   },
@@ -167,7 +167,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: orderedWorld,
     changes: [
       {
-        file: 'src/features/ordering/cut-writer.ts',
+        file: 'src/features/ordering/cut-pacer.ts',
         find: 'const awaitedPaceMs = 50',
         replace: 'const awaitedPaceMs = 1',
       },
@@ -180,7 +180,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: { ...orderedWorld, ordered: false },
     changes: [
       {
-        file: 'src/features/ordering/event-order.ts',
+        file: 'src/features/ordering/order-switch.ts',
         find: 'controller.state().settings?.cuts\n',
         replace: "controller.state().settings?.cuts ?? 'always'\n",
       },
@@ -201,8 +201,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/ordering/event-order.ts',
-        find: 'createCutWriter({ ...init,',
-        replace: 'createCutWriter({ ...init, clock: { ...clock, now: clock.wallTime },',
+        find: 'createCutWriter({ ...needs,',
+        replace: 'createCutWriter({ ...needs, clock: { ...clock, now: clock.wallTime },',
       },
     ],
   },
@@ -214,9 +214,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/ordering/cut-writer.ts',
-        find: 'if (by === undefined || !isAnythingNew(feed.heads())) return',
+        find: 'if (leadership === undefined || !isAnythingNew(feed.heads())) return',
         replace:
-          'if (by === undefined || !isAnythingNew(feed.heads()) || [...feed.heads().keys()].some(id => engine.status(id)?.leader === null)) return',
+          'if (leadership === undefined || !isAnythingNew(feed.heads()) || [...feed.heads().keys()].some(id => engine.status(id)?.leader === null)) return',
       },
     ],
   },
@@ -228,9 +228,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/ordering/event-order.ts',
-        find: '    tellWriter()\n',
+        find: '    ...reader,\n',
         replace:
-          '    tellWriter()\n    if ([...feed.heads().keys()].some(id => init.engine.status(id)?.leader === null)) return { events: [], throughIndex: afterIndex }\n',
+          '    ...reader,\n    async readCuts(afterIndex, options) {\n      if (![...feed.heads().keys()].some(id => needs.engine.status(id)?.leader === null)) return await reader.readCuts(afterIndex, options)\n      notifyWriter()\n      return { events: [], throughIndex: afterIndex }\n    },\n',
       },
     ],
   },
@@ -254,7 +254,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: upgradedWorld,
     changes: [
       {
-        file: 'src/features/ordering/event-order.ts',
+        file: 'src/features/ordering/order-switch.ts',
         find: 'controller.requireLevel(levelForCuts,',
         replace: 'controller.requireLevel(1,',
       },
@@ -359,7 +359,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: causingWorld,
     changes: [
       {
-        file: 'src/features/ordering/cut-writer.ts',
+        file: 'src/features/ordering/cut-pacer.ts',
         find: 'const awaitedPaceMs = 50',
         replace: 'const awaitedPaceMs = 4000',
       },
@@ -391,7 +391,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/ordering/cut-writer.ts',
-        find: 'partition === cutsPartition ? lastIndex : (reached.get(partition) ?? 0),',
+        find: 'partition === cutsPartition ? covered.lastIndex : (covered.reached.get(partition) ?? 0),',
         replace: 'feed.heads().get(partition) ?? 0,',
       },
     ],
