@@ -105,7 +105,7 @@ export function startOffloadedHistory(
     forkSeries: init.archiver.forkSeries,
     onRepaired: init.archiver.recheck,
     paceMs: init.pace.checkEveryMs,
-    members: connectVerificationMembers({ ...init, onSuspect: damaged => check.suspect(damaged) }),
+    members: connectVerificationMembers({ ...parts, store }, damaged => check.suspect(damaged)),
   })
   onDamage(check.suspect)
   init.archiver.onDamage(check.suspect)

@@ -1,74 +1,71 @@
 // Shares the verification of the archive between members: the writer sends its progress to all of them, so that the next writer continues
 // there, and they send it the damage that they find. Members of 0.4.0 do not know these calls, and are left out.
 
-import { checkMember, members } from '../../../cluster/cluster-state.ts'
+import { type ClusterState, members as membersOf } from '../../../cluster/cluster-state.ts'
+import type { ControllerLog } from '../../../cluster/controller-log.ts'
+import { answersOf, type MemberCalls } from '../../../cluster/member-calls.ts'
 import { readVerification, rememberVerification } from '../../../cluster/node-settings.ts'
-import { decodeJson, encodeJson } from '../../../core/json.ts'
-import type { Log } from '../../../core/log.ts'
-import { answerOf } from '../../../mesh/rpc.ts'
-import type { NodeParts } from '../../../node/node-parts.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import type { IncrementRef } from '../format/increment.ts'
-import type { VerificationMembers } from './check-archive.ts'
 import { trackedDamageMax } from './known-damage.ts'
 import type { VerificationProgress } from './verification-progress.ts'
 
-const loadMethod = 'archive.load-verification'
-const saveMethod = 'archive.save-verification'
-const damageMethod = 'archive.damage'
 const timeoutMs = 5000
 
-export function connectVerificationMembers(init: {
-  readonly parts: Pick<NodeParts, 'rpc' | 'state' | 'controller'>
-  readonly store: LocalStore
-  readonly log: Log
-  /** Called on the writer for each damaged object that another member reports. */
-  readonly onSuspect: (suspect: IncrementRef) => void
-}): VerificationMembers {
-  const { parts, store, log } = init
-  const { rpc } = parts
-  const stored = (): VerificationProgress | null => readVerification<VerificationProgress>(store)
-  const ask = <Answer>(peerId: string, method: string, body?: unknown): Promise<Answer | null> =>
-    answerOf<Answer>({ rpc, log }, peerId, {
-      method,
-      body,
-      timeoutMs,
-      silence: `archive: a member did not answer ${method}`,
-    })
-  const followers = (): readonly string[] =>
-    members(parts.state()).flatMap(({ peerId }) => (peerId === parts.controller.leader() ? [] : [peerId]))
+/** Access to the progress that is stored on this member and on the others. */
+export interface VerificationMembers {
+  /** The progress that this member and the reachable others have stored. */
+  load(): Promise<readonly VerificationProgress[]>
+  /** Stores the progress on this member, and sends it to the others. */
+  save(progress: VerificationProgress): Promise<void>
+  /** Sends suspect increments to the writer. Returns false if the writer did not accept them. */
+  report(refs: readonly IncrementRef[]): Promise<boolean>
+}
 
-  rpc.serve(loadMethod, from => {
-    checkMember(parts.state(), from)
-    return encodeJson(stored())
+export interface VerificationMembersNeeds {
+  readonly members: MemberCalls
+  readonly controller: Pick<ControllerLog, 'isLeader' | 'leader'>
+  readonly state: () => ClusterState
+  readonly store: LocalStore
+}
+
+/** `onSuspect` is called on the writer for each damaged object that another member reports. */
+export function connectVerificationMembers(
+  { members, controller, state, store }: VerificationMembersNeeds,
+  onSuspect: (suspect: IncrementRef) => void,
+): VerificationMembers {
+  const stored = (): VerificationProgress | null => readVerification<VerificationProgress>(store)
+  const followers = (): readonly string[] =>
+    membersOf(state())
+      .map(({ peerId }) => peerId)
+      .filter(peerId => peerId !== members.self && peerId !== controller.leader())
+
+  const load = members.method('archive.load-verification', (_: undefined) => stored())
+  const save = members.method('archive.save-verification', async (progress: VerificationProgress) => {
+    await rememberVerification(store, progress)
+    return true
   })
-  rpc.serve(saveMethod, async (from, body) => {
-    checkMember(parts.state(), from)
-    await rememberVerification(store, decodeJson<VerificationProgress>(body))
-    return encodeJson(true)
-  })
-  rpc.serve(damageMethod, (from, body) => {
-    checkMember(parts.state(), from)
-    if (!parts.controller.isLeader()) return encodeJson(false)
-    for (const suspect of decodeJson<readonly IncrementRef[]>(body).slice(0, trackedDamageMax))
-      init.onSuspect(suspect)
-    return encodeJson(true)
+  const report = members.method('archive.damage', (suspects: readonly IncrementRef[]) => {
+    if (!controller.isLeader()) return false
+    for (const suspect of suspects.slice(0, trackedDamageMax)) onSuspect(suspect)
+    return true
   })
 
   return {
     async load() {
-      const answers = await Promise.all(
-        followers().map(peerId => ask<VerificationProgress>(peerId, loadMethod)),
-      )
+      const answers = answersOf(await load.onAll(undefined, { timeoutMs, peerIds: followers() }))
       return [stored(), ...answers].filter(progress => progress !== null)
     },
     async save(progress) {
-      for (const peerId of followers()) void ask(peerId, saveMethod, progress)
+      void save.onAll(progress, { timeoutMs, peerIds: followers() })
       await rememberVerification(store, progress)
     },
     async report(suspects) {
-      const writer = parts.controller.leader()
-      return writer !== null && (await ask<boolean>(writer, damageMethod, suspects)) === true
+      const writer = controller.leader()
+      // A leader that is stopping no longer repairs, and keeps its suspects for the next writer.
+      if (writer === null || writer === members.self) return false
+      const reply = await report.tryOn(writer, suspects, { timeoutMs })
+      return reply.failure === null && reply.answer
     },
   }
 }
