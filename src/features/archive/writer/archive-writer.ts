@@ -35,14 +35,28 @@ export interface ArchiveWriter {
   recheck(): void
 }
 
+/**
+ * How far the writer can trust its tail.
+ *
+ * - `stale`: the archive may have changed, so the next round lists it. A writer starts here, and returns here when a name is taken or
+ *   an object is damaged.
+ * - `unverified`: the history may have changed, so the next round compares it with the tail. This follows any other failure, and a
+ *   restore point that lacks partitions.
+ * - `current`: the next round appends after the tail.
+ */
+type TailState = 'stale' | 'unverified' | 'current'
+
 interface WriterState {
+  /** Null until the location has been probed. */
   capabilities: Capabilities | null
+  /** Null until the archive has been listed. A stale tail is kept, because it shows which increments the archive has lost. */
   tail: Tail | null
-  /** `unverified`: the history may have changed, and is compared with the tail. `stale`: the archive has changed, and is listed again. */
-  tailIs: 'current' | 'unverified' | 'stale'
+  tailIs: TailState
+  /** A request for a new series. It lasts until that series has an increment, or another writer has started one. */
   fork: { readonly ref: IncrementRef | null; readonly newest: number } | null
   newestSeries: number
   incrementsBefore: number
+  /** The time of the newest restore point. */
   restorePoint: string | null
   /** Everything that was acknowledged before this time is within these ends. */
   complete: { readonly untilMs: number; readonly ends: Ends } | null

@@ -51,13 +51,15 @@ export interface ArchiverInit extends WriterContext {
   readonly isLeader: () => boolean
 }
 
+/** Each round compares the role with the leadership of the controller. A new writer knows nothing, and starts by listing the archive. */
+type Role =
+  | { readonly type: 'writer'; readonly writer: ArchiveWriter }
+  | { readonly type: 'follower'; lastPoll: { readonly atMs: number; readonly increments: number } | null }
+
 interface ArchiverState {
-  /** Null while another member writes. */
-  writer: ArchiveWriter | null
+  role: Role
   /** Why the last round failed. */
   problem: string | null
-  /** The last successful poll as a follower. */
-  polled: { readonly atMs: number; readonly increments: number } | null
   /** The periodic round that is running or waiting. */
   round: Promise<void> | null
 }
@@ -73,16 +75,20 @@ export function createArchiver(init: ArchiverInit): Archiver {
   const follower = createArchiveFollower({ ...init, store: followerStore })
   const queue = createOneAtATime()
   const damageListeners: ((ref: IncrementRef) => void)[] = []
-  const state: ArchiverState = { writer: null, problem: null, polled: null, round: null }
+  const state: ArchiverState = { role: { type: 'follower', lastPoll: null }, problem: null, round: null }
+  const activeWriter = (): ArchiveWriter | undefined =>
+    state.role.type === 'writer' ? state.role.writer : undefined
   const canSync = (): boolean =>
-    !closed.aborted && (init.isLeader() || (isStopping() && state.writer !== null))
+    !closed.aborted && (init.isLeader() || (isStopping() && state.role.type === 'writer'))
 
-  function writer(): ArchiveWriter {
-    state.polled = null
-    state.writer ??= createArchiveWriter(context, ref => {
-      for (const listener of damageListeners) listener(ref)
-    })
-    return state.writer
+  function becomeWriter(): ArchiveWriter {
+    if (state.role.type !== 'writer') {
+      const writer = createArchiveWriter(context, ref => {
+        for (const listener of damageListeners) listener(ref)
+      })
+      state.role = { type: 'writer', writer }
+    }
+    return state.role.writer
   }
 
   /** Runs a step that returns its problem or throws it, and logs a problem when it first appears. */
@@ -98,16 +104,17 @@ export function createArchiver(init: ArchiverInit): Archiver {
   }
 
   async function write(): Promise<string | null> {
-    const lacks = await writer().append({ isForced: false })
-    await writer().merge()
+    const writer = becomeWriter()
+    const lacks = await writer.append({ isForced: false })
+    await writer.merge()
     return lacks
   }
 
   async function follow(): Promise<null> {
-    state.writer = null
-    const { polled, problem } = state
-    if (problem !== null || polled === null || clock.now() - polled.atMs >= followEveryMs)
-      state.polled = { increments: await follower.poll(), atMs: clock.now() }
+    if (state.role.type !== 'follower') state.role = { type: 'follower', lastPoll: null }
+    const { role, problem } = state
+    if (problem !== null || role.lastPoll === null || clock.now() - role.lastPoll.atMs >= followEveryMs)
+      role.lastPoll = { increments: await follower.poll(), atMs: clock.now() }
     return null
   }
 
@@ -119,7 +126,7 @@ export function createArchiver(init: ArchiverInit): Archiver {
   const forcedRound = sharingNext(() =>
     queue.run(async (): Promise<string | null> => {
       if (!canSync()) return 'this node is not the archive writer'
-      await record(() => writer().append({ isForced: true }))
+      await record(() => becomeWriter().append({ isForced: true }))
       return state.problem
     }),
   )
@@ -136,14 +143,14 @@ export function createArchiver(init: ArchiverInit): Archiver {
 
   return {
     state() {
-      const { warning = null, failedCheck = null, ...status } = state.writer?.status() ?? {}
+      const { warning = null, failedCheck = null, ...status } = activeWriter()?.status() ?? {}
       return {
         location: store.location,
         isWriter: init.isLeader() && !isStopping(),
         restorePoint: null,
         completeUntil: null,
         copying: null,
-        increments: state.polled?.increments ?? null,
+        increments: state.role.type === 'follower' ? (state.role.lastPoll?.increments ?? null) : null,
         ...status,
         problem: state.problem ?? store.waitsFor() ?? followerStore.waitsFor() ?? failedCheck ?? warning,
         ...(failedCheck === null ? {} : { failedCheck }),
@@ -158,18 +165,18 @@ export function createArchiver(init: ArchiverInit): Archiver {
     },
     async sync(signal) {
       // Only a listing shows that an object in the middle is missing.
-      state.writer?.recheck()
+      activeWriter()?.recheck()
       await flush(signal)
-      throwIfIncomplete(state.writer?.status().failedCheck ?? null)
+      throwIfIncomplete(activeWriter()?.status().failedCheck ?? null)
     },
     flush,
     canSync,
     readEnds: follower.readEnds,
     forkSeries(ref, newest) {
-      if (init.isLeader()) writer().fork(ref, newest)
+      if (init.isLeader()) becomeWriter().fork(ref, newest)
     },
     onDamage: listener => void damageListeners.push(listener),
-    recheck: () => state.writer?.recheck(),
+    recheck: () => activeWriter()?.recheck(),
   }
 }
 
