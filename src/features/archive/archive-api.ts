@@ -36,7 +36,8 @@ export function createArchiveApi(init: WriterCallsInit, running: RunningArchive 
 
   function own(): RunningArchive {
     if (running !== undefined) return running
-    const name = init.parts.state().nodes.get(init.self)?.name ?? init.self
+    const { self } = init.members
+    const name = init.state().nodes.get(self)?.name ?? self
     throw new GlynError(
       'INVALID_ARGUMENT',
       `node ${name} leads the controller and runs without an archive. Start all members with the same --archive`,

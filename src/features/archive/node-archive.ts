@@ -1,28 +1,26 @@
-// Connects a node to its archive: the location outside of the cluster to which the history is copied.
-
+// What a starting node does before it joins its cluster: it opens the archive, and checks the options for offloading.
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
-import { readSeenArchive, rememberArchive } from '../../cluster/node-settings.ts'
-import type { Clock } from '../../core/clock.ts'
+import { readSeenArchive } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
-import type { Log } from '../../core/log.ts'
-import type { CompleteNodeOptions } from '../../node/node-options.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
-import type { NodePorts } from '../../node/node-ports.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { repeat } from '../../time/waiting.ts'
-import type { ObjectStore } from './locations/object-store.ts'
-import { serveOffloadedEnds } from './offload/offloaded-ends.ts'
-import { type Archiver, archiveEveryMs, createArchiver } from './writer/archiver.ts'
+import type { ObjectStore, ObjectStoreOpener } from './locations/object-store.ts'
 
-const firstMs = 1000
+/** The node options that decide whether events can be offloaded. */
+export interface OffloadOptions {
+  readonly keepLocalMs?: number | undefined
+  readonly archiveAlone?: boolean | undefined
+  readonly archive?: string | undefined
+  readonly compressAfter?: number | undefined
+  readonly dataDirectory: string | null
+}
 
 /** Opens the archive without checking that it is reachable. Throws INVALID_ARGUMENT for an invalid location. */
 export async function openArchive(
   location: string | undefined,
   shared: Pick<SharedStore, 'location'> | undefined,
-  { openObjectStore }: Pick<NodePorts, 'openObjectStore'>,
+  { openObjectStore }: ObjectStoreOpener,
 ): Promise<ObjectStore | undefined> {
   if (location === undefined) return undefined
   if (shared === undefined) return await openObjectStore(location)
@@ -34,7 +32,7 @@ export async function openArchive(
 
 /** Throws INVALID_ARGUMENT if offloading is configured in a way that could never offload an event. */
 export function checkKeepLocal(
-  { keepLocalMs, archiveAlone = false, archive, compressAfter, dataDirectory }: CompleteNodeOptions,
+  { keepLocalMs, archiveAlone = false, archive, compressAfter, dataDirectory }: OffloadOptions,
   shared: Pick<SharedStore, 'location'> | undefined,
 ): void {
   const refuse = (text: string): never => {
@@ -80,43 +78,4 @@ export function checkNothingOffloaded(store: LocalStore, settings: ClusterSettin
     'INVALID_ARGUMENT',
     `archive is missing, and old events of ${store.location} rest in an archive only; allowed: --archive ${location}, or a copy of it. For a node with all events, replace this one with an empty one without --keep-local`,
   )
-}
-
-/** Runs the archiver until the node closes. */
-export function startArchive(init: {
-  readonly self: string
-  readonly archive: ObjectStore
-  readonly clock: Clock
-  readonly log: Log
-  readonly store: LocalStore
-  readonly parts: NodeParts
-  readonly settings: ClusterSettings
-  readonly isServing: () => boolean
-  readonly closed: AbortSignal
-  readonly everyMs?: number | undefined
-}): Archiver {
-  const { archive, clock, log, store, parts, closed } = init
-  const archiver = createArchiver({
-    store: archive,
-    clock,
-    log,
-    copy: parts.logCopy,
-    restorePoints: parts.restorePoints,
-    closed,
-    isLeader: () => parts.controller.isLeader(),
-    isStopping: () => !init.isServing(),
-    offloaded: serveOffloadedEnds(init),
-    heads: () => parts.feed.heads(),
-    partitions: parts.dataPartitions,
-    settings: () => ({ ...init.settings, ...parts.state().settings }),
-    seen: () => readSeenArchive(store),
-    remember: location => rememberArchive(store, location),
-  })
-  // The first round comes early, so that an operator sees at once whether the location works.
-  const ends = [
-    clock.after(firstMs, () => void archiver.work()),
-    repeat(clock, init.everyMs ?? archiveEveryMs, archiver.work),
-  ]
-  closed.addEventListener('abort', () => ends.forEach(end => void end()), { once: true })
-  return archiver
 }

@@ -1,39 +1,37 @@
 // Starts everything that a node does with its archive and its key copy.
+
 import type { ArchiveApi } from '../../api/archive-api.ts'
 import type { ArchiveState } from '../../api/archive-status.ts'
-import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Log } from '../../core/log.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
-import type { NodeTuning } from '../../node/node-tuning.ts'
 import type { KeyStore } from '../../store/key-store.ts'
-import type { LocalStore } from '../../store/store.ts'
 import { createArchiveApi, type RunningArchive } from './archive-api.ts'
 import { type AddKeyCopy, createForgetInCopy } from './keys/forget-in-copy.ts'
-import { startKeyCopier } from './keys/key-copier.ts'
+import { type KeyCopierInit, startKeyCopier } from './keys/key-copier.ts'
 import { withKeyCopy } from './keys/node-key-copy.ts'
 import type { ObjectStore } from './locations/object-store.ts'
-import { startArchive } from './node-archive.ts'
-import type { OffloadLimit } from './offload/offload-blocks.ts'
-import { type OffloadedHistory, startOffloadedHistory } from './offload/offloaded-history.ts'
+import {
+  type OffloadedHistory,
+  type OffloadedHistoryNeeds,
+  startOffloadedHistory,
+} from './offload/offloaded-history.ts'
 import { archiveEveryMs } from './writer/archiver.ts'
-import { createFinalCopy, type FinalCopy } from './writer/final-copy.ts'
-import type { WriterCallsInit } from './writer/writer-calls.ts'
+import { createFinalCopy, type FinalCopy, type FinalCopyNeeds } from './writer/final-copy.ts'
+import { type ArchiverNeeds, startArchiver } from './writer/start-archiver.ts'
 
-export interface ArchiveServicesInit extends WriterCallsInit {
-  readonly parts: NodeParts
-  readonly archive: ObjectStore | undefined
-  readonly offloadedHistory: OffloadedHistory | undefined
-  readonly keysTo: ObjectStore | undefined
-  readonly keys: KeyStore
-  readonly store: LocalStore
-  readonly settings: ClusterSettings
-  readonly log: Log
-  readonly isServing: () => boolean
-  readonly boundOf: (partition: number) => Promise<OffloadLimit>
-  readonly keepLocalMs: number | undefined
-  readonly pace: NodeTuning
-}
+/** Everything that the archive needs from its node. */
+export type ArchiveNeeds = ArchiverNeeds &
+  OffloadedHistoryNeeds &
+  FinalCopyNeeds & {
+    /** Undefined without `--archive`, as is `offloadedHistory`. */
+    readonly archive: ObjectStore | undefined
+    readonly offloadedHistory: OffloadedHistory | undefined
+    /** Undefined without `--keys-to`. */
+    readonly keysTo: ObjectStore | undefined
+    readonly keys: KeyStore
+    readonly erasure: Pick<KeyCopierInit, 'gatherKeys' | 'onNewKeys'>
+    /** Shorter intervals for tests. */
+    readonly pace: { readonly archiveEveryMs?: number; readonly checkEveryMs?: number }
+  }
 
 export interface ArchiveServices {
   /** Null without `--archive`. */
@@ -45,7 +43,7 @@ export interface ArchiveServices {
 }
 
 /** Runs until `closed` is aborted. */
-export function startArchiveServices(init: ArchiveServicesInit): ArchiveServices {
+export function startArchiveServices(init: ArchiveNeeds): ArchiveServices {
   const running = startRunningArchive(init)
   return {
     state: () => running?.state() ?? null,
@@ -56,17 +54,19 @@ export function startArchiveServices(init: ArchiveServicesInit): ArchiveServices
 }
 
 function startRunningArchive(
-  init: ArchiveServicesInit,
+  init: ArchiveNeeds,
 ): (RunningArchive & { readonly finalCopy: FinalCopy }) | undefined {
-  const { archive, offloadedHistory, keysTo, parts, pace } = init
+  const { archive, offloadedHistory, keysTo, controller, erasure, pace } = init
   if (archive === undefined || offloadedHistory === undefined) return undefined
   const { clusterId } = init.settings
-  const archiver = startArchive({ ...init, archive, everyMs: pace.archiveEveryMs })
+  const intervalMs = pace.archiveEveryMs ?? archiveEveryMs
+  const archiver = startArchiver(init, archive, intervalMs)
   const history = startOffloadedHistory(offloadedHistory, {
     ...init,
     archive,
     archiver,
     cluster: () => clusterId,
+    paceMs: pace.checkEveryMs,
   })
   const keyCopier =
     keysTo &&
@@ -75,18 +75,18 @@ function startRunningArchive(
       store: keysTo,
       cluster: clusterId,
       signal: init.closed,
-      intervalMs: pace.archiveEveryMs ?? archiveEveryMs,
-      isWriter: () => parts.controller.isLeader(),
+      intervalMs,
+      isWriter: () => controller.isLeader(),
       archive: archiver.state,
-      gatherKeys: parts.erasure.gatherKeys,
-      onNewKeys: parts.erasure.onNewKeys,
+      gatherKeys: erasure.gatherKeys,
+      onNewKeys: erasure.onNewKeys,
     })
   return {
-    state: () => withKeyCopy(history(), keyCopier),
+    state: () => withKeyCopy(history.state(), keyCopier),
     async sync(signal) {
       await archiver.sync(signal)
       // The verification finds damage that the writer's own checks do not see.
-      const { location, damage, completeUntil } = history()
+      const { location, damage, completeUntil } = history.state()
       if (completeUntil === null && damage != null)
         throw new GlynError('UNAVAILABLE', `the archive ${location} is not complete: ${damage}`)
     },

@@ -1,8 +1,7 @@
 // Connects the key copy (`--keys-to`) to a running node.
 import type { ArchiveState } from '../../../api/archive-status.ts'
 import { GlynError } from '../../../core/errors.ts'
-import type { NodePorts } from '../../../node/node-ports.ts'
-import type { ObjectStore } from '../locations/object-store.ts'
+import type { ObjectStore, ObjectStoreOpener } from '../locations/object-store.ts'
 import { overlaps } from '../locations/open-object-store.ts'
 import type { KeyCopier } from './key-copier.ts'
 
@@ -10,7 +9,7 @@ import type { KeyCopier } from './key-copier.ts'
 export async function openKeyLocation(
   location: string | undefined,
   archive: ObjectStore | undefined,
-  { openObjectStore }: Pick<NodePorts, 'openObjectStore'>,
+  { openObjectStore }: ObjectStoreOpener,
 ): Promise<ObjectStore | undefined> {
   if (location === undefined) return undefined
   const store = await openObjectStore(location)

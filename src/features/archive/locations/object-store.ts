@@ -65,3 +65,8 @@ export const isDeletionForbidden = (error: unknown): boolean => detailsOf(error)
 /** The object exists, but its storage class does not allow reading it. */
 export const coldObject = failure({ isPermanent: true, isCold: true })
 export const isColdObject = (error: unknown): boolean => detailsOf(error).isCold === true
+
+/** The part of a node's ports that opens locations. Tests replace it. */
+export interface ObjectStoreOpener {
+  openObjectStore(location: string): Promise<ObjectStore>
+}

@@ -4,8 +4,7 @@ import type { ArchiveRepairOptions, ArchiveRepairReport } from '../../../api/arc
 import type { ArchiveState } from '../../../api/archive-status.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
-import type { NodeParts } from '../../../node/node-parts.ts'
-import type { NodeTuning } from '../../../node/node-tuning.ts'
+import type { LogCopy } from '../../../readers/log-copy.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import { backoffMs, pause, repeat } from '../../../time/waiting.ts'
 import type { IncrementRef } from '../format/increment.ts'
@@ -13,7 +12,10 @@ import type { ObjectStore } from '../locations/object-store.ts'
 import { oneCallAtATime } from '../locations/one-call-at-a-time.ts'
 import { queueReads } from '../locations/read-queue.ts'
 import { startArchiveCheck } from '../verification/check-archive.ts'
-import { connectVerificationMembers } from '../verification/verification-members.ts'
+import {
+  connectVerificationMembers,
+  type VerificationMembersNeeds,
+} from '../verification/verification-members.ts'
 import type { Archiver } from '../writer/archiver.ts'
 import { createBlockFetch } from './fetch-blocks.ts'
 import { createOffloader, type Offloader, type OffloadLimit } from './offload-blocks.ts'
@@ -67,45 +69,50 @@ export function connectOffloadedHistory(init: {
   return { reading, problem, offloaded, onDamage }
 }
 
-/** Returns the archive's part of the node's status. */
 export interface RunningHistory {
-  (): ArchiveState
+  /** Returns the archive's part of the node's status. */
+  state(): ArchiveState
   /** Verifies the whole archive without pauses, and repairs what it can. Rejects with UNAVAILABLE unless this node is the writer. */
-  readonly repair: (options?: ArchiveRepairOptions) => Promise<ArchiveRepairReport>
+  repair(options?: ArchiveRepairOptions): Promise<ArchiveRepairReport>
+}
+
+export interface OffloadedHistoryNeeds extends VerificationMembersNeeds {
+  readonly clock: Clock
+  readonly log: Log
+  readonly logCopy: LogCopy
+  readonly dataPartitions: () => readonly number[]
+  readonly isLocal: (partition: number) => boolean
+  readonly isServing: () => boolean
+  readonly boundOf: (partition: number) => Promise<OffloadLimit>
+  readonly closed: AbortSignal
+  /** Undefined if this node keeps all events. */
+  readonly keepLocalMs: number | undefined
 }
 
 /** Verifies and repairs the archive, and offloads old events if `keepLocalMs` is set, until the node closes. */
 export function startOffloadedHistory(
   { reading, problem, offloaded, onDamage }: OffloadedHistory,
-  init: {
+  init: OffloadedHistoryNeeds & {
     readonly archive: ObjectStore
-    readonly clock: Clock
-    readonly log: Log
-    readonly store: LocalStore
-    readonly parts: NodeParts
     readonly cluster: () => string
-    readonly isServing: () => boolean
     readonly archiver: Pick<Archiver, 'state' | 'forkSeries' | 'onDamage' | 'recheck'>
-    readonly boundOf: (partition: number) => Promise<OffloadLimit>
-    readonly closed: AbortSignal
-    readonly keepLocalMs?: number | undefined
-    readonly pace: NodeTuning
+    /** Replaces the pauses of the verification in tests. */
+    readonly paceMs: number | undefined
   },
 ): RunningHistory {
-  const { clock, store, parts, closed, keepLocalMs } = init
+  const { clock, store, closed, keepLocalMs } = init
   const { archivable } = store
   const check = startArchiveCheck({
     ...init,
     store: oneCallAtATime(init.archive, { clock, msMax: callMsMax }),
     reading,
-    copy: parts.logCopy,
+    copy: init.logCopy,
     blockEnds: archivable?.ends ?? (() => []),
-    isWriter: () => parts.controller.isLeader() && init.isServing(),
-    partitions: parts.dataPartitions,
+    isWriter: () => init.controller.isLeader() && init.isServing(),
+    partitions: init.dataPartitions,
     forkSeries: init.archiver.forkSeries,
     onRepaired: init.archiver.recheck,
-    paceMs: init.pace.checkEveryMs,
-    members: connectVerificationMembers({ ...parts, store }, damaged => check.suspect(damaged)),
+    members: connectVerificationMembers(init, damaged => check.suspect(damaged)),
   })
   onDamage(check.suspect)
   init.archiver.onDamage(check.suspect)
@@ -121,7 +128,7 @@ export function startOffloadedHistory(
           keepMs: keepLocalMs,
           blocks: archivable,
           readPartition: store.readPartition,
-          partitions: () => parts.dataPartitions().filter(parts.isLocal),
+          partitions: () => init.dataPartitions().filter(init.isLocal),
           onDamage: check.suspect,
         })
   if (offloader !== undefined && keepLocalMs !== undefined)
@@ -143,7 +150,7 @@ export function startOffloadedHistory(
   }
 
   function state(): ArchiveState {
-    const last = parts.dataPartitions().map(partition => archivable?.lastArchived(partition)?.lastIndex ?? 0)
+    const last = init.dataPartitions().map(partition => archivable?.lastArchived(partition)?.lastIndex ?? 0)
     const entries = last.reduce((sum, index) => sum + index, 0)
     const { heldUpBy = null, damage = null } = offloader?.state() ?? {}
     const left = {
@@ -163,5 +170,5 @@ export function startOffloadedHistory(
       ...(offloader === undefined && entries === 0 ? {} : { left }),
     }
   }
-  return Object.assign(state, { repair: check.repair })
+  return { state, repair: check.repair }
 }

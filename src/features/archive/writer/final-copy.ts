@@ -9,7 +9,7 @@ import type { Log } from '../../../core/log.ts'
 import { controllerPartition } from '../../../core/partition-of.ts'
 import type { Positions } from '../../../core/position.ts'
 import { parseToken } from '../../../core/token.ts'
-import type { NodeParts } from '../../../node/node-parts.ts'
+import type { Feed } from '../../../pubsub/feed.ts'
 import { pause, repeat, withHardDeadline, within } from '../../../time/waiting.ts'
 import type { KeyCopier } from '../keys/key-copier.ts'
 import { positionsOf } from './archive-tail.ts'
@@ -27,11 +27,18 @@ const namedPartitionsMax = 8
 /** Returns within `timeoutMs`, and never rejects. */
 export type FinalCopy = (timeoutMs: number) => Promise<void>
 
+export interface FinalCopyNeeds extends WriterCallsInit {
+  readonly log: Log
+  readonly feed: Pick<Feed, 'heads'>
+  readonly missingOf: (partition: number) => { readonly hasMajority: boolean } | null
+}
+
 export function createFinalCopy(
-  init: WriterCallsInit & { readonly parts: Pick<NodeParts, 'feed' | 'missingOf'>; readonly log: Log },
+  init: FinalCopyNeeds,
   { archiver, keyCopier }: { readonly archiver: Archiver; readonly keyCopier: KeyCopier | undefined },
 ): FinalCopy {
-  const { clock, log, parts } = init
+  const { clock, log, feed, controller, missingOf } = init
+  const { self } = init.members
   const requests = { pending: 0, answeredAtMs: Number.NEGATIVE_INFINITY }
 
   function describeWait(): string {
@@ -51,7 +58,7 @@ export function createFinalCopy(
       return null
     } finally {
       requests.pending -= 1
-      if (from !== init.self) requests.answeredAtMs = clock.now()
+      if (from !== self) requests.answeredAtMs = clock.now()
     }
   })
 
@@ -60,12 +67,12 @@ export function createFinalCopy(
     const deadline = clock.now() + timeoutMs
     const noQuorum = new AbortController()
     const stopPolling = repeat(clock, quorumPollIntervalMs, () => {
-      if (parts.missingOf(controllerPartition)?.hasMajority === false)
+      if (missingOf(controllerPartition)?.hasMajority === false)
         noQuorum.abort(new GlynError('UNAVAILABLE', 'too few members are running to make a restore point'))
     })
     const work = async (signal: AbortSignal): Promise<void> => {
       // A writer that has just handed over the controller knows where the archive ends. Its successor has to list the archive first.
-      const hasHandedOver = archiver.canSync() && !parts.controller.isLeader()
+      const hasHandedOver = archiver.canSync() && !controller.isLeader()
       const isFlushed =
         hasHandedOver &&
         (await archiver.flush(signal).then(
@@ -73,7 +80,7 @@ export function createFinalCopy(
           () => false,
         ))
       if (isFlushed && keyCopier === undefined) return
-      await askWriter(init.self, { timeoutMs: Math.max(1, deadline - clock.now()), signal })
+      await askWriter(self, { timeoutMs: Math.max(1, deadline - clock.now()), signal })
     }
     try {
       const late = (): Error => new GlynError('TIMEOUT', describeWait())
@@ -101,7 +108,7 @@ export function createFinalCopy(
   async function reportMissing(reason: string): Promise<void> {
     const { location } = archiver.state()
     const archived = await archivedPositions()
-    const missing = [...parts.feed.heads()]
+    const missing = [...feed.heads()]
       .map(([partition, last]) => ({ partition, first: (archived?.get(partition) ?? 0) + 1, last }))
       .filter(({ partition, first, last }) => partition !== controllerPartition && first <= last)
     const advice =

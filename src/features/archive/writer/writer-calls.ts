@@ -1,10 +1,11 @@
 // Calls from any member to the member that writes the archive, which is the leader of the controller.
-import { checkMember } from '../../../cluster/cluster-state.ts'
+import type { ClusterState } from '../../../cluster/cluster-state.ts'
+import type { ControllerLog } from '../../../cluster/controller-log.ts'
+import { isUnsupportedMethod, type MemberCalls } from '../../../cluster/member-calls.ts'
 import type { Clock, Random } from '../../../core/clock.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
-import { decodeJson, encodeJson } from '../../../core/json.ts'
 import { controllerPartition } from '../../../core/partition-of.ts'
-import type { NodeParts } from '../../../node/node-parts.ts'
+import type { LeaderTable } from '../../../registry/leader-table.ts'
 import { repeat, retrying, withHardDeadline } from '../../../time/waiting.ts'
 
 const backoff = { backoffMsMin: 100, backoffMsMax: 2000 }
@@ -20,8 +21,10 @@ const retriedCodes = [
 ] as const
 
 export interface WriterCallsInit {
-  readonly self: string
-  readonly parts: Pick<NodeParts, 'rpc' | 'table' | 'controller' | 'state'>
+  readonly members: MemberCalls
+  readonly table: Pick<LeaderTable, 'leaderOf'>
+  readonly controller: Pick<ControllerLog, 'isLeader'>
+  readonly state: () => ClusterState
   readonly clock: Clock
   readonly random: Random
   readonly closed: AbortSignal
@@ -49,20 +52,20 @@ export function defineWriterCall<Input, Output>(
   method: string,
   handler: WriterHandler<Input, Output>,
 ): (input: Input, options: CallOptions) => Promise<Output> {
-  const { self, parts, clock, random, closed } = init
-  const writer = (): string | null => parts.table.leaderOf(controllerPartition).leader
+  const { members, table, controller, state, clock, random, closed } = init
+  const writer = (): string | null => table.leaderOf(controllerPartition).leader
 
   async function runHere(input: Input, timeoutMs: number, signal: AbortSignal): Promise<Output> {
-    if (!parts.controller.isLeader())
+    if (!controller.isLeader())
       throw new GlynError('UNAVAILABLE', 'another member has taken over the archive')
     return await handler(input, { timeoutMs, signal })
   }
 
-  parts.rpc.serve(method, async (from, body) => {
-    checkMember(parts.state(), from)
-    const { input, timeoutMs } = decodeJson<{ readonly input: Input; readonly timeoutMs: number }>(body)
-    return encodeJson(await runHere(input, timeoutMs, closed))
-  })
+  const call = members.method(
+    method,
+    ({ input, timeoutMs }: { readonly input: Input; readonly timeoutMs: number }) =>
+      runHere(input, timeoutMs, closed),
+  )
 
   async function runOn(
     peerId: string,
@@ -70,7 +73,7 @@ export function defineWriterCall<Input, Output>(
     timeoutMs: number,
     signal: AbortSignal,
   ): Promise<Output> {
-    const name = parts.state().nodes.get(peerId)?.name ?? peerId
+    const name = state().nodes.get(peerId)?.name ?? peerId
     const replaced = new AbortController()
     const stop = repeat(clock, leaderPollIntervalMs, () => {
       if (writer() !== peerId)
@@ -81,12 +84,9 @@ export function defineWriterCall<Input, Output>(
         timeoutMs: timeoutMs + responseMsMax,
         signal: AbortSignal.any([signal, replaced.signal]),
       }
-      return decodeJson<Output>(
-        await parts.rpc.request(peerId, method, encodeJson({ input, timeoutMs }), options),
-      )
+      return await call.on(peerId, { input, timeoutMs }, options)
     } catch (error) {
-      if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.startsWith(`rpc method is "${method}"`))
-        throw error
+      if (!isUnsupportedMethod(error, method)) throw error
       throw new GlynError(
         'INVALID_ARGUMENT',
         `node ${name} writes the archive and runs an earlier release; upgrade it first`,
@@ -105,7 +105,7 @@ export function defineWriterCall<Input, Output>(
           'UNAVAILABLE',
           'no member writes the archive, because the controller has no leader',
         )
-      return peerId === self
+      return peerId === members.self
         ? await runHere(input, leftMs, signal)
         : await runOn(peerId, input, leftMs, signal)
     }
