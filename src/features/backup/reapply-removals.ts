@@ -1,7 +1,10 @@
 // A backup can contain events that the cluster removed before or after the backup was made. A restore must not bring
 // them back.
+
 import { removedEventType } from '../../core/system-types.ts'
+import type { EventPage } from '../../store/event-page.ts'
 import { removalsOf, removingTypes } from '../../store/removed-events.ts'
+import { scanPages } from '../../store/scan-pages.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 const removalsPerPage = 50
@@ -14,13 +17,11 @@ export async function reapplyRemovals(
   if (!store.eventKinds().some(({ eventType }) => eventType === removedEventType)) return
   const filter = { eventTypes: removingTypes }
   for (const [partition, throughIndex] of ends) {
-    for (let afterIndex = 0; afterIndex < throughIndex; ) {
-      const range = { afterIndex, throughIndex, limit: removalsPerPage, filter }
-      const page = store.readPartition(partition, range)
+    const read = (afterIndex: number): EventPage =>
+      store.readPartition(partition, { afterIndex, throughIndex, limit: removalsPerPage, filter })
+    for await (const page of scanPages(read, { partition, afterIndex: 0, throughIndex, onStall: 'stop' })) {
       const removals = page.events.flatMap(event => removalsOf(event, store))
       if (removals.length > 0) await store.removeEvents(partition, removals)
-      if (page.throughIndex <= afterIndex) break
-      afterIndex = page.throughIndex
     }
   }
 }

@@ -29,24 +29,23 @@
 // A partition reopens automatically after one second, so that a crashed coordinator cannot block it.
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
-import type { ClosedPartition } from '../../aggregates/closed-partition.ts'
-import type { Clock } from '../../core/clock.ts'
+import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/format.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
-import type { LeaderWait } from '../../registry/leader-wait.ts'
 import type { Router } from '../../registry/router.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
+import {
+  closedMsMax,
+  createStepRunner,
+  type Step,
+  type StepAnswer,
+  type StepNeeds,
+  type StepRequest,
+} from './restore-point-steps.ts'
 
-const leadsMethod = 'restore-point.leads'
-const stepMethod = 'restore-point.step'
-const closedMsMax = 1000
 /** An election lasts a second or two. */
 const leaderTimeoutMs = 5000
 /** An attempt can fail because leadership moves, or because two nodes want a restore point at once. */
@@ -68,116 +67,26 @@ export interface RestorePoints {
   make(partitions: readonly number[], signal: AbortSignal): Promise<RestorePoint>
 }
 
-/** The step `where` answers with positions, and the others with 0. */
-type Step = 'ready' | 'close' | 'where' | 'stayed' | 'open'
-
-interface StepRequest {
-  readonly step: Step
-  /** The id of the restore point. */
-  readonly name: string
-  readonly partitions: readonly number[]
-}
-
-interface Closing {
-  readonly name: string
-  closed: ClosedPartition | undefined
-  readonly open: () => void
-}
-
-export function createRestorePoints(init: {
-  readonly self: string
-  readonly rpc: Rpc
-  readonly clock: Clock
+export interface RestorePointsNeeds extends StepNeeds {
+  readonly members: MemberCalls
   readonly log: Log
-  readonly host: AggregateHost
-  readonly reactions: Pick<Reactions, 'hold' | 'logPositions'>
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly host: Pick<AggregateHost, 'close' | 'head'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
-  readonly router: Router
-  readonly leaderWait: LeaderWait
-  /** Throws unless the peer is a member. */
-  readonly checkMember: (peerId: string) => void
-}): RestorePoints {
-  const { self, rpc, clock, log, host, reactions, engine, table, router, leaderWait } = init
-  /** The local partitions that are closed or closing. */
-  const closings = new Map<number, Closing>()
+  readonly router: Pick<Router, 'route'>
+}
+
+export function createRestorePoints(needs: RestorePointsNeeds): RestorePoints {
+  const { members, clock, log, host, table, router } = needs
+  const { self } = members
+  const leads = members.method(
+    'restore-point.leads',
+    ({ partition }: { readonly partition: number }) => host.head(partition),
+    {
+      partitionOf: ({ partition }) => partition,
+    },
+  )
+  const steps = members.method('restore-point.step', createStepRunner(needs))
   let count = 0
-
-  function begin(partition: number, name: string): Closing {
-    if (closings.has(partition))
-      throw new GlynError('UNAVAILABLE', `partition ${partition} is closed for another restore point`)
-    const resumeReactions = reactions.hold(partition)
-    const closing: Closing = {
-      name,
-      closed: undefined,
-      open() {
-        if (closings.get(partition) !== closing) return
-        closings.delete(partition)
-        cancel()
-        closing.closed?.open()
-        resumeReactions()
-      },
-    }
-    const cancel = clock.after(closedMsMax, closing.open)
-    closings.set(partition, closing)
-    return closing
-  }
-
-  function find(partition: number, name: string): Closing & { readonly closed: ClosedPartition } {
-    const closing = closings.get(partition)
-    if (closing?.name === name && closing.closed !== undefined) return { ...closing, closed: closing.closed }
-    throw new GlynError('UNAVAILABLE', `partition ${partition} was open again too early`)
-  }
-
-  const steps: Readonly<Record<Step, (partition: number, name: string) => Promise<number>>> = {
-    async ready(partition) {
-      if (engine.status(partition)?.canServe === true) return 0
-      throw new GlynError('UNAVAILABLE', `partition ${partition} has another leader`)
-    },
-    async close(partition, name) {
-      const closing = begin(partition, name)
-      try {
-        await reactions.logPositions(partition)
-        if (closings.get(partition) !== closing)
-          throw new GlynError('UNAVAILABLE', `partition ${partition} could not be closed in time`)
-        closing.closed = host.close(partition)
-        await closing.closed.settled()
-        return 0
-      } catch (error) {
-        closing.open()
-        throw error
-      }
-    },
-    where: async (partition, name) => find(partition, name).closed.index(),
-    async stayed(partition, name) {
-      const { closed, open } = find(partition, name)
-      await closed.confirm()
-      open()
-      return 0
-    },
-    async open(partition, name) {
-      const closing = closings.get(partition)
-      if (closing?.name === name) closing.open()
-      return 0
-    },
-  }
-
-  const runStep = async ({
-    step,
-    name,
-    partitions,
-  }: StepRequest): Promise<readonly (readonly [number, number])[]> =>
-    await Promise.all(partitions.map(async id => [id, await steps[step](id, name)] as const))
-
-  rpc.serve(leadsMethod, async (from, body) => {
-    init.checkMember(from)
-    const { partition } = decodeJson<{ readonly partition: number }>(body)
-    return encodeJson(await leaderWait.run(partition, () => host.head(partition)))
-  })
-  rpc.serve(stepMethod, async (from, body) => {
-    init.checkMember(from)
-    return encodeJson(await runStep(decodeJson<StepRequest>(body)))
-  })
 
   /** Waits until the partition has a leader. */
   const findLeader = (partition: number, signal: AbortSignal): Promise<string> =>
@@ -187,7 +96,7 @@ export function createRestorePoints(init: {
       signal,
       here: () => host.head(partition).then(() => self),
       there: (peerId, { timeoutMs }) =>
-        rpc.request(peerId, leadsMethod, encodeJson({ partition }), { timeoutMs, signal }).then(() => peerId),
+        leads.on(peerId, { partition }, { timeoutMs, signal }).then(() => peerId),
     })
 
   /** Groups the partitions by leader. With `isSure`, each leader is confirmed instead of taken from the local table. */
@@ -221,18 +130,15 @@ export function createRestorePoints(init: {
       const answers = await Promise.all(
         [...leaders].map(async ([peerId, led]) => {
           const request: StepRequest = { step, name, partitions: led }
-          if (peerId === self)
-            return await withHardDeadline(clock, closedMsMax, () => runStep(request), {
-              late: () =>
-                new GlynError(
-                  'TIMEOUT',
-                  `${self} did not answer in time whether partition ${formatIds(led)} can be closed`,
-                ),
-              outer: signal,
-            })
-          const options = { timeoutMs: closedMsMax, signal }
-          const body = await rpc.request(peerId, stepMethod, encodeJson(request), options)
-          return decodeJson<readonly (readonly [number, number])[]>(body)
+          const run = (): Promise<StepAnswer> => steps.on(peerId, request, { timeoutMs: closedMsMax, signal })
+          if (peerId !== self) return await run()
+          // A call to this node has no deadline of its own.
+          const late = (): GlynError =>
+            new GlynError(
+              'TIMEOUT',
+              `${self} did not answer in time whether partition ${formatIds(led)} can be closed`,
+            )
+          return await withHardDeadline(clock, closedMsMax, run, { late, outer: signal })
         }),
       )
       return new Map(answers.flat().sort(([one], [other]) => one - other))

@@ -1,5 +1,7 @@
 // A restore point briefly closes all partitions. These tests show which commands wait meanwhile, and when it fails.
+
 import t from 'tap'
+import { createMemberCalls } from '../../../src/cluster/member-calls.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createRestorePoints } from '../../../src/features/backup/restore-points.ts'
 import { counter } from '../../support/counter.ts'
@@ -84,10 +86,8 @@ t.test('no restore point is made without a leader', t =>
 t.test('a local partition that cannot be closed does not block the restore point indefinitely', t =>
   onVirtualTime(t, async world => {
     const points = createRestorePoints({
-      self: 'a',
+      members: createMemberCalls({ self: 'a', rpc: { serve() {} } } as never),
       log: silentLog,
-      rpc: { serve() {} } as never,
-      leaderWait: {} as never,
       clock: world.clock,
       engine: { status: () => ({ canServe: true }) } as never,
       table: { leaderOf: () => ({ leader: 'a', term: 1 }) },
@@ -95,7 +95,6 @@ t.test('a local partition that cannot be closed does not block the restore point
       // As with a disk that does not answer.
       reactions: { hold: () => () => {}, logPositions: () => new Promise(() => {}) },
       host: {} as never,
-      checkMember() {},
     })
     t.match(await points.make([1], signal), {
       type: 'none',
