@@ -8,7 +8,6 @@ import type { AnyAggregate } from '../../core/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
 import { levelOf } from '../../core/level.ts'
 import type { ImportCommand } from '../../features/export/import-batch.ts'
-import { toFileError } from '../../features/export/run-export.ts'
 import {
   checkExport,
   type ExportContents,
@@ -18,6 +17,7 @@ import {
   importCommands,
   runImport,
 } from '../../features/export/run-import.ts'
+import { toFileError } from '../../platform/file-error.ts'
 import { checkRecord } from '../check-records.ts'
 import { addStoreOptions, type StoreFlags, withDirectStore } from '../direct-store.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'

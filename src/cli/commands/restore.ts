@@ -9,7 +9,7 @@ import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-a
 import type { ArchivedPoint } from '../../features/archive/restore/read-archive.ts'
 import { planLoss } from '../../features/backup/plan-loss.ts'
 import { type RestoreSummary, restoreBackup } from '../../features/backup/restore-backup.ts'
-import { toFileError } from '../../features/export/run-export.ts'
+import { toFileError } from '../../platform/file-error.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'

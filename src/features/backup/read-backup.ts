@@ -7,10 +7,10 @@ import { isSystemType } from '../../core/system-types.ts'
 import { formatToken, parseToken } from '../../core/token.ts'
 import { decodeEntries } from '../../pubsub/topic-message.ts'
 import { type Entry, genesisHash } from '../../raft/entry.ts'
+import { createContentHash } from '../../store/content-hash.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
-import { createContentHash } from '../export/content-hash.ts'
 import {
   type BackupEnd,
   type BackupHeader,

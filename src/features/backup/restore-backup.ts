@@ -1,5 +1,6 @@
 // Creates a data directory from a backup. It has the same history at the same positions, and belongs to a new node of a
 // new cluster.
+
 import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { v7 as uuidv7 } from 'uuid'
@@ -20,12 +21,12 @@ import { entryBytes } from '../../raft/entry-bytes.ts'
 import { levelSetting } from '../../store/check-write.ts'
 import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
+import type { KeyStore } from '../../store/key-store.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
 import type { LocalStore, PartitionWrite } from '../../store/store.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
-import type { KeyAudit } from '../archive/keys/key-audit.ts'
 import { chainEntries, restoredPayload, tombstonePayload } from './appended-entries.ts'
-import type { BackupHeader, BackupSummary } from './backup-contents.ts'
+import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
 import { checkUndeleted } from './check-undeleted.ts'
 import { createGapFiller } from './fill-gaps.ts'
 import type { AffectedAggregate, LossPlan } from './plan-loss.ts'
@@ -35,6 +36,13 @@ import { reapplyRemovals } from './reapply-removals.ts'
 /** The number of bytes of entries per transaction. */
 const writeBytes = 4 * 1024 * 1024
 
+/** Supplies the keys of encrypted events. The archive's `KeyAudit` implements it. */
+export interface KeySource {
+  /** Receives the parts of the backup in order. Throws to refuse the restore. */
+  take(part: BackupPart, signal: AbortSignal): Promise<void>
+  installInto(store: Pick<KeyStore, 'join'>): Promise<void>
+}
+
 export interface RestoreOptions {
   readonly log: Log
   readonly signal: AbortSignal
@@ -42,7 +50,7 @@ export interface RestoreOptions {
   /** Reads the same history in advance. Without it, a history with gaps is refused. */
   readonly planLoss?: (() => Promise<LossPlan>) | undefined
   /** Checks the keys of encrypted events, and supplies them. */
-  readonly keys?: KeyAudit
+  readonly keys?: KeySource
 }
 
 export interface RestoreSummary extends BackupSummary {

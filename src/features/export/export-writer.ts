@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib'
 import type { EventEnvelope } from '../../core/event.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken } from '../../core/token.ts'
-import { type ContentHash, createContentHash } from './content-hash.ts'
+import { type ContentHash, createContentHash } from '../../store/content-hash.ts'
 import type { ControlName, ExportFormat, Fields } from './export-format.ts'
 
 /**

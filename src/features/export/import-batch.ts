@@ -9,8 +9,8 @@ import { LRUCache } from 'lru-cache'
 import type { GivenAppend, GivenAppendResult } from '../../api/node-api.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { type Forgotten, forgottenEventType, withoutOwnMetadata } from '../../core/system-types.ts'
+import { hashOfEvent } from '../../store/content-hash.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
-import { hashOfEvent } from './content-hash.ts'
 
 export interface ImportCommand {
   readonly events: readonly EventEnvelope[]

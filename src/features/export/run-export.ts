@@ -1,5 +1,6 @@
 // Writes an export to a stream, or to a file that is renamed once it is complete. An interrupted export to a file can
 // be resumed.
+
 import { hash } from 'node:crypto'
 import { existsSync, realpathSync, rmSync } from 'node:fs'
 import { type FileHandle, open, rename } from 'node:fs/promises'
@@ -8,6 +9,7 @@ import { basename, dirname, join } from 'node:path'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, orderOf, parseToken } from '../../core/token.ts'
+import { toFileError } from '../../platform/file-error.ts'
 import { type DirectoryLock, lockDirectory } from '../../store/directory-lock.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import { createProgressMeter, type EventSource } from './event-source.ts'
@@ -229,15 +231,6 @@ async function writeAll(handle: FileHandle, bytes: Buffer, at: number): Promise<
     const { bytesWritten } = await handle.write(bytes, done, bytes.length - done, at + done)
     done += bytesWritten
   }
-}
-
-/** Converts file system errors to a `GlynError`, and returns other errors unchanged. */
-export function toFileError(error: unknown, path: string): unknown {
-  const { code, syscall } = (error ?? {}) as NodeJS.ErrnoException
-  if (code === 'ENOSPC') return new GlynError('STORE_FULL', `${path}: the disk is full`, { cause: error })
-  if (typeof code !== 'string' || typeof syscall !== 'string') return error
-  const text = `${path} cannot be read or written: ${(error as Error).message}`
-  return new GlynError(code === 'EIO' ? 'EVENT_STORE_ERROR' : 'INVALID_ARGUMENT', text, { cause: error })
 }
 
 // Only one export may write a partial file. Two would corrupt each other's output, and the first to finish would rename

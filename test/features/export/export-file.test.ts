@@ -5,7 +5,6 @@ import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { EventEnvelope } from '../../../src/core/event.ts'
 import { cloudEventsLines } from '../../../src/features/export/cloud-events.ts'
-import { createContentHash } from '../../../src/features/export/content-hash.ts'
 import type { EventSource } from '../../../src/features/export/event-source.ts'
 import { type ExportFormatName, exportFormats } from '../../../src/features/export/export-format.ts'
 import { readExport } from '../../../src/features/export/export-reader.ts'
@@ -17,6 +16,7 @@ import {
   partOf,
 } from '../../../src/features/export/run-export.ts'
 import { checkExport, type ImportTarget, runImport } from '../../../src/features/export/run-import.ts'
+import { createContentHash } from '../../../src/store/content-hash.ts'
 import { gather } from '../../support/gather.ts'
 import { someEvents, sourceOf } from './some-events.ts'
 

@@ -4,8 +4,8 @@
 // does not cover partitions and positions, which differ between stores. It detects accidental changes and is not a
 // signature. Adding hashes comes from Bellare and Micciancio, A New Paradigm for Collision-free Hashing (AdHash), 1997.
 import { hash } from 'node:crypto'
-import { GlynError } from '../../core/errors.ts'
-import type { EventEnvelope } from '../../core/event.ts'
+import { GlynError } from '../core/errors.ts'
+import type { EventEnvelope } from '../core/event.ts'
 
 export interface ContentHash {
   add(event: EventEnvelope): void
