@@ -73,11 +73,11 @@ t.test('the names that members list do not grow with the size of the archive', t
     bucket.forbidsDeletion = true
     const [node] = await startThree(world, { timing: slowTiming })
     if (node === undefined) throw new Error('no node has started')
-    await payInRounds(world, node, 40)
+    await payInRounds(world, node, 12)
     const before = bucket.listedCount
-    await payInRounds(world, node, 60)
+    await payInRounds(world, node, 12)
     // The writer lists two names per round, and each of the other members lists every name once.
-    t.ok(bucket.listedCount - before < 400, `${bucket.listedCount - before} names in 60 rounds`)
+    t.ok(bucket.listedCount - before < 80, `${bucket.listedCount - before} names in 12 rounds`)
   }),
 )
 

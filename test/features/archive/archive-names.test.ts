@@ -52,7 +52,7 @@ t.test('the chain takes the largest objects, and ends before a gap', async t => 
 
 t.test('eight neighbours are joined, then eight of those, up to a size', async t => {
   t.equal(planNextMerge(objectsOf(...singles(1, 7)), 100), null)
-  t.match(planNextMerge(objectsOf(...singles(1, 17)), 100), { span: { first: 1, last: 8 }, isMade: false })
+  t.match(planNextMerge(objectsOf(...singles(1, 17)), 100), { span: { first: 1, last: 8 }, isWritten: false })
   t.match(planNextMerge(objectsOf([1, 8], ...singles(9, 17)), 100), { span: { first: 9, last: 16 } })
   const eights = Array.from({ length: 8 }, (_, place) => [place * 8 + 1, place * 8 + 8, 8] as const)
   t.match(planNextMerge(objectsOf(...eights), 100), { span: { first: 1, last: 64 } })
@@ -61,7 +61,7 @@ t.test('eight neighbours are joined, then eight of those, up to a size', async t
 
 t.test('what a joined object holds already only has to go', async t => {
   const next = planNextMerge(objectsOf([1, 8], [9, 9], [10, 10], [9, 16], [3, 3], ...singles(17, 24)), 100)
-  t.match(next, { span: { first: 1, last: 8 }, isMade: true })
+  t.match(next, { span: { first: 1, last: 8 }, isWritten: true })
   t.strictSame(next?.parts.map(spanOf), [[3, 3]])
 })
 
@@ -91,15 +91,15 @@ t.test(
   },
 )
 
-// A month in a location that forbids deletion. Quadratic code would exceed the timeout of the test.
-t.test('260,000 unmerged objects are sorted, checked and planned', async t => {
-  const names = singles(1, 260_000).map(([first, last]) => ({
+// Three days in a location that forbids deletion. large-archive.long.ts has a month.
+t.test('26,000 unmerged objects are sorted, checked and planned', async t => {
+  const names = singles(1, 26_000).map(([first, last]) => ({
     name: objectName(of, { first, last }),
     bytes: 9,
   }))
   const objects = sortObjects(names).get(cluster)?.get(1) ?? []
-  t.equal(objects.length, 260_000)
-  t.strictSame(gapsIn(objects, 260_000), [])
+  t.equal(objects.length, 26_000)
+  t.strictSame(gapsIn(objects, 26_000), [])
   t.equal(planNextMerge(objects, 10), null)
 })
 

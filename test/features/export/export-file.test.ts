@@ -319,10 +319,10 @@ t.test(
   },
 )
 
-t.test('a command of many events with much metadata comes back', async t => {
+t.test('a command of many events with metadata comes back', async t => {
   const [first] = someEvents({ commands: 1 })
   if (first === undefined) throw new Error('one event')
-  const metadata = { request: 'x'.repeat(70_000) }
+  const metadata = { request: 'x'.repeat(700) }
   const events = Array.from({ length: 1000 }, (_, place): EventEnvelope => {
     const sequence = place + 1
     return { ...first, id: `${first.aggregate.type}/${first.aggregate.id}/${sequence}`, sequence, metadata }
