@@ -1,15 +1,20 @@
 // Decides what `/readyz` reports. Orchestrators use it to pace rolling replacements, and proxies use it to route
 // requests. A node must not be ready before it holds its assigned replicas, or while another node could serve requests
 // that it cannot.
+
 import type { Readiness } from '../api/node-api.ts'
-import { members, replicaIdOfNode } from '../cluster/cluster-state.ts'
+import { type ClusterState, members, replicaIdOfNode } from '../cluster/cluster-state.ts'
+import type { MemberContacts } from '../cluster/member-contacts.ts'
+import type { Membership } from '../cluster/membership.ts'
+import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import { isReadyBefore, rememberReady } from '../cluster/node-settings.ts'
 import { awaitedReplicas } from '../cluster/wanted-placement.ts'
-import type { Cancel, Clock } from '../core/clock.ts'
+import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import type { NodeParts } from '../node/node-parts.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
+import type { LeaderTable } from '../registry/leader-table.ts'
+import type { RaftEngine } from '../replication/raft-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
 
@@ -22,43 +27,42 @@ export interface ReadinessWatch {
   stop(): void
 }
 
-export function watchReadiness(init: {
+export interface ReadinessNeeds {
   readonly clock: Clock
   readonly log: Log
   readonly store: LocalStore
-  readonly parts: Pick<
-    NodeParts,
-    | 'engine'
-    | 'state'
-    | 'table'
-    | 'missingOf'
-    | 'dataPartitions'
-    | 'failure'
-    | 'membership'
-    | 'revision'
-    | 'memberContacts'
-  >
+  readonly engine: Pick<RaftEngine, 'id' | 'status'>
+  readonly state: () => ClusterState
+  readonly table: Pick<LeaderTable, 'leaderOf'>
+  readonly missingOf: (partition: number) => MissingReplicas | null
+  readonly dataPartitions: () => readonly number[]
+  /** Changes whenever the availability of a partition may have changed. */
+  readonly revision: () => number
+  readonly failure: () => Error | undefined
+  readonly membership: Pick<Membership, 'refusal'>
+  readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly queries: () => readonly QueryStatus[]
   /** The number of partitions with an unknown head. Until it is 0, no query counts as caught up. */
   readonly unknownHeads: () => number
   readonly isServing: () => boolean
   /** Whether the shared store is unreachable or rejects writes. */
   readonly isStoreDown: () => boolean
-}): ReadinessWatch {
-  const { clock, log, store, parts } = init
+}
+
+export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
+  const { clock, log, store } = needs
   /** Once ready, the node stays ready while replicas move or queries lag, because other nodes would do no better. */
   let wasReady = isReadyBefore(store)
   let lastServedAt = clock.now()
   let known = { revision: -1, areMostServed: false }
-  let stop: Cancel = () => {}
 
   const isServed = (partition: number): boolean =>
-    parts.table.leaderOf(partition).leader !== null && parts.missingOf(partition)?.hasMajority !== false
+    needs.table.leaderOf(partition).leader !== null && needs.missingOf(partition)?.hasMajority !== false
 
   function poll(): void {
-    const revision = parts.revision()
+    const revision = needs.revision()
     if (revision !== known.revision) {
-      const partitions = parts.dataPartitions()
+      const partitions = needs.dataPartitions()
       known = { revision, areMostServed: 2 * partitions.filter(isServed).length >= partitions.length }
     }
     if (known.areMostServed) lastServedAt = clock.now()
@@ -70,10 +74,10 @@ export function watchReadiness(init: {
   }
 
   function reason(): string | null {
-    if (parts.failure() !== undefined || !init.isServing()) return 'it is stopping'
-    if (parts.membership.refusal() !== null) return 'its cluster was begun beside an older one, by mistake'
+    if (needs.failure() !== undefined || !needs.isServing()) return 'it is stopping'
+    if (needs.membership.refusal() !== null) return 'its cluster was begun beside an older one, by mistake'
     // Other nodes may still reach the store. If none does, monitoring must not see them as healthy.
-    if (init.isStoreDown()) return 'it cannot write to the store that holds the events'
+    if (needs.isStoreDown()) return 'it cannot write to the store that holds the events'
     if (clock.now() - lastServedAt >= leaderlessMsMax)
       return 'it reaches no majority of the replicas of most partitions'
     return wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())
@@ -82,9 +86,9 @@ export function watchReadiness(init: {
   // The endpoint needs no access token, so the reasons contain no names.
   function missingReplicasReason(): string | null {
     const awaited = awaitedReplicas(
-      parts.state(),
-      parts.engine.id,
-      partition => parts.engine.status(partition)?.configuration,
+      needs.state(),
+      needs.engine.id,
+      partition => needs.engine.status(partition)?.configuration,
     )
     if (awaited === null) return 'it is new, and no replicas have been placed on it yet'
     if (hasLostNamesake()) return 'it is new, and the lost node whose name it has still holds replicas'
@@ -95,12 +99,12 @@ export function watchReadiness(init: {
 
   /** The lost node's partitions are short of a replica, and would not survive the replacement of the next machine. */
   function hasLostNamesake(): boolean {
-    const { nodes, wanted } = parts.state()
-    const name = nodes.get(peerIdOf(parts.engine.id))?.name
-    return members(parts.state()).some(
+    const { nodes, wanted } = needs.state()
+    const name = nodes.get(peerIdOf(needs.engine.id))?.name
+    return members(needs.state()).some(
       node =>
         node.name === name &&
-        !parts.memberContacts.isThere(node.peerId) &&
+        !needs.memberContacts.isThere(node.peerId) &&
         [...wanted.values()].some(({ voters }) => voters.includes(replicaIdOfNode(node))),
     )
   }
@@ -110,21 +114,21 @@ export function watchReadiness(init: {
    * answers.
    */
   function laggingQueriesReason(): string | null {
-    const unknown = init.unknownHeads()
+    const unknown = needs.unknownHeads()
     if (unknown > 0) return `it is new, and has not heard how far ${unknown} of the partitions are`
-    const behind = init.queries().filter(({ state }) => state === 'loading' || state === 'catching-up')
+    const behind = needs.queries().filter(({ state }) => state === 'loading' || state === 'catching-up')
     return behind.length === 0
       ? null
       : `it is new, and ${behind.length} of its queries have not caught up yet`
   }
 
   poll()
-  stop = repeat(clock, pollIntervalMs, poll)
+  const stop = repeat(clock, pollIntervalMs, poll)
   return {
     readiness() {
       const why = reason()
       return { isReady: why === null, reason: why }
     },
-    stop: () => stop(),
+    stop,
   }
 }

@@ -56,22 +56,20 @@ function watch(t: Test, store = createMemoryStore()) {
     clock,
     log: silentLog,
     store,
-    parts: {
-      engine: { id: self, status: (id: number) => ({ configuration: facts.seats.get(id) }) },
-      state: () => facts.state,
-      table: {
-        leaderOf(id: number) {
-          facts.looks += 1
-          return { leader: id <= facts.served ? 'a' : null, term: 1 }
-        },
+    engine: { id: self, status: (id: number) => ({ configuration: facts.seats.get(id) }) as never },
+    state: () => facts.state,
+    table: {
+      leaderOf(id: number) {
+        facts.looks += 1
+        return { leader: id <= facts.served ? 'a' : null, term: 1 }
       },
-      memberContacts: { isThere: (peerId: string) => facts.connected.includes(peerId) },
-      revision: () => facts.served,
-      missingOf: () => null,
-      dataPartitions: () => Array.from({ length: partitions }, (_, place) => place + 1),
-      failure: () => undefined,
-      membership: { refusal: () => null },
-    } as never,
+    },
+    memberContacts: { isThere: (peerId: string) => facts.connected.includes(peerId) },
+    revision: () => facts.served,
+    missingOf: () => null,
+    dataPartitions: () => Array.from({ length: partitions }, (_, place) => place + 1),
+    failure: () => undefined,
+    membership: { refusal: () => null },
     queries: () => facts.queries.map((state, place) => ({ name: `q${place}`, state, lag: 7 }) as never),
     unknownHeads: () => facts.unknownHeads,
     isServing: () => facts.isServing,
