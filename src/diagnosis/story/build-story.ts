@@ -3,7 +3,7 @@
 // next by id. Only the effects of handlers and other clients need a search.
 
 import type { Refusal } from '../../aggregates/refusals.ts'
-import type { Story, StoryBox, StoryCommand, StoryLane, StoryTimer } from '../../api/story-api.ts'
+import type { Story, StoryBox, StoryLane } from '../../api/story-api.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -18,24 +18,20 @@ import {
   reactedType,
 } from '../../readers/process/process-aggregate.ts'
 import type { EventFinder } from './find-events.ts'
+import {
+  type CommandResult,
+  eventBox,
+  type Instance,
+  type LooseBox,
+  refusalBox,
+  stepBox,
+  withResult,
+} from './story-boxes.ts'
 
 /** A larger story would be unreadable. */
 const boxesMax = 300
 /** The number of newest events that are loaded for the requested aggregate and for each instance. */
 const eventsMax = 100
-
-export interface Instance {
-  /** The current name of the process. `stored` is the name in stored data. */
-  readonly name: string
-  readonly stored: string
-  readonly id: string
-}
-
-/** The outcome of a process's command. */
-export type CommandResult =
-  | { readonly type: 'accepted'; readonly events: readonly EventEnvelope[] }
-  | { readonly type: 'refused'; readonly reason: string }
-  | { readonly type: 'unknown' }
 
 export interface StorySources {
   /** Returns upcast events by sequence. An aggregate without events returns none, even if its type is unknown. */
@@ -184,7 +180,7 @@ export async function buildStory(
 ): Promise<Story | null> {
   const beginning = await findStart(sources, of)
   if (beginning === null) return null
-  const boxes = new Map<string, Omit<StoryBox, 'lane'> & { readonly of: StoryLane }>()
+  const boxes = new Map<string, LooseBox>()
   const notes = new Set(beginning.notes)
   const instances = new Map<string, Promise<readonly EventEnvelope[]>>()
   const firstMs = Math.min(...beginning.events.map(({ time }) => Date.parse(time)))
@@ -219,21 +215,7 @@ export async function buildStory(
     const cause = metadata[causationName]
     const because =
       step === null ? (cause ?? null) : `${instanceType(step.process)}/${step.instance}/${step.sequence}`
-    boxes.set(id, {
-      id,
-      kind: 'event',
-      title: event.type,
-      time: event.time,
-      data: event.data,
-      because,
-      told: null,
-      reason: null,
-      commands: [],
-      timers: [],
-      isEnd: false,
-      isTimer: false,
-      of: { kind: 'aggregate', name: aggregateName(aggregate), aggregate },
-    })
+    boxes.set(id, eventBox(event, because))
     const caused = effects.of(id).filter(effect => !boxes.has(effect))
     // An event may have many effects, such as one per customer.
     const loaded = isFull(caused.length) ? caused.slice(0, boxesMax - boxes.size) : caused
@@ -273,45 +255,18 @@ export async function buildStory(
 
   async function visitStep(instance: Instance, step: EventEnvelope): Promise<void> {
     if (boxes.has(step.id) || isFull()) return
-    const { sequence, time } = step
-    const data = step.data as Reacted
-    const { input, sends = [] } = data
+    const { sequence } = step
+    const { input, sends = [] } = step.data as Reacted
     const later = (await stepsOf(instance)).filter(one => one.sequence > sequence)
     const reacted = later.map(one => ({ step: one, data: one.data as Reacted }))
     const ids = sends.map((_, ordinal) => outputId(instance.stored, instance.id, { sequence, ordinal }))
     if (boxes.has(step.id)) return
-    const box = {
-      id: step.id,
-      kind: 'step' as const,
-      time,
-      data: null,
-      because: null,
-      title: titleOf(data),
-      told: input.type === 'event' ? input.id : null,
-      reason: data.why?.message ?? null,
-      isEnd: data.ended === true,
-      isTimer: input.type === 'timer',
-      timers: timersOf(step, reacted),
-      of: {
-        kind: 'process' as const,
-        name: instance.name,
-        aggregate: { type: instance.name, id: instance.id },
-      },
-    }
-    const waiting = sends.map(
-      ({ aggregate, command }): StoryCommand => ({
-        aggregate,
-        command: command.type,
-        data: command.data,
-        state: 'waits',
-        reason: null,
-      }),
-    )
-    boxes.set(step.id, { ...box, commands: waiting })
+    const box = stepBox(instance, step, reacted)
+    boxes.set(step.id, box)
     const results = await Promise.all(
       sends.map(({ aggregate }, ordinal) => sources.resultOf(aggregate, ids[ordinal] ?? '')),
     )
-    const commands = waiting.map((command, ordinal) => withResult(command, results[ordinal]))
+    const commands = box.commands.map((command, ordinal) => withResult(command, results[ordinal]))
     boxes.set(step.id, { ...box, commands })
     // Fired timers and rejections are consequences of this step.
     const next = reacted.filter(
@@ -330,70 +285,18 @@ export async function buildStory(
     ])
   }
 
-  function timersOf(
-    { sequence, time, data }: EventEnvelope,
-    later: readonly { readonly data: Reacted }[],
-  ): readonly StoryTimer[] {
-    return ((data as Reacted).timers ?? []).map(({ name, delayMs, sends }) => {
-      const end = later.find(
-        ({ data: { input, cancelled, timers, ended } }) =>
-          (input.type === 'timer' && input.name === name && input.setBy === sequence) ||
-          cancelled?.includes(name) === true ||
-          timers?.some(timer => timer.name === name) === true ||
-          ended === true,
-      )
-      const hasFired = end?.data.input.type === 'timer' && end.data.input.name === name
-      const due = new Date(Date.parse(time) + delayMs).toISOString()
-      const commands = sends.map(({ aggregate, command }) => ({ aggregate, command: command.type }))
-      return { name, due, state: end === undefined ? 'waits' : hasFired ? 'fired' : 'cancelled', commands }
-    })
-  }
-
   await visitAll(beginning.events)
   const { aggregate } = beginning
   if (aggregate !== undefined)
     for (const refusal of await sources.refusalsOf(aggregate)) {
       // The refusals of process commands are shown at the step that sent them.
       if (refusal.commandId.startsWith(ownIdPrefix) || Date.parse(refusal.time) > nowMs) continue
-      const id = `${aggregateName(aggregate)} refused ${refusal.commandId}`
-      boxes.set(id, {
-        id,
-        kind: 'refusal',
-        title: refusal.command,
-        time: refusal.time,
-        reason: refusal.message,
-        data: null,
-        told: null,
-        because: null,
-        commands: [],
-        timers: [],
-        isEnd: false,
-        isTimer: false,
-        of: { kind: 'aggregate', name: aggregateName(aggregate), aggregate },
-      })
+      const box = refusalBox(aggregate, refusal)
+      boxes.set(box.id, box)
     }
   if (sources.unreachable.size > 0)
     notes.add(`Without what others know: ${describeUnreachable(sources.unreachable)}.`)
   return { about: beginning.about, ...arrange([...boxes.values()], aggregate), notes: [...notes] }
-}
-
-const titleOf = ({ input }: Reacted): string => {
-  switch (input.type) {
-    case 'event':
-      return input.event
-    case 'timer':
-      return input.name.startsWith('#') ? 'timer' : `timer ${input.name}`
-    case 'rejection':
-      return `refused: ${input.code}`
-    case 'none':
-      return 'what had waited'
-  }
-}
-
-function withResult(command: StoryCommand, result: CommandResult = { type: 'unknown' }): StoryCommand {
-  if (result.type === 'unknown') return command
-  if (result.type === 'accepted') return { ...command, state: 'done' }
-  return { ...command, state: 'refused', reason: result.reason }
 }
 
 /**
@@ -401,7 +304,7 @@ function withResult(command: StoryCommand, result: CommandResult = { type: 'unkn
  * then the requested aggregate.
  */
 export function arrange(
-  found: readonly (Omit<StoryBox, 'lane'> & { readonly of: StoryLane })[],
+  found: readonly LooseBox[],
   aggregate: AggregateKey | undefined,
 ): Pick<Story, 'lanes' | 'boxes'> {
   const known = new Map(found.map(box => [box.id, box]))

@@ -6,7 +6,7 @@ import type { Clock } from '../../core/clock.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { causationName, ownIdPrefix, pastIdPrefix } from '../../core/system-types.ts'
 import { type Feed, readPage } from '../../pubsub/feed.ts'
-import { nextTurn } from '../../time/waiting.ts'
+import { scanPages } from '../../store/scan-pages.ts'
 
 /** The number of entries per step of the backward scan. */
 const chunkEntries = 2000
@@ -52,7 +52,7 @@ interface ScannedRange {
 
 /** The scanned ranges and the results for one id. */
 interface Search {
-  readonly looked: Map<number, ScannedRange>
+  readonly scanned: Map<number, ScannedRange>
   readonly found: Map<string, StoredEvent['timeMs']>
 }
 
@@ -65,7 +65,7 @@ export function createEventFinder(init: {
   readonly closed: AbortSignal
 }): EventFinder {
   const { feed, clock, closed } = init
-  let known = { looked: new Map<number, ScannedRange>(), effects: new Map<string, Set<string>>(), links: 0 }
+  let known = { scanned: new Map<number, ScannedRange>(), effects: new Map<string, Set<string>>(), links: 0 }
   const searches = new LRUCache<string, Search>({ max: idsMax })
 
   async function readOne(partition: number, range: { readonly afterIndex: number; readonly limit: number }) {
@@ -80,13 +80,14 @@ export function createEventFinder(init: {
     { after, through }: { readonly after: number; readonly through: number },
     visit: (row: StoredEvent) => void,
   ): Promise<void> {
-    for (let afterIndex = after; afterIndex < through; ) {
-      const page = await readOne(partition, { afterIndex, limit: pageEvents })
-      for (const row of page.events) if (row.index <= through) visit(row)
-      if (page.throughIndex <= afterIndex) return
-      afterIndex = page.throughIndex
-      await nextTurn(clock)
-    }
+    const pages = scanPages(afterIndex => readOne(partition, { afterIndex, limit: pageEvents }), {
+      partition,
+      afterIndex: after,
+      throughIndex: through,
+      onStall: 'stop',
+      clock,
+    })
+    for await (const { events } of pages) for (const row of events) if (row.index <= through) visit(row)
   }
 
   /**
@@ -94,17 +95,17 @@ export function createEventFinder(init: {
    * deadline. Returns the time reached, or 0 if the scan is complete.
    */
   async function scan(
-    looked: Map<number, ScannedRange>,
+    scanned: Map<number, ScannedRange>,
     partition: number,
     options: {
       readonly through: number
       readonly untilMs: number
       readonly isEnough: (oldestMs: number) => boolean
-      readonly see: (row: StoredEvent) => void
+      readonly visit: (row: StoredEvent) => void
     },
   ): Promise<number> {
-    const { through, untilMs, isEnough, see: visit } = options
-    const last = looked.get(partition)
+    const { through, untilMs, isEnough, visit } = options
+    const last = scanned.get(partition)
     const before = last !== undefined && through - last.high <= newEntriesMax ? last : undefined
     let { low, lowMs } = before ?? { low: through, lowMs: clock.wallTime() }
     try {
@@ -122,7 +123,7 @@ export function createEventFinder(init: {
       if (!(error instanceof PartitionUnreadable)) throw error
       return clock.wallTime()
     }
-    looked.set(partition, { low, lowMs, high: Math.max(through, before?.high ?? 0) })
+    scanned.set(partition, { low, lowMs, high: Math.max(through, before?.high ?? 0) })
     return low === 0 || isEnough(lowMs) ? 0 : lowMs
   }
 
@@ -144,45 +145,47 @@ export function createEventFinder(init: {
 
   return {
     async effects(sinceMs) {
-      if (known.links > linksMax) known = { looked: new Map(), effects: new Map(), links: 0 }
+      if (known.links > linksMax) known = { scanned: new Map(), effects: new Map(), links: 0 }
       // Another call may replace the cache meanwhile.
-      const mine = known
+      const cache = known
       const learn = (row: StoredEvent): void => {
         if (!row.metadata.includes(causationName) || row.commandId.startsWith(`${ownIdPrefix}out/`)) return
         const cause = (JSON.parse(row.metadata) as Readonly<Record<string, string>>)[causationName]
         if (cause === undefined) return
-        const found = mine.effects.get(cause) ?? new Set()
-        mine.links += found.has(eventIdOf(row)) ? 0 : 1
-        mine.effects.set(cause, found.add(eventIdOf(row)))
+        const found = cache.effects.get(cause) ?? new Set()
+        cache.links += found.has(eventIdOf(row)) ? 0 : 1
+        cache.effects.set(cause, found.add(eventIdOf(row)))
       }
       const untilMs = clock.now() + scanMsMax
       const isEnough = (oldestMs: number): boolean => oldestMs < sinceMs
       const reached = await Promise.all(
         [...feed.heads()].map(([partition, through]) =>
-          scan(mine.looked, partition, { through, untilMs, isEnough, see: learn }),
+          scan(cache.scanned, partition, { through, untilMs, isEnough, visit: learn }),
         ),
       )
       return {
-        of: eventId => [...(mine.effects.get(eventId) ?? [])],
+        of: eventId => [...(cache.effects.get(eventId) ?? [])],
         lookedBackTo: toTimestamp(Math.max(0, ...reached)),
       }
     },
 
     async byId(id) {
-      const { looked, found } = searches.get(id) ?? { looked: new Map(), found: new Map() }
-      searches.set(id, { looked, found })
-      const madeMs = timeOfId(id)
+      const { scanned, found } = searches.get(id) ?? { scanned: new Map(), found: new Map() }
+      searches.set(id, { scanned, found })
+      const createdMs = timeOfId(id)
       const untilMs = clock.now() + scanMsMax
       const visit = (row: StoredEvent): void => {
         if (row.commandId !== id && !(row.metadata.includes(id) && correlationOf(row) === id)) return
         if (found.size < foundMax) found.set(eventIdOf(row), row.timeMs)
       }
-      const isEnough = (oldestMs: number): boolean => madeMs !== null && oldestMs < madeMs - clockSkewMsMax
+      const isEnough = (oldestMs: number): boolean =>
+        createdMs !== null && oldestMs < createdMs - clockSkewMsMax
       const reached = await Promise.all(
         [...feed.heads()].map(async ([partition, head]) => {
           try {
-            const through = madeMs === null ? head : await indexAt(partition, head, madeMs + commandMsMax)
-            return await scan(looked, partition, { through, untilMs, isEnough, see: visit })
+            const through =
+              createdMs === null ? head : await indexAt(partition, head, createdMs + commandMsMax)
+            return await scan(scanned, partition, { through, untilMs, isEnough, visit })
           } catch (error) {
             if (!(error instanceof PartitionUnreadable)) throw error
             return clock.wallTime()

@@ -1,6 +1,8 @@
 // Implements `story` and `find` on a node, by asking the leaders of the aggregates involved.
 
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { keptOutcomeKey } from '../../aggregates/outcomes.ts'
+import type { RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -9,19 +11,17 @@ import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { isSystemType } from '../../core/system-types.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { EventUpcaster } from '../../readers/upcast-events.ts'
+import type { Router } from '../../registry/router.ts'
 import { toEventEnvelope, toStoredEvent } from '../../store/event-envelope.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
-import {
-  buildStory,
-  type CommandResult,
-  orNothing,
-  type StorySources,
-  skippingLeaderless,
-} from './build-story.ts'
-import { createEventFinder } from './find-events.ts'
+import { buildStory, orNothing, type StorySources, skippingLeaderless } from './build-story.ts'
+import { createEventFinder, type EventFinder } from './find-events.ts'
 import { findText } from './find-text.ts'
+import type { CommandResult } from './story-boxes.ts'
 
 const timeoutMsDefault = 10_000
 /** Elections finish sooner. A partition that still has no leader after this time is left out of the story. */
@@ -29,11 +29,14 @@ const askMsMax = 1500
 /** The maximum number of prefix matches per type. */
 const prefixMatchesMax = 5
 
-export function createStoryApi(init: {
-  readonly parts: Pick<
-    NodeParts,
-    'router' | 'host' | 'remote' | 'partitionOf' | 'reactions' | 'feed' | 'upcaster'
-  >
+export interface StoryNeeds {
+  readonly router: Pick<Router, 'route'>
+  readonly host: Pick<AggregateHost, 'readCommand' | 'sequenceOf'>
+  readonly remote: Pick<RemoteAggregates, 'readCommand' | 'sequenceOf'>
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly reactions: Pick<Reactions, 'instancesOf' | 'reads'>
+  readonly feed: Pick<Feed, 'heads' | 'read'>
+  readonly upcaster: Pick<EventUpcaster, 'upcast'>
   readonly clock: Clock
   readonly loadEvents: NodeApi['loadEvents']
   readonly explain: NodeApi['explain']
@@ -42,80 +45,15 @@ export function createStoryApi(init: {
   readonly types: () => readonly string[]
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
-}): Pick<NodeApi, 'story' | 'find'> {
-  const { parts, clock } = init
-  const { router, host, remote, partitionOf, reactions, upcaster } = parts
-  const finder = createEventFinder({ feed: parts.feed, clock, closed: init.closed })
+}
 
-  const ask = <Answer>(
-    aggregate: AggregateKey,
-    options: ReadOptions & { readonly timeoutMs: number },
-    {
-      here,
-      there,
-    }: {
-      readonly here: (partition: number) => Promise<Answer>
-      readonly there: (peerId: string, partition: number, timeoutMs: number) => Promise<Answer>
-    },
-  ): Promise<Answer> => {
-    const partition = partitionOf(aggregate)
-    return router.route({
-      partition,
-      timeoutMs: options.timeoutMs,
-      signal: options.signal,
-      here: () => here(partition),
-      there: (peerId, { timeoutMs }) => there(peerId, partition, timeoutMs),
-    })
-  }
-
-  function sourcesFor(
-    options: ReadOptions & { readonly timeoutMs: number },
-  ): Omit<StorySources, 'unreachable'> {
-    /** Reads a command's events from the partition of `near`, which may be a different aggregate. */
-    const readCommand = (
-      near: AggregateKey,
-      command: { readonly aggregate: AggregateKey; readonly commandId: string },
-    ): Promise<readonly StoredEvent[]> =>
-      ask(near, options, {
-        here: partition => host.readCommand(partition, command),
-        there: (peerId, partition, timeoutMs) => remote.readCommand(peerId, partition, command, timeoutMs),
-      })
-    return {
-      finder,
-      async events({ type, id }, { from, limit }) {
-        const range = { ...options, fromSequence: from, limit }
-        const stored = await orNothing(init.loadEvents(type, id, range), [])
-        return upcaster.upcast(stored.map(event => toStoredEvent(event, 0))).map(toEventEnvelope)
-      },
-      sequenceOf: aggregate =>
-        orNothing(
-          ask(aggregate, options, {
-            here: partition => host.sequenceOf(partition, aggregate),
-            there: (peerId, partition, timeoutMs) =>
-              remote.sequenceOf(peerId, partition, aggregate, timeoutMs),
-          }),
-          0,
-        ),
-      async resultOf(aggregate, commandId): Promise<CommandResult> {
-        const events = await orNothing(readCommand(aggregate, { aggregate, commandId }), [])
-        if (events.length > 0)
-          return { type: 'accepted', events: upcaster.upcast(events).map(toEventEnvelope) }
-        const [kept] = await readCommand(aggregate, { aggregate: keptOutcomeKey(commandId), commandId })
-        if (kept === undefined) return { type: 'unknown' }
-        if (kept.type !== 'Rejected') return { type: 'accepted', events: [] }
-        const { code, message } = JSON.parse(kept.data) as { readonly code: string; readonly message: string }
-        return { type: 'refused', reason: message === '' ? code : message }
-      },
-      instancesOf: (event: EventEnvelope) => reactions.instancesOf(event),
-      nameOf: process =>
-        reactions.reads().find(one => one.kind === 'process' && one.formerly === process)?.name ?? process,
-      refusalsOf: async ({ type, id }) => (await init.explain(type, id)).refusals,
-    }
-  }
+export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find'> {
+  const { clock, partitionOf } = needs
+  const finder = createEventFinder(needs)
 
   /** Finds a few locally stored aggregates of a type by id prefix. */
   const findByPrefix = (type: string, text: string): readonly AggregateKey[] =>
-    init.store
+    needs.store
       .aggregates({ type, after: { type, id: text }, limit: prefixMatchesMax })
       .filter(({ id }) => id.startsWith(text))
       .map(({ id }) => ({ type, id }))
@@ -123,15 +61,20 @@ export function createStoryApi(init: {
   /** Creates sources that wait only once for each leaderless partition. */
   const sourcesUntil = (timeoutMs: number, signal: AbortSignal | undefined): StorySources =>
     skippingLeaderless(
-      sourcesFor({ timeoutMs: Math.min(timeoutMs, askMsMax), ...(signal === undefined ? {} : { signal }) }),
+      leaderSources(needs, finder, {
+        timeoutMs: Math.min(timeoutMs, askMsMax),
+        ...(signal === undefined ? {} : { signal }),
+      }),
       partitionOf,
     )
 
   return {
     async find(text, { timeoutMs = timeoutMsDefault, signal } = {}) {
       checkPositive('timeoutMs', timeoutMs)
-      const kinds = init.store.eventKinds().filter(({ aggregateType }) => !isSystemType(aggregateType))
-      const types = [...new Set([...init.types(), ...kinds.map(({ aggregateType }) => aggregateType)])].sort()
+      const kinds = needs.store.eventKinds().filter(({ aggregateType }) => !isSystemType(aggregateType))
+      const types = [
+        ...new Set([...needs.types(), ...kinds.map(({ aggregateType }) => aggregateType)]),
+      ].sort()
       return await findText(sourcesUntil(timeoutMs, signal), text, {
         types,
         kinds,
@@ -157,5 +100,73 @@ export function createStoryApi(init: {
         `no aggregate, event, command or correlation is ${JSON.stringify(of)}; an aggregate is named with its type, such as order/o-300`,
       )
     },
+  }
+}
+
+/** Creates the sources of one story. Each aggregate is read on its leader, within the deadline of `options`. */
+function leaderSources(
+  needs: StoryNeeds,
+  finder: EventFinder,
+  options: ReadOptions & { readonly timeoutMs: number },
+): Omit<StorySources, 'unreachable'> {
+  const { router, host, remote, partitionOf, reactions, upcaster } = needs
+
+  const onLeader = <Answer>(
+    aggregate: AggregateKey,
+    {
+      here,
+      there,
+    }: {
+      readonly here: (partition: number) => Promise<Answer>
+      readonly there: (peerId: string, partition: number, timeoutMs: number) => Promise<Answer>
+    },
+  ): Promise<Answer> => {
+    const partition = partitionOf(aggregate)
+    return router.route({
+      partition,
+      timeoutMs: options.timeoutMs,
+      signal: options.signal,
+      here: () => here(partition),
+      there: (peerId, { timeoutMs }) => there(peerId, partition, timeoutMs),
+    })
+  }
+
+  /** Reads a command's events from the partition of `near`, which may be a different aggregate. */
+  const readCommand = (
+    near: AggregateKey,
+    command: { readonly aggregate: AggregateKey; readonly commandId: string },
+  ): Promise<readonly StoredEvent[]> =>
+    onLeader(near, {
+      here: partition => host.readCommand(partition, command),
+      there: (peerId, partition, timeoutMs) => remote.readCommand(peerId, partition, command, timeoutMs),
+    })
+  return {
+    finder,
+    async events({ type, id }, { from, limit }) {
+      const range = { ...options, fromSequence: from, limit }
+      const stored = await orNothing(needs.loadEvents(type, id, range), [])
+      return upcaster.upcast(stored.map(event => toStoredEvent(event, 0))).map(toEventEnvelope)
+    },
+    sequenceOf: aggregate =>
+      orNothing(
+        onLeader(aggregate, {
+          here: partition => host.sequenceOf(partition, aggregate),
+          there: (peerId, partition, timeoutMs) => remote.sequenceOf(peerId, partition, aggregate, timeoutMs),
+        }),
+        0,
+      ),
+    async resultOf(aggregate, commandId): Promise<CommandResult> {
+      const events = await orNothing(readCommand(aggregate, { aggregate, commandId }), [])
+      if (events.length > 0) return { type: 'accepted', events: upcaster.upcast(events).map(toEventEnvelope) }
+      const [kept] = await readCommand(aggregate, { aggregate: keptOutcomeKey(commandId), commandId })
+      if (kept === undefined) return { type: 'unknown' }
+      if (kept.type !== 'Rejected') return { type: 'accepted', events: [] }
+      const { code, message } = JSON.parse(kept.data) as { readonly code: string; readonly message: string }
+      return { type: 'refused', reason: message === '' ? code : message }
+    },
+    instancesOf: (event: EventEnvelope) => reactions.instancesOf(event),
+    nameOf: process =>
+      reactions.reads().find(one => one.kind === 'process' && one.formerly === process)?.name ?? process,
+    refusalsOf: async ({ type, id }) => (await needs.explain(type, id)).refusals,
   }
 }
