@@ -1,15 +1,15 @@
 // Command activity of the cluster in the last hour. Each node records its own commands in ten-second steps, and the
 // node that serves a request sums the steps of all members.
+
 import type { ClusterActivity } from '../api/activity.ts'
 import type { CommandCounts } from '../api/inspection.ts'
-import { askMembers, type MembersInit } from '../cluster/ask-members.ts'
 import type { Clock } from '../core/clock.ts'
 import { repeat } from '../time/waiting.ts'
+import { type SampleNeeds, shareSamples } from './member-samples.ts'
 
 const stepMs = 10_000
 /** One hour of steps. */
 const stepsMax = 360
-const answerMsMax = 1500
 
 type Counts = Omit<CommandCounts, 'pending'>
 
@@ -30,7 +30,7 @@ export interface ActivityStep {
 }
 
 export function createActivity(
-  init: MembersInit & {
+  init: SampleNeeds & {
     readonly clock: Clock
     /** Returns the totals since the node started. */
     readonly counts: () => Counts
@@ -51,11 +51,10 @@ export function createActivity(
   })
   init.closed.addEventListener('abort', stop, { once: true })
 
-  const askAll = askMembers(init, 'node.activity', () => steps)
+  const gather = shareSamples(init, 'node.activity', () => steps)
   return async () => {
-    const { answers, silent } = await askAll(answerMsMax, undefined)
-    const all = answers.flatMap(({ answer }) => answer ?? [])
-    return { ...addSteps(all, now()), silent }
+    const { samples, silent } = await gather()
+    return { ...addSteps(samples, now()), silent }
   }
 }
 

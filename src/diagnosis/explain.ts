@@ -5,17 +5,16 @@ import type { PendingStatus } from '../aggregates/aggregate-host.ts'
 import type { QuarantinedAggregate } from '../aggregates/quarantine.ts'
 import type { Refusal } from '../aggregates/refusals.ts'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../api/explanation.ts'
-import { type ClusterState, checkMember, levelForReplacing, members } from '../cluster/cluster-state.ts'
+import { type ClusterState, levelForReplacing, members } from '../cluster/cluster-state.ts'
 import type { Contacts } from '../cluster/contacts.ts'
 import { placesFullCopies } from '../cluster/full-copy.ts'
+import { answersOf, type MemberCalls } from '../cluster/member-calls.ts'
+import type { MemberContacts } from '../cluster/member-contacts.ts'
 import { rankPlaceable } from '../cluster/wanted-placement.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { formatDuration } from '../core/format.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
-import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import { answerOf, type Rpc } from '../mesh/rpc.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { RoleRecord } from '../replication/role-history.ts'
@@ -41,14 +40,11 @@ export interface PartitionView {
 }
 
 export interface ExplainerInit {
-  readonly self: string
-  readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly clock: Clock
-  readonly log: Log
   readonly state: () => ClusterState
   readonly contacts: Contacts
-  /** Whether this node or any other member can reach the peer. */
-  readonly isThere: (peerId: string) => boolean
+  readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly viewOf: (partition: number, aggregate: AggregateKey | undefined) => PartitionView
   readonly problemsOf: (partition: number) => readonly string[]
 }
@@ -63,35 +59,24 @@ interface ViewRequest {
 }
 
 export function createExplainer(init: ExplainerInit): Explainer {
-  const { self, rpc } = init
-
-  rpc.serve(viewMethod, (from, body) => {
-    checkMember(init.state(), from)
-    const { partition, aggregate } = decodeJson<ViewRequest>(body)
-    return encodeJson(init.viewOf(partition, aggregate))
-  })
-
-  /** Returns null for a member that does not respond, so that `explain` still succeeds. */
-  async function ask(peerId: string, body: ViewRequest): Promise<PartitionView | null> {
-    if (peerId === self) return init.viewOf(body.partition, body.aggregate)
-    const question = { method: viewMethod, body, timeoutMs: viewTimeoutMs }
-    return await answerOf(init, peerId, { ...question, silence: 'explain: a member did not answer' })
-  }
+  const view = init.members.method(viewMethod, ({ partition, aggregate }: ViewRequest) =>
+    init.viewOf(partition, aggregate),
+  )
 
   return {
     async explain(aggregate, partition) {
       const state = init.state()
-      const members = [...state.nodes.values()].filter(node => node.state !== 'removed')
-      const asked = members
+      const peerIds = members(state)
         .map(({ peerId }) => peerId)
-        .filter(init.isThere)
+        .filter(init.memberContacts.isThere)
         .slice(0, askedMax)
-      const answers = await Promise.all(asked.map(peerId => ask(peerId, { partition, aggregate })))
+      // Members that do not respond are left out, so that `explain` still succeeds.
+      const replies = await view.onAll({ partition, aggregate }, { timeoutMs: viewTimeoutMs, peerIds })
       return explanationOf({
         aggregate,
         partition,
         state,
-        views: answers.filter(view => view !== null),
+        views: answersOf(replies),
         contacts: init.contacts,
         nowMs: init.clock.wallTime(),
         problems: init.problemsOf(partition),

@@ -1,47 +1,41 @@
 // Everything that a running node reports about itself and its cluster.
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
+import type { InspectionApi } from '../api/inspection.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import type { ClusterState } from '../cluster/cluster-state.ts'
-import type { MemberContacts } from '../cluster/member-contacts.ts'
 import type { Timings } from '../core/timings.ts'
 import type { Reactions } from '../readers/reactions/reactions.ts'
-import type { LocalStore } from '../store/store.ts'
 import { createActivity } from './activity.ts'
 import { describeDefinitions } from './definitions.ts'
 import { createFlow } from './flow.ts'
-import { createNodeInspection } from './inspection/node-inspection.ts'
-import { createSharedInspection } from './inspection/shared-inspection.ts'
+import { consumersTimeoutMs } from './health-monitor.ts'
+import { createNodeInspection, type NodeInspectionNeeds } from './inspection/node-inspection.ts'
+import { createSharedInspection, type SharedInspectionNeeds } from './inspection/shared-inspection.ts'
 import { createSpeed } from './speed.ts'
-import { createStatusApi } from './status-api.ts'
-import { createStoryApi } from './story/story-of-node.ts'
+import { createStatusApi, type StatusApi, type StatusNeeds } from './status-api.ts'
+import { createStoryApi, type StoryNeeds } from './story/story-of-node.ts'
 
-/** A leader that does not report the progress of consumers within this time is left out. */
-const consumersTimeoutMs = 1000
-
-export type DiagnosisNeeds = Parameters<typeof createStatusApi>[0] &
-  Omit<Parameters<typeof createNodeInspection>[0], 'store'> &
-  Omit<Parameters<typeof createSharedInspection>[0], 'store'> & {
-    readonly self: string
-    readonly store: LocalStore
-    readonly state: () => ClusterState
-    readonly host: AggregateHost
-    readonly reactions: Reactions
-    readonly memberContacts: Pick<MemberContacts, 'isThere'>
-    readonly loadEvents: NodeApi['loadEvents']
+export type DiagnosisNeeds = StatusNeeds &
+  NodeInspectionNeeds &
+  SharedInspectionNeeds &
+  Omit<StoryNeeds, 'explain' | 'types'> & {
+    readonly host: Pick<AggregateHost, 'timings' | 'traffic'>
+    readonly reactions: Pick<Reactions, 'timings' | 'sentByHandlers'>
+    /** The durations of query calls. */
     readonly questionTimings: Timings
-    readonly closed: AbortSignal
   }
 
-export function startDiagnosis(needs: DiagnosisNeeds) {
+export type DiagnosisApi = StatusApi &
+  InspectionApi &
+  Pick<NodeApi, 'definitions' | 'timings' | 'speed' | 'flow' | 'activity' | 'story' | 'find'>
+
+export function startDiagnosis(needs: DiagnosisNeeds): DiagnosisApi {
   const { store, gate, host, reactions, aggregates, counts } = needs
   const queries = needs.queries.host
-  const { isThere } = needs.memberContacts
   const status = createStatusApi(needs)
   const timings = { command: host.timings, query: needs.questionTimings, handler: reactions.timings }
   const { speed, traffic } = createSpeed({
     ...needs,
     timings: { ...timings, ...host.traffic, sentByHandler: reactions.sentByHandlers },
-    isThere,
   })
   return {
     ...status,
@@ -60,10 +54,8 @@ export function startDiagnosis(needs: DiagnosisNeeds) {
       eventKinds: gate === undefined ? () => store.eventKinds() : () => [],
       consumers: () => needs.consumers({ timeoutMs: consumersTimeoutMs }),
     }),
-    activity: createActivity({ ...needs, isThere, counts: counts.commands }),
+    activity: createActivity({ ...needs, counts: counts.commands }),
     ...createStoryApi({ ...needs, explain: status.explain, types: () => [...aggregates.keys()] }),
-    ...(gate === undefined
-      ? createNodeInspection(needs)
-      : createSharedInspection({ ...needs, store: gate.store })),
+    ...(gate === undefined ? createNodeInspection(needs) : createSharedInspection(needs, gate.store)),
   }
 }

@@ -1,16 +1,16 @@
 // Latency and traffic of commands, queries and handlers across the cluster in the last hour. Each node samples its own
 // counters every minute, and the node that serves a request sums the samples of all members.
+
 import type { Flow, Speed, SpeedItem } from '../api/activity.ts'
-import { askMembers, type MembersInit } from '../cluster/ask-members.ts'
 import type { Clock } from '../core/clock.ts'
 import { durationsMs, noTiming, type Timing, type Timings } from '../core/timings.ts'
 import { repeat } from '../time/waiting.ts'
 import { durationQuantile } from './activity.ts'
 import type { Traffic } from './flow.ts'
+import { type SampleNeeds, shareSamples } from './member-samples.ts'
 
 const stepMs = 60_000
 const stepsMax = 60
-const answerMsMax = 1500
 
 /** See {@link Traffic}. */
 const trafficKinds = ['event', 'sent', 'sentByHandler'] as const
@@ -24,7 +24,7 @@ export interface OwnSpeed extends Pick<SpeedItem, 'name' | 'perMinute' | 'reject
 }
 
 export function createSpeed(
-  init: MembersInit & {
+  init: SampleNeeds & {
     readonly clock: Clock
     readonly timings: Readonly<Record<Kind, Pick<Timings, 'read'>>>
     /** Stops the sampling when aborted. */
@@ -50,18 +50,14 @@ export function createSpeed(
   })
   init.closed.addEventListener('abort', stop, { once: true })
 
-  const askAll = askMembers(init, 'node.speed', () => speedBetween([...samples, sample()]))
-  async function ask() {
-    const { answers, silent } = await askAll(answerMsMax, undefined)
-    return { found: answers.flatMap(({ answer }) => answer ?? []), silent }
-  }
+  const gather = shareSamples(init, 'node.speed', () => speedBetween([...samples, sample()]))
   return {
     async speed() {
-      const { found, silent } = await ask()
+      const { samples: found, silent } = await gather()
       return { items: addSpeeds(found), silent }
     },
     async traffic() {
-      const { found, silent } = await ask()
+      const { samples: found, silent } = await gather()
       const countsOf = (wanted: Kind): ReadonlyMap<string, number> => {
         const counts = new Map<string, number>()
         for (const { kind, name, perMinute } of found)

@@ -1,8 +1,8 @@
 // The last hour of the cluster: what each node remembers of its own commands, added up by whichever is asked.
+
 import t from 'tap'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { GlynError } from '../../src/core/errors.ts'
-import { silentLog } from '../../src/core/log.ts'
 import type { Outcome } from '../../src/core/outcome.ts'
 import { createPairCounts, createTimings } from '../../src/core/timings.ts'
 import { type ActivityStep, addSteps, createActivity } from '../../src/diagnosis/activity.ts'
@@ -10,6 +10,7 @@ import { createCallCounts } from '../../src/diagnosis/call-counts.ts'
 import { addSpeeds, speedBetween } from '../../src/diagnosis/speed.ts'
 import type { RpcHandler } from '../../src/mesh/rpc.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
+import { memberCallsOn } from './member-calls.ts'
 
 const step = (at: number, partial: Partial<ActivityStep>): ActivityStep => ({
   at,
@@ -68,19 +69,20 @@ t.test('any member answers for all, and names those that do not', async t => {
   const start = (self: string) => {
     const counts = createCallCounts()
     const read = createActivity({
-      self,
       clock,
-      log: silentLog,
       counts: counts.commands,
       closed: closing.signal,
       state: () => ({ ...emptyClusterState, nodes }),
-      isThere: peerId => peerId !== 'c',
-      rpc: {
-        request: async (peerId, method, body) =>
-          (await served.get(`${peerId} ${method}`)?.(self, body)) ?? body,
-        serve: (method, handler) => void served.set(`${self} ${method}`, handler),
-        close() {},
-      },
+      memberContacts: { isThere: peerId => peerId !== 'c' },
+      members: memberCallsOn(
+        self,
+        { ...emptyClusterState, nodes },
+        {
+          request: async (peerId, method, body) =>
+            (await served.get(`${peerId} ${method}`)?.(self, body)) ?? body,
+          serve: (method, handler) => void served.set(`${self} ${method}`, handler),
+        },
+      ),
     })
     return { read, counts }
   }

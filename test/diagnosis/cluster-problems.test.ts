@@ -3,12 +3,14 @@ import { problemWords } from '../../src/api/problem-words.ts'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
-import { createMemberPoller, type MemberReport, mergeProblems } from '../../src/diagnosis/cluster-problems.ts'
+import { mergeProblems } from '../../src/diagnosis/cluster-problems.ts'
+import { createMemberPoller, type MemberReport } from '../../src/diagnosis/member-poller.ts'
 import { createProblemWatch } from '../../src/diagnosis/problem-watch.ts'
 import type { RpcHandler } from '../../src/mesh/rpc.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
+import { memberCallsOn } from './member-calls.ts'
 import { archiving, query, sources, stateOf, node as storedNode } from './some-sources.ts'
 
 const peers = ['a', 'b', 'c', 'd', 'e']
@@ -120,21 +122,19 @@ t.test('members are asked together and seldom, and silence is no answer', async 
     },
   }
   const ask = createMemberPoller({
-    self: 'peer-a',
     clock,
     log: silentLog,
     state: () => state,
     here: () => nothing,
-    isThere: peerId => peerId !== 'peer-e',
+    memberContacts: { isThere: peerId => peerId !== 'peer-e' },
     levelOf: peerId => (peerId === 'peer-c' ? 3 : 4),
-    rpc: {
+    members: memberCallsOn('peer-a', state, {
       async request(peerId) {
         asked += 1
         return answers[peerId]?.() ?? new Uint8Array()
       },
       serve() {},
-      close() {},
-    },
+    }),
   })
   const [first, second] = await Promise.all([ask.ask(), ask.ask()])
   t.equal(first, second)
@@ -155,27 +155,25 @@ t.test('a node answers members only, from one look a second', async t => {
   let looks = 0
   let answer: RpcHandler = () => new Uint8Array()
   createMemberPoller({
-    self: 'peer-a',
     clock,
     log: silentLog,
     state: () => state,
     levelOf: () => 4,
-    isThere: () => true,
+    memberContacts: { isThere: () => true },
     here() {
       looks += 1
       return nothing
     },
-    rpc: {
+    members: memberCallsOn('peer-a', state, {
       request: async () => new Uint8Array(),
       serve(_, handler) {
         answer = handler
       },
-      close() {},
-    },
+    }),
   })
   for (let time = 0; time < 50; time += 1) await answer('peer-b', new Uint8Array())
   t.equal(looks, 1)
-  t.throws(() => answer('peer-x', new Uint8Array()), { code: 'UNAVAILABLE' })
+  await t.rejects(async () => await answer('peer-x', new Uint8Array()), { code: 'UNAVAILABLE' })
 })
 
 t.test('both nodes report a failure on one of them', t =>

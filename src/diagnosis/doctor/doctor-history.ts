@@ -17,7 +17,7 @@ import { hashEntry } from '../../store/hash-entry.ts'
 import type { StoreReader } from '../../store/sqlite/open-store-reader.ts'
 import { verifyLog } from '../../store/verify-log.ts'
 import { coverageProblems, uncoveredKinds } from '../history-coverage.ts'
-import { differenceOf } from '../inspection/snapshot-rebuilder.ts'
+import { differenceOf } from '../inspection/rebuild-snapshot.ts'
 import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, textOf } from './doctor-check.ts'
 import { type CodeWatch, createCodeWatch } from './doctor-code.ts'
 

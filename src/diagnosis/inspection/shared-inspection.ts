@@ -1,24 +1,31 @@
 // Reads snapshots and aggregate statistics from a shared store. Any node can serve these requests.
 
-import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
+import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { Quarantine } from '../../aggregates/quarantine.ts'
 import type { AggregateSnapshot, InspectionApi } from '../../api/inspection.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import { checkAggregateKey } from '../../core/names.ts'
 import type { StoredEvent } from '../../core/record.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
+import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { SharedSnapshot, SharedStore } from '../../store/shared-store.ts'
 
 /** Bytes are not counted for longer histories, because reading them could take minutes. */
 const countedEventsMax = 100_000
 const pageEvents = 1000
 
-export function createSharedInspection(init: {
-  readonly store: SharedStore
-  readonly parts: Pick<NodeParts, 'host' | 'quarantine' | 'table' | 'state' | 'partitionOf'>
+export interface SharedInspectionNeeds {
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
-}): InspectionApi {
-  const { store, parts, aggregates } = init
+  readonly host: Pick<AggregateHost, 'pendingOf'>
+  readonly quarantine: Pick<Quarantine, 'of'>
+  readonly table: Pick<LeaderTable, 'leaderOf'>
+  readonly state: () => ClusterState
+  readonly partitionOf: (aggregate: AggregateKey) => number
+}
+
+export function createSharedInspection(needs: SharedInspectionNeeds, store: SharedStore): InspectionApi {
+  const { aggregates } = needs
 
   const eventAt = async (aggregate: AggregateKey, sequence: number): Promise<StoredEvent | undefined> =>
     sequence < 1 ? undefined : (await store.readStream(aggregate, { fromSequence: sequence, limit: 1 }))[0]
@@ -34,7 +41,7 @@ export function createSharedInspection(init: {
     return {
       aggregate,
       sequence,
-      position: { partition: parts.partitionOf(aggregate), index: last?.index ?? 0 },
+      position: { partition: needs.partitionOf(aggregate), index: last?.index ?? 0 },
       state: JSON.parse(state) as unknown,
       time: new Date(timeMs).toISOString(),
       definition,
@@ -65,8 +72,8 @@ export function createSharedInspection(init: {
     async aggregateStats(type, id) {
       const aggregate = { type, id }
       checkAggregateKey(aggregate)
-      const partition = parts.partitionOf(aggregate)
-      const { leader } = parts.table.leaderOf(partition)
+      const partition = needs.partitionOf(aggregate)
+      const { leader } = needs.table.leaderOf(partition)
       if (leader === null)
         throw new GlynError('UNAVAILABLE', `no leader of partition ${partition} is known just now`)
       const [sequence = 0] = await store.sequences([aggregate])
@@ -77,15 +84,15 @@ export function createSharedInspection(init: {
       return {
         aggregate,
         position: { partition, index: last?.index ?? 0 },
-        leader: { peerId: leader, name: parts.state().nodes.get(leader)?.name ?? leader.slice(-6) },
+        leader: { peerId: leader, name: needs.state().nodes.get(leader)?.name ?? leader.slice(-6) },
         sequence,
         events: sequence,
         bytes: sequence > countedEventsMax ? null : await bytesOf(aggregate, sequence),
         firstTime: timeOf(first),
         lastTime: timeOf(last),
         snapshot: found === null ? null : (snapshot as Omit<AggregateSnapshot, 'aggregate' | 'state'>),
-        pending: parts.host.pendingOf(partition, aggregate).count,
-        quarantined: parts.quarantine.of(aggregate) ?? null,
+        pending: needs.host.pendingOf(partition, aggregate).count,
+        quarantined: needs.quarantine.of(aggregate) ?? null,
       }
     },
     rebuildSnapshots: () =>

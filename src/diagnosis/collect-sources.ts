@@ -1,0 +1,218 @@
+// Collects the inputs of `status` and of the health checks from the components of a running node.
+
+import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
+import type { AggregateHost } from '../aggregates/aggregate-host.ts'
+import type { Quarantine } from '../aggregates/quarantine.ts'
+import type { ArchiveState } from '../api/archive-status.ts'
+import type { ConsumerStatus } from '../api/consumers-api.ts'
+import type { MemberWorkload } from '../api/health-check.ts'
+import type { ClusterState } from '../cluster/cluster-state.ts'
+import type { Contacts } from '../cluster/contacts.ts'
+import type { MemberContacts } from '../cluster/member-contacts.ts'
+import type { Membership } from '../cluster/membership.ts'
+import type { Reconciler } from '../cluster/reconciler.ts'
+import type { SlowDisks } from '../cluster/slow-disks.ts'
+import type { Clock } from '../core/clock.ts'
+import type { EventFilter } from '../core/event-filter.ts'
+import type { NodeQueries } from '../features/queries/start-queries.ts'
+import { findRetentionBlockingQueries } from '../features/retention/health-checks.ts'
+import type { StoreGate } from '../features/shared-store/store-gate.ts'
+import type { DataDirectory } from '../platform/data-directory.ts'
+import type { Feed } from '../pubsub/feed.ts'
+import type { SharedFeed } from '../pubsub/shared-feed.ts'
+import type { Reactions } from '../readers/reactions/reactions.ts'
+import type { LeaderTable } from '../registry/leader-table.ts'
+import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { KeyStore } from '../store/key-store.ts'
+import type { LocalStore } from '../store/store.ts'
+import type { CallCounts } from './call-counts.ts'
+import { createDiskWatch, savedBytes } from './disk.ts'
+import { type FilterReader, findFilterNameIssues } from './filter-names.ts'
+import type { MemberReports } from './member-poller.ts'
+import type { StatusSources } from './status-sources.ts'
+
+/** The components from which the sources are read. */
+export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyProblems'> {
+  readonly self: string
+  readonly name: string
+  readonly clock: Clock
+  readonly directory: Pick<DataDirectory, 'path'>
+  readonly store: LocalStore
+  readonly keys: Pick<KeyStore, 'isEmpty'>
+  /** Undefined if events are stored on the nodes rather than in a shared store. */
+  readonly gate: StoreGate | undefined
+  readonly state: () => ClusterState
+  readonly dataPartitions: () => readonly number[]
+  readonly table: LeaderTable
+  readonly engine: Pick<RaftEngine, 'status' | 'leaderships'>
+  readonly contacts: Contacts
+  readonly memberContacts: Pick<MemberContacts, 'lostLinks'>
+  readonly membership: Pick<
+    Membership,
+    'shutdownReasonOf' | 'reportedLevel' | 'refusal' | 'clockOffsetOf' | 'undialable'
+  >
+  readonly reconciler: Pick<Reconciler, 'stalled'>
+  readonly slowDisks: Pick<SlowDisks, 'here'>
+  readonly failure: () => Error | undefined
+  readonly isolationWarning: () => string | null
+  readonly feed: Pick<Feed, 'heads'>
+  readonly sharedFeed: SharedFeed | undefined
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  readonly host: Pick<AggregateHost, 'pendingCount'>
+  readonly quarantine: Pick<Quarantine, 'status'>
+  readonly counts: CallCounts
+  readonly queries: NodeQueries
+  readonly reactions: Pick<Reactions, 'status' | 'reads' | 'stuckTimers'>
+  /** The filters of the active subscriptions. */
+  readonly followed: ReadonlySet<EventFilter>
+  /** Undefined on a shared store, which has no global order. */
+  readonly order: { unordered(): StatusSources['unordered'] } | undefined
+  readonly duplicateClaims: () => StatusSources['duplicateClaims']
+  /** Returns the removals of events that are blocked. */
+  readonly heldUp: () => NonNullable<StatusSources['blockedRemovals']>
+  /** Returns null if this node has no archive. */
+  readonly archive: () => ArchiveState | null
+  /** Problems with the files that were loaded at startup. */
+  readonly pluginProblems: readonly string[]
+  /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
+  readonly certificateEnds: () => Date | null
+}
+
+/** The data that was requested from other members. Fields that were not requested are omitted. */
+export interface RemoteData {
+  /** The number of refused commands per process manager, or null where it is unknown. */
+  readonly refused?: ReadonlyMap<string, number | null>
+  readonly consumers?: readonly ConsumerStatus[]
+  readonly others?: MemberReports
+}
+
+/** Returns a function that reads the current sources. It never calls another member. */
+export function createSourceCollector(
+  needs: SourceNeeds,
+  lastReports: () => MemberReports,
+): (remote?: RemoteData) => StatusSources {
+  const { self, name, clock, store, gate, engine, queries, reactions, aggregates } = needs
+  const disk = createDiskWatch({
+    path: needs.directory.path,
+    clock,
+    store,
+    heads: () =>
+      new Map(
+        gate === undefined ? needs.dataPartitions().map(id => [id, engine.status(id)?.commitIndex ?? 0]) : [],
+      ),
+  })
+
+  function offloadsOf(peerId: string): boolean | undefined {
+    const archive = lastReports().reports.find(report => report.peerId === peerId)?.archive
+    return archive === undefined ? undefined : archive?.left !== undefined
+  }
+
+  return ({ refused, consumers = [], others } = {}) => ({
+    self,
+    nowMs: clock.wallTime(),
+
+    // The cluster.
+    state: needs.state(),
+    table: needs.table,
+    statusOf: partition => engine.status(partition),
+    leaderships: engine.leaderships(),
+    missingOf: needs.missingOf,
+    stalledMoves: needs.reconciler.stalled(),
+    contacts: needs.contacts,
+    shutdownReasonOf: peerId => needs.membership.shutdownReasonOf(peerId),
+    announcedLevel: peerId => needs.membership.reportedLevel(peerId),
+    clockOffsetOf: peerId => needs.membership.clockOffsetOf(peerId),
+    undialable: { here: needs.membership.undialable.here(), there: needs.membership.undialable.there() },
+    lostLinks: needs.memberContacts.lostLinks(),
+    silent: others?.silent ?? [],
+    running: [{ peerId: self, name, ...ownWorkload(needs) }, ...(others?.reports ?? [])],
+
+    // This node and its storage.
+    failure: needs.failure(),
+    refusal: needs.membership.refusal(),
+    noContact: needs.isolationWarning(),
+    certificateExpiresMs: needs.certificateEnds()?.getTime() ?? null,
+    disk: disk(),
+    slowDisk: slowDiskOf(needs),
+    store: storeStatusOf(needs),
+    diskProblems: store.problems().map(({ text }) => text),
+    heads: needs.feed.heads(),
+
+    // Application code.
+    commands: { ...needs.counts.commands(), pending: needs.host.pendingCount() },
+    quarantined: needs.quarantine.status(),
+    reactions: reactions.status().map(reaction => ({
+      ...reaction,
+      refused: reaction.kind === 'process' ? (refused?.get(reaction.name) ?? null) : 0,
+    })),
+    stuckTimers: reactions.stuckTimers(),
+    historyProblems: needs.historyProblems,
+    pluginProblems: [...needs.pluginProblems, ...queries.problems()],
+    filterNameIssues: findFilterNameIssues(filterReadersOf(needs, consumers), {
+      aggregates,
+      kinds: gate === undefined ? () => store.eventKinds() : null,
+    }),
+
+    // Features.
+    queries: queries.status(),
+    consumers,
+    unordered: needs.order?.unordered() ?? null,
+    duplicateClaims: needs.duplicateClaims(),
+    truncations: needs.dataPartitions().flatMap(id => needs.sharedFeed?.log.truncationOf(id) ?? []),
+    offloadedPartitions: needs
+      .dataPartitions()
+      .filter(id => store.archivable?.lastArchived(id) !== undefined),
+    offloadsOf,
+    hasKeys: !needs.keys.isEmpty(),
+    retentionBlockingQueries: findRetentionBlockingQueries(queries.host.reads(), aggregates, () =>
+      store.eventKinds(),
+    ),
+    blockedRemovals: needs.heldUp(),
+  })
+}
+
+/** Describes the reactions and the archive of this node, which members compare with their own. */
+export function ownWorkload({ reactions, archive }: SourceNeeds): Pick<MemberWorkload, 'runs' | 'archive'> {
+  const all = reactions.status()
+  // The name in a file that has not loaded is unknown.
+  const isIncomplete = all.some(({ state }) => state === 'loading' || state === 'failed')
+  // During a rolling rename, members run the same reaction under both names, so the original name identifies it.
+  const runs = isIncomplete ? null : all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
+  return { runs, archive: archive() }
+}
+
+function slowDiskOf({ slowDisks, clock }: SourceNeeds): StatusSources['slowDisk'] {
+  const slow = slowDisks.here()
+  return slow && { ...slow, sinceMs: clock.wallTime() - (clock.now() - slow.sinceMs) }
+}
+
+function storeStatusOf({ store, gate }: SourceNeeds): StatusSources['store'] {
+  const syncs = store.syncs?.()
+  const { bytes, freeBytes, events } = store.statistics()
+  const savesBytes =
+    gate !== undefined || store.compresses !== false ? 0 : savedBytes({ bytes: bytes - freeBytes, events })
+  return {
+    type: gate === undefined ? 'local' : 'shared',
+    location: (gate?.store ?? store).location,
+    problem: gate?.problem() ?? null,
+    bytes,
+    ...(savesBytes === 0 ? {} : { savesBytes }),
+    ...(syncs === undefined ? {} : { syncs: { sumMs: syncs.sumMs, counts: syncs.counts } }),
+  }
+}
+
+function filterReadersOf(
+  { queries, reactions, followed }: SourceNeeds,
+  consumers: readonly ConsumerStatus[],
+): readonly FilterReader[] {
+  // Many subscriptions may share one filter.
+  const distinct = new Map(
+    [...followed].map(one => [JSON.stringify([one.aggregateTypes, one.eventTypes]), one]),
+  )
+  return [
+    ...queries.host.reads().map(({ name, filter }) => ({ kind: 'query' as const, name, filter })),
+    ...reactions.reads(),
+    ...consumers.map(({ name, filter }) => ({ kind: 'consumer' as const, name, filter })),
+    ...[...distinct.values()].map(filter => ({ kind: 'subscription' as const, name: '', filter })),
+  ]
+}
