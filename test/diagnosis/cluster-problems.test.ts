@@ -144,7 +144,7 @@ t.test('members are asked together and seldom, and silence is no answer', async 
     { peerId: 'peer-c', name: 'c', why: 'older' },
     { peerId: 'peer-d', name: 'd', why: 'starting' },
   ]
-  t.same(first, { told: [], silent })
+  t.same(first, { reports: [], silent })
   await clock.advance(1000)
   await ask.ask()
   t.equal(asked, 6)
