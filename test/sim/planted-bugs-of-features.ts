@@ -183,7 +183,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: consumerWorld,
     changes: [
       {
-        file: 'src/diagnosis/status-api.ts',
+        file: 'src/diagnosis/health-monitor.ts',
         find: 'return { refused, consumers }',
         replace: 'return { refused, consumers: consumers.slice(0, 0) }',
       },
