@@ -3,21 +3,10 @@
 // stored outside the log, where each write replaces the last.
 
 import type { Cancel } from '../../core/clock.ts'
-import { ownIdPrefix } from '../../core/system-types.ts'
-import { throttledLog } from '../../time/throttled-log.ts'
-import { pause } from '../../time/waiting.ts'
-import {
-  applyChange,
-  beginningOf,
-  type Checkpoint,
-  type CheckpointChange,
-  changesOf,
-  checkpointKey,
-  type PendingTimer,
-  timerKey,
-} from './checkpoint-aggregate.ts'
+import { Alarm } from '../../time/alarm.ts'
+import { type CheckpointChange, type PendingTimer, timerKey } from './checkpoint-aggregate.ts'
 import type { CheckpointPositions } from './checkpoint-keys.ts'
-import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
+import { type CheckpointWriterInit, createCheckpointWriter, timerChangesMax } from './checkpoint-writer.ts'
 
 /**
  * After a crash, a handler repeats at most the work of this interval. All partitions are due at the same moment and
@@ -34,15 +23,6 @@ const loggedMs = 60_000
 const loggedMax = 1000
 /** At most this many unwanted events are read again. */
 const passedMax = 5000
-/** The number of timer changes that fit into one event. A single step may cancel more timers than that. */
-const timerChangesMax = 400
-/**
- * The number of entries in a part, which bounds what a new leader reads. A part begins with all timers, so with many
- * timers it gets more entries. Timers are then rewritten no more often than new ones are set.
- */
-const checkpointsPerPartMax = 500
-const timersPerCheckpoint = 100
-
 /** Counts of the events that a reaction has finished. */
 export interface DoneCounts {
   /** Events whose handling should not be repeated needlessly. */
@@ -78,21 +58,7 @@ export interface Checkpointer {
   positions(): CheckpointPositions
 }
 
-export interface CheckpointerInit {
-  readonly environment: ReactionEnvironment
-  readonly partition: number
-  /** Makes this leadership's checkpoint ids unique. */
-  readonly term: number
-  /**
-   * The previous leader's state, its part and that part's number of entries. Parts up to `lastPart` have begun. The
-   * checkpointer takes ownership of the state.
-   */
-  readonly known: {
-    readonly state: Checkpoint
-    readonly part: number
-    readonly sequence: number
-    readonly lastPart: number
-  }
+export interface CheckpointerInit extends CheckpointWriterInit {
   /**
    * The positions stored outside the log when this leadership began. Each write replaces the last, so it must include
    * them.
@@ -100,133 +66,85 @@ export interface CheckpointerInit {
   readonly kept?: CheckpointPositions
   /** The subset of `kept` that is ahead of the log. */
   readonly unlogged?: CheckpointPositions
-  readonly signal: AbortSignal
 }
+
+/** The progress that has not been handed to the writer yet. */
+interface Pending {
+  readonly positions: Record<string, number>
+  readonly set: Map<string, PendingTimer>
+  readonly gone: Set<string>
+  /** The number of events that a new leader would perform again without harm, and that it would only read again. */
+  repeatable: number
+  passed: number
+  /** True if this includes performed events. Skipped events do not count, because rereading them is harmless. */
+  hasWork: boolean
+}
+
+const pendingWith = (positions: CheckpointPositions = {}): Pending => ({
+  positions: { ...positions },
+  set: new Map(),
+  gone: new Set(),
+  repeatable: 0,
+  passed: 0,
+  hasWork: Object.keys(positions).length > 0,
+})
 
 export function createCheckpointer(init: CheckpointerInit): Checkpointer {
   const { environment, partition, signal } = init
   const { clock, log } = environment
-  let positions: Record<string, number> = { ...init.unlogged }
+  const { state } = init.known
+  const writer = createCheckpointWriter(init)
+  let pending = pendingWith(init.unlogged)
   /**
-   * True if the log lacks progress on performed events. Skipped events do not count, because rereading them is
-   * harmless.
+   * Running totals of the events that should not be repeated: all that were performed, those whose position is stored
+   * or being logged, and those whose position is durable. Invariant: `durable` <= `kept` <= `performed`.
    */
-  let isLogBehind = Object.keys(positions).length > 0
-  let set = new Map<string, PendingTimer>()
-  let gone = new Set<string>()
-  /** The running totals of performed events, and of those whose position is stored. */
-  let performed = 0
-  let kept = 0
-  /** The number of performed events whose position is durable. */
-  let durable = 0
-  let repeatable = 0
-  let passed = 0
+  const totals = { performed: 0, kept: 0, durable: 0 }
   /** The last position of each reaction that is not repeatable. */
   const handled: Record<string, number> = { ...init.kept }
-  let cancelKeep: Cancel | undefined
-  let keeping: Promise<void> | undefined
-  let cancel: Cancel | undefined
-  let writesAtMs = Number.POSITIVE_INFINITY
+  /** At most one write into the log and one outside it are in progress. */
   let writing: Promise<void> | undefined
-  let written = 0
-  /** True if the part still holds dropped positions, so a new part must begin. */
-  let hasDropped = false
-  const { state } = init.known
-  let { part, sequence, lastPart } = init.known
-  const scope = environment.checkpointScope?.() ?? ''
-  /** The epoch exceeds the previous writer's too, because terms may restart in a recovered or new cluster. */
-  const epoch =
-    environment.checkpointScope === undefined ? undefined : Math.max(init.term, (state.epoch ?? 0) + 1)
-  const leadership = epoch === undefined ? `${init.term}` : `${init.term}.${epoch}`
-  const perPartMax = environment.checkpointsPerPartMax ?? checkpointsPerPartMax
+  let keeping: Promise<void> | undefined
+  const flushAlarm = new Alarm(clock, () => void flush())
+  let cancelKeep: Cancel | undefined
 
   signal.addEventListener('abort', () => {
-    cancel?.()
+    flushAlarm.cancel()
     cancelKeep?.()
   })
 
+  const timerChanges = (): number => pending.set.size + pending.gone.size
+
   function take(): CheckpointChange {
-    const change: CheckpointChange = {
+    const { positions, set, gone } = pending
+    pending = pendingWith()
+    totals.kept = totals.performed
+    flushAlarm.cancel()
+    return {
       positions,
       ...(set.size === 0 ? {} : { set: [...set.values()] }),
       ...(gone.size === 0 ? {} : { gone: [...gone] }),
-    }
-    positions = {}
-    isLogBehind = false
-    set = new Map()
-    gone = new Set()
-    kept = performed
-    repeatable = 0
-    passed = 0
-    cancel?.()
-    writesAtMs = Number.POSITIVE_INFINITY
-    return change
-  }
-
-  /** Resolves when the whole change is in the log, or the leadership has ended. */
-  async function write(change: CheckpointChange): Promise<void> {
-    applyChange(state, change)
-    const isLast = hasDropped || sequence >= perPartMax + state.timers.size / timersPerCheckpoint
-    hasDropped = false
-    if (isLast) {
-      lastPart += 1
-      part = lastPart
-      sequence = 0
-    }
-    for (const one of isLast ? beginningOf(state, timerChangesMax) : changesOf(change, timerChangesMax)) {
-      sequence += 1
-      await propose(one)
-    }
-  }
-
-  async function propose(change: CheckpointChange): Promise<void> {
-    written += 1
-    const envelope = {
-      aggregate: checkpointKey(partition, part),
-      command: { type: 'Checkpoint', data: epoch === undefined ? change : { ...change, epoch } },
-      commandId: `${ownIdPrefix}checkpoint/${scope}${partition}/${leadership}.${written}`,
-      metadata: {},
-    }
-    for (let attempt = 1; !signal.aborted; attempt += 1) {
-      try {
-        await environment.execute(partition, envelope)
-        return
-      } catch (error) {
-        if (signal.aborted) return
-        const text = `reactions: a checkpoint of partition ${partition} was not written: ${String(error)}`
-        if (attempt > 3)
-          throttledLog(log, clock, `checkpoint: ${String(error)}`).warn({ partition, attempt }, text)
-        await pause(clock, retryDelayMs(attempt), signal)
-      }
     }
   }
 
   async function flush(): Promise<void> {
     while (writing !== undefined) await writing
     if (signal.aborted) return
-    if (!hasDropped && Object.keys(positions).length === 0 && set.size === 0 && gone.size === 0) return
-    const through = performed
-    writing = write(take()).finally(() => {
+    if (!writer.needsNewPart() && Object.keys(pending.positions).length === 0 && timerChanges() === 0) return
+    const through = totals.performed
+    writing = writer.write(take()).finally(() => {
       writing = undefined
-      if (!signal.aborted) durable = Math.max(durable, through)
+      if (!signal.aborted) totals.durable = Math.max(totals.durable, through)
     })
     await writing
-  }
-
-  function writeWithin(ms: number): void {
-    const atMs = clock.now() + ms
-    if (writesAtMs <= atMs) return
-    writesAtMs = atMs
-    cancel?.()
-    cancel = clock.after(ms, () => void flush())
   }
 
   /** Stores the handlers' positions outside the log, or in the log if that fails. */
   async function keep(): Promise<void> {
     cancelKeep?.()
     cancelKeep = undefined
-    if (signal.aborted || keeping !== undefined || performed === kept) return
-    const through = performed
+    if (signal.aborted || keeping !== undefined || totals.performed === totals.kept) return
+    const through = totals.performed
     const { promise, resolve } = Promise.withResolvers<void>()
     keeping = promise
     const isKept = await storeOutsideLog()
@@ -237,9 +155,9 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
       return
     }
     // The log may have advanced further meanwhile.
-    repeatable += Math.max(0, through - kept)
-    kept = Math.max(kept, through)
-    durable = Math.max(durable, through)
+    pending.repeatable += Math.max(0, through - totals.kept)
+    totals.kept = Math.max(totals.kept, through)
+    totals.durable = Math.max(totals.durable, through)
     schedule()
   }
 
@@ -257,19 +175,18 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
 
   function schedule(): void {
     if (signal.aborted) return
-    if (performed - kept >= performedMax) void keep()
-    else if (performed > kept)
+    const unkept = totals.performed - totals.kept
+    if (unkept >= performedMax) void keep()
+    else if (unkept > 0)
       cancelKeep ??= clock.after(checkpointMs - (clock.now() % checkpointMs), () => void keep())
-    const isDue = repeatable >= loggedMax || passed >= passedMax
+    const isDue = pending.repeatable >= loggedMax || pending.passed >= passedMax
     if (isDue && writing === undefined) void flush()
-    else if (isDue) writeWithin(checkpointMs)
-    else if (repeatable > 0) writeWithin(loggedMs)
+    else if (isDue) flushAlarm.within(checkpointMs)
+    else if (pending.repeatable > 0) flushAlarm.within(loggedMs)
   }
 
-  const changes = (): number => set.size + gone.size
-
   function forget(isOutdated: (reaction: string) => boolean): void {
-    for (const stored of [handled, positions])
+    for (const stored of [handled, pending.positions])
       for (const reaction of Object.keys(stored)) if (isOutdated(reaction)) delete stored[reaction]
     const left = Object.entries(state.positions).filter(([reaction]) => !isOutdated(reaction))
     state.positions = Object.fromEntries(left)
@@ -277,44 +194,44 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
 
   return {
     note(reaction, position, counts) {
-      positions[reaction] = position
-      performed += counts.performed ?? 0
-      repeatable += counts.repeatable ?? 0
-      passed += counts.passed
-      isLogBehind ||= (counts.performed ?? 0) + (counts.repeatable ?? 0) > 0
+      pending.positions[reaction] = position
+      totals.performed += counts.performed ?? 0
+      pending.repeatable += counts.repeatable ?? 0
+      pending.passed += counts.passed
+      pending.hasWork ||= (counts.performed ?? 0) + (counts.repeatable ?? 0) > 0
       if (counts.performed !== undefined) handled[reaction] = position
       schedule()
     },
     set(timer) {
       const key = timerKey(timer)
-      gone.delete(key)
-      set.set(key, timer)
+      pending.gone.delete(key)
+      pending.set.set(key, timer)
     },
     gone(key) {
-      set.delete(key)
+      pending.set.delete(key)
       // A timer that was set and removed since the last checkpoint needs no record.
-      if (state.timers.has(key)) gone.add(key)
+      if (state.timers.has(key)) pending.gone.add(key)
     },
-    backpressure: () => (changes() >= timerChangesMax ? flush() : undefined),
+    backpressure: () => (timerChanges() >= timerChangesMax ? flush() : undefined),
     flush,
     async log() {
       while (writing !== undefined) await writing
-      if (isLogBehind || changes() > 0) await flush()
+      if (pending.hasWork || timerChanges() > 0) await flush()
     },
     async persist() {
-      const through = performed
-      while (durable < through && !signal.aborted) await (writing ?? keeping ?? keep())
+      const through = totals.performed
+      while (totals.durable < through && !signal.aborted) await (writing ?? keeping ?? keep())
       return !signal.aborted
     },
     forget,
     async drop(isOutdated) {
       while (writing !== undefined) await writing
       forget(isOutdated)
-      hasDropped = true
+      writer.requireNewPart()
       // The positions outside the log must go too, because they would count as newer.
       await storeOutsideLog()
       await flush()
     },
-    positions: () => ({ ...state.positions, ...positions }),
+    positions: () => ({ ...state.positions, ...pending.positions }),
   }
 }

@@ -176,6 +176,21 @@ t.test('what a handler did is written within a second, what can be repeated with
   t.equal((await writtenAt(600_000))?.sequence, 3, 'nothing has happened')
 })
 
+t.test('progress is still logged within a minute after a scheduled write found nothing to do', async t => {
+  const world = createWorld()
+  const clock = createManualClock()
+  const { checkpointer, over } = leadIn(world, nothing(), clock)
+  t.teardown(() => over.abort())
+  checkpointer.note('consumer/removed/1', 5, { repeatable: 1, passed: 0 })
+  checkpointer.forget(key => key === 'consumer/removed/1')
+  await clock.advance(60_000)
+  t.strictSame(world.written, [])
+
+  checkpointer.note('process/p/in', 6, { repeatable: 1, passed: 0 })
+  await clock.advance(60_000)
+  t.strictSame(world.written, [{ positions: { 'process/p/in': 6 } }])
+})
+
 t.test('the last of many parts is found in a few looks', async t => {
   for (const count of [0, 1, 2, 3, 4, 5, 31, 32, 33, 1000]) {
     let looks = 0

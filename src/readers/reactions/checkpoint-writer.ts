@@ -1,0 +1,109 @@
+import { ownIdPrefix } from '../../core/system-types.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
+import { pause } from '../../time/waiting.ts'
+import {
+  applyChange,
+  beginningOf,
+  type Checkpoint,
+  type CheckpointChange,
+  changesOf,
+  checkpointKey,
+} from './checkpoint-aggregate.ts'
+import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
+
+/** The number of timer changes that fit into one event. A single step may cancel more timers than that. */
+export const timerChangesMax = 400
+/**
+ * The number of entries in a part, which bounds what a new leader reads. A part begins with all timers, so with many
+ * timers it gets more entries. Timers are then rewritten no more often than new ones are set.
+ */
+const checkpointsPerPartMax = 500
+const timersPerCheckpoint = 100
+
+/** The checkpoint as the previous leader left it. */
+export interface KnownCheckpoint {
+  readonly state: Checkpoint
+  /** The last complete part, and its number of entries. */
+  readonly part: number
+  readonly sequence: number
+  /** The last part that has begun. It is greater than `part` if a leader left it unfinished. */
+  readonly lastPart: number
+}
+
+export interface CheckpointWriterInit {
+  readonly environment: ReactionEnvironment
+  readonly partition: number
+  /** Makes this leadership's checkpoint ids unique. */
+  readonly term: number
+  /** Its state is updated in place with every change that is written. */
+  readonly known: KnownCheckpoint
+  readonly signal: AbortSignal
+}
+
+export interface CheckpointWriter {
+  /** Resolves when the whole change is in the log, or the leadership has ended. Calls must not overlap. */
+  write(change: CheckpointChange): Promise<void>
+  /** Makes the next write begin a new part, which is the only way to remove a position from the log. */
+  requireNewPart(): void
+  needsNewPart(): boolean
+}
+
+export function createCheckpointWriter(init: CheckpointWriterInit): CheckpointWriter {
+  const { environment, partition, signal } = init
+  const { clock, log } = environment
+  const { state } = init.known
+  const scope = environment.checkpointScope?.() ?? ''
+  /** The epoch exceeds the previous writer's too, because terms may restart in a recovered or new cluster. */
+  const epoch =
+    environment.checkpointScope === undefined ? undefined : Math.max(init.term, (state.epoch ?? 0) + 1)
+  const leadership = epoch === undefined ? `${init.term}` : `${init.term}.${epoch}`
+  const perPartMax = environment.checkpointsPerPartMax ?? checkpointsPerPartMax
+  let { part, sequence, lastPart } = init.known
+  let written = 0
+  let needsNewPart = false
+
+  async function propose(change: CheckpointChange): Promise<void> {
+    written += 1
+    const envelope = {
+      aggregate: checkpointKey(partition, part),
+      command: { type: 'Checkpoint', data: epoch === undefined ? change : { ...change, epoch } },
+      commandId: `${ownIdPrefix}checkpoint/${scope}${partition}/${leadership}.${written}`,
+      metadata: {},
+    }
+    for (let attempt = 1; !signal.aborted; attempt += 1) {
+      try {
+        await environment.execute(partition, envelope)
+        return
+      } catch (error) {
+        if (signal.aborted) return
+        const text = `reactions: a checkpoint of partition ${partition} was not written: ${String(error)}`
+        if (attempt > 3)
+          throttledLog(log, clock, `checkpoint: ${String(error)}`).warn({ partition, attempt }, text)
+        await pause(clock, retryDelayMs(attempt), signal)
+      }
+    }
+  }
+
+  return {
+    async write(change) {
+      applyChange(state, change)
+      const isNewPart = needsNewPart || sequence >= perPartMax + state.timers.size / timersPerCheckpoint
+      needsNewPart = false
+      if (isNewPart) {
+        lastPart += 1
+        part = lastPart
+        sequence = 0
+      }
+      for (const one of isNewPart
+        ? beginningOf(state, timerChangesMax)
+        : changesOf(change, timerChangesMax)) {
+        sequence += 1
+        await propose(one)
+      }
+    },
+    requireNewPart() {
+      needsNewPart = true
+    },
+    needsNewPart: () => needsNewPart,
+  }
+}
