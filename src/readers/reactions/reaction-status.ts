@@ -86,7 +86,7 @@ export function createStatusOf({
     for (const partition of here)
       for (const key of keys) statuses.push(...partition.standIns(key).map(cursor => cursor.status()))
     const unnamed = keys.flatMap(key => misnamed.get(key) ?? [])
-    const lost = here.flatMap(({ partition, loss }) => (loss() === undefined ? [] : [partition]))
+    const lost = here.flatMap(one => (one.loss() === undefined ? [] : [one.partition]))
     const worst = lost.length + unnamed.length > 0 ? 'stopped' : worstOf(statuses)
     const lagOf = (partition: PartitionReactions): number =>
       Math.max(0, ...keys.map(key => partition.lag(key)))

@@ -260,9 +260,9 @@ export function createReactions(init: ReactionsInit): Reactions {
     consumers: consumers.host,
     owners(kind, name) {
       const { key } = hosted.find(kind, name)
-      const found = [...led].flatMap(([partition, { cursor, standIns }]) => {
-        const owner = cursor(key)
-        return owner === undefined ? [] : [[partition, allOf([owner, ...standIns(key)])] as const]
+      const found = [...led].flatMap(([partition, reactions]) => {
+        const owner = reactions.cursor(key)
+        return owner === undefined ? [] : [[partition, allOf([owner, ...reactions.standIns(key)])] as const]
       })
       return new Map(found)
     },

@@ -1,0 +1,202 @@
+import { nextTurn } from '../../time/waiting.ts'
+import { createParkedEvents } from '../dead-letters/parked-events.ts'
+import { firstPosition } from './checkpoint-aggregate.ts'
+import type { CheckpointPositions } from './checkpoint-keys.ts'
+import { readerOfKey } from './checkpoint-keys.ts'
+import type { Checkpointer } from './checkpointer.ts'
+import { type Cursor, createCursor } from './cursor.ts'
+import { standInsOf } from './left-behind.ts'
+import { findMissed, isStartUnrecorded, type Missed } from './missed-events.ts'
+import { firstNameOf, renamedMark } from './names.ts'
+import { type Reaction, type ReactionEnvironment, waitingForFiles } from './reaction.ts'
+import type { Restores } from './restores.ts'
+
+/** The slowest handler or process manager of a partition. All others are done up to its position. */
+export interface LastReader {
+  /** A name such as `handler mail`, or null if no reader lags. */
+  readonly name: string | null
+  readonly position: number
+}
+
+export interface PartitionCursorsInit {
+  readonly environment: ReactionEnvironment
+  readonly partition: number
+  readonly term: number
+  /** The commit index when this leadership began to serve. It is `now` for a reaction that has never run here. */
+  readonly firstIndex: number
+  /**
+   * Returns the commit index at which a reaction's code was loaded, if that happened during this leadership. It is that
+   * reaction's `now`.
+   */
+  readonly addedAt: (reaction: string) => number | undefined
+  /** Called for a renamed reaction without `formerly`. It is not run, because its stored state would be orphaned. */
+  readonly onMisnamed: (reaction: string, message: string) => void
+  /** The positions at the start of this leadership. */
+  readonly positions: CheckpointPositions
+  readonly checkpointer: Checkpointer
+  readonly restores: Restores
+  readonly commitIndex: () => number
+  readonly signal: AbortSignal
+  /** Whether the leadership is draining or has ended. */
+  readonly isEnding: () => boolean
+}
+
+export interface PartitionCursors {
+  /** Opens the reactions that are new or whose filter has changed, and their stand-ins. */
+  refresh(reactions: readonly Reaction[]): void
+  /** Returns undefined until the reaction's position is known. */
+  get(reaction: string): Cursor | undefined
+  standIns(reaction: string): readonly Cursor[]
+  /** Returns undefined until all positions are known. */
+  lastReader(): LastReader | undefined
+  /** Called when more entries may be committed. */
+  advance(): void
+  drain(): Promise<unknown>
+}
+
+export function createPartitionCursors(init: PartitionCursorsInit): PartitionCursors {
+  const { environment, partition, term, checkpointer, restores, commitIndex, signal, isEnding } = init
+  const { clock } = environment
+  const cursors = new Map<string, Cursor>()
+  /** The filter and backfill of each opened reaction, even if its first position is not yet written. */
+  const opened = new Map<string, string>()
+  /** The index at which each reaction's work ends. It is infinite except for stand-ins. */
+  const lastIndexes = new Map<string, number>()
+
+  /** Restarts a reaction whose reloaded file wants other events, as a new leader would. */
+  async function reopen(reaction: Reaction): Promise<void> {
+    const { key } = reaction
+    const cursor = cursors.get(key)
+    opened.set(key, wantsOf(reaction))
+    await cursor?.drain()
+    // Work that has just finished is recorded first.
+    await nextTurn(clock)
+    if (!isEnding()) await open(reaction, checkpointer.positions())
+  }
+
+  async function open(
+    reaction: Reaction,
+    positions: CheckpointPositions,
+    through = Number.POSITIVE_INFINITY,
+  ): Promise<void> {
+    const { key, names } = reaction
+    opened.set(key, wantsOf(reaction))
+    lastIndexes.set(key, through)
+    const first = names && firstNameOf(positions, names)
+    if (names !== undefined && first !== undefined) {
+      const what = `${names.kind} ${names.name}: what it has done is stored under its first name, ${first}`
+      init.onMisnamed(key, `${what}: add formerly: '${first}' to its definition, or take a name that is new`)
+      return
+    }
+    const mark = names === undefined || names.name === names.stored ? undefined : renamedMark(names)
+    const isRenamed = mark !== undefined && positions[mark] === undefined
+    if (isRenamed) checkpointer.note(mark, 1, { passed: 0 })
+    const { follows = key } = reaction
+    const known = positions[key] ?? positions[follows]
+    const now = Math.max(init.firstIndex, init.addedAt(key) ?? 0)
+    const checkpoint = known ?? (reaction.startFrom === 'now' ? now : 0)
+    const missed = await missedBy(init, reaction, positions, checkpoint)
+    if (isEnding()) return
+    // These entries are persisted in the same way as the reaction's position.
+    const noteCounts = reaction.isRepeatable === true ? { passed: 0 } : { performed: 0, passed: 0 }
+    if (missed !== undefined) {
+      for (const [note, from] of Object.entries(missed.notes)) checkpointer.note(note, from, noteCounts)
+      if (missed.outdated.size > 0) checkpointer.forget(one => missed.outdated.has(one))
+    }
+    const fill = missed?.fill
+    const position = fill?.from ?? checkpoint
+    // A reading from the beginning needs no record, because that is the default assumption.
+    const isOtherFilter = missed !== undefined && Object.values(missed.notes).some(from => from > 0)
+    const { parkedBy: owner } = reaction
+    const cursor = createCursor({
+      ...(owner === undefined
+        ? {}
+        : { parked: createParkedEvents({ environment, listId: { owner, partition }, term }) }),
+      isNew: known === undefined,
+      reaction: waitingForFiles(reaction, environment),
+      partition,
+      restores,
+      environment,
+      position,
+      fill,
+      commitIndex: () => Math.min(through, commitIndex()),
+      signal,
+      onProgress(index, { performed, passed }) {
+        const counts = reaction.isRepeatable === true ? { repeatable: performed } : { performed }
+        if (fill !== undefined && index <= fill.through)
+          checkpointer.note(fill.key, index, { ...counts, passed })
+        else {
+          if (fill !== undefined) checkpointer.note(fill.key, fill.through, noteCounts)
+          checkpointer.note(key, index, { ...counts, passed })
+        }
+      },
+      whenRoom: checkpointer.backpressure,
+    })
+    // This is written before any event is handled, so the next leader takes neither a later moment for `now` nor a
+    // later name for the original.
+    const isNew = known === undefined && reaction.startFrom === 'now'
+    if (isNew || (follows !== key && positions[key] === undefined))
+      checkpointer.note(key, checkpoint, { passed: 0 })
+    if (isNew || isRenamed || isOtherFilter) {
+      await checkpointer.flush()
+      if (isEnding()) return
+    }
+    // A newer version of the reaction has replaced this one meanwhile.
+    if (opened.get(key) !== wantsOf(reaction)) return
+    cursors.set(key, cursor)
+    cursor.advance()
+  }
+
+  return {
+    refresh(reactions) {
+      for (const reaction of reactions) {
+        if (!opened.has(reaction.key)) void open(reaction, init.positions)
+        else if (opened.get(reaction.key) !== wantsOf(reaction)) void reopen(reaction)
+        if (reaction.insteadOf === undefined) continue
+        for (const { key, of, through } of standInsOf(checkpointer.positions(), reaction.key))
+          if (!opened.has(key)) void open(reaction.insteadOf(of), init.positions, through)
+      }
+    },
+    get: key => cursors.get(key),
+    standIns: reaction =>
+      standInsOf(checkpointer.positions(), reaction).flatMap(({ key }) => cursors.get(key) ?? []),
+    lastReader() {
+      if (cursors.size < opened.size) return undefined
+      let last: LastReader = { name: null, position: commitIndex() }
+      for (const [key, cursor] of cursors) {
+        const { position } = cursor.status()
+        if (position >= Math.min(last.position, lastIndexes.get(key) ?? Number.POSITIVE_INFINITY)) continue
+        const { kind, name } = readerOfKey(key)
+        last = { name: `${kind} ${name}`, position }
+      }
+      return last
+    },
+    advance() {
+      for (const cursor of cursors.values()) cursor.advance()
+    },
+    drain: () => Promise.all([...cursors.values()].map(cursor => cursor.drain())),
+  }
+}
+
+const wantsOf = ({ reads }: Reaction): string => JSON.stringify(reads ?? null)
+
+async function missedBy(
+  { environment, partition, firstIndex }: PartitionCursorsInit,
+  { key, reads, startFrom }: Reaction,
+  positions: CheckpointPositions,
+  checkpoint: number,
+): Promise<Missed | undefined> {
+  if (reads === undefined) return undefined
+  const { store, clock } = environment
+  const isUnrecorded = startFrom === 'now' && isStartUnrecorded(positions, key)
+  const range = { partition, throughIndex: firstIndex }
+  const began = isUnrecorded ? await firstPosition(store, key, range, () => nextTurn(clock)) : 0
+  return findMissed({
+    reaction: key,
+    reads,
+    positions,
+    position: checkpoint,
+    began,
+    renamed: environment.renamed,
+  })
+}
