@@ -31,7 +31,7 @@ import {
   sendOne,
   sendTimeoutMs,
 } from './process-sends.ts'
-import { timerEventOf } from './timers.ts'
+import { timerEventOf } from './timer-firing.ts'
 
 /** The maximum length of a reason. */
 const messageCharactersMax = 500

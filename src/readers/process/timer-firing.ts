@@ -1,0 +1,149 @@
+// Delivers due timers to their instances, a limited number at a time, and retries until each delivery succeeds.
+import { aggregateName } from '../../core/aggregate-name.ts'
+import type { AggregateKey, Metadata } from '../../core/command.ts'
+import { isGlynError, messageOf } from '../../core/errors.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { partIn, type StoredEvent } from '../../core/record.ts'
+import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
+import { pause } from '../../time/waiting.ts'
+import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
+import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
+import { dueId } from './derived-id.ts'
+import { instanceType, processOf, type Reacted } from './process-aggregate.ts'
+
+/** The number of timers that fire concurrently. */
+const firingMax = 32
+/**
+ * Up to this many timers that their instance refuses, because its code fails or its queue is full, are retried without
+ * counting towards `firingMax`.
+ */
+const refusedMax = 10_000
+
+export interface TimerFailure {
+  readonly process: string
+  readonly error: string
+}
+
+export interface TimerFiring {
+  /** Called before the queues are checked. It clears the backlog flag. */
+  beginRound(): void
+  /** Returns whether a slot is free. If none is, there is a backlog, and `onRoom` is called later. */
+  requestSlot(): boolean
+  hasBacklog(): boolean
+  /** Takes a slot until the timer is delivered or the timers are stopped. Never rejects. */
+  fire(timer: PendingTimer): Promise<void>
+  isBusy(): boolean
+}
+
+export function createTimerFiring(init: {
+  readonly environment: ReactionEnvironment
+  readonly partition: number
+  readonly signal: AbortSignal
+  readonly commitIndex: () => number
+  /** A timer is entered here, by its key, while its delivery keeps failing. */
+  readonly failing: Map<string, TimerFailure>
+  readonly isStopped: () => boolean
+  readonly onRoom: () => void
+}): TimerFiring {
+  const { environment, partition, signal, failing, isStopped } = init
+  const { clock, log } = environment
+  let running = 0
+  let refused = 0
+  let hasBacklog = false
+
+  /** A timer's effects inherit the causation of the event that set it. */
+  async function readStep(
+    aggregate: AggregateKey,
+    { name, setBy }: PendingTimer,
+  ): Promise<{ readonly metadata: Metadata; readonly asked: TimerEvent }> {
+    const range = { partition, fromSequence: setBy, throughIndex: init.commitIndex(), limit: 1 }
+    const [row] = await environment.store.readAggregate(aggregate, range)
+    if (row === undefined) return { metadata: {}, asked: {} }
+    const asked = await timerEventOf(environment, row, { name, signal })
+    return { metadata: JSON.parse(row.metadata) as Metadata, asked }
+  }
+
+  async function fire(timer: PendingTimer): Promise<void> {
+    const { process, instance, name, setBy } = timer
+    running += 1
+    const key = timerKey(timer)
+    const aggregate = { type: instanceType(process), id: instance }
+    for (let attempt = 1; !isStopped(); attempt += 1) {
+      try {
+        const { metadata, asked } = await readStep(aggregate, timer)
+        await environment.execute(partition, {
+          aggregate,
+          command: { type: 'Fire', data: { name, setBy, ...asked } },
+          commandId: dueId(process, instance, { setBy, name }),
+          metadata,
+        })
+        break
+      } catch (error) {
+        if (isStopped()) break
+        const text = `process/${process}: timer ${name} of ${instance} is due: ${String(error)}; tried again`
+        if (attempt > 3) failing.set(key, { process, error: messageOf(error) })
+        if (attempt > 3)
+          throttledLog(log, clock, `process/${process}: ${String(error)}`).warn(
+            { process, partition, attempt },
+            text,
+          )
+        const isRefused = isGlynError(error) && !error.retryable && refused < refusedMax
+        if (isRefused) {
+          refused += 1
+          releaseSlot()
+        }
+        await pause(clock, retryDelayMs(attempt), signal)
+        if (isRefused) {
+          refused -= 1
+          running += 1
+        }
+      }
+    }
+    releaseSlot()
+    failing.delete(key)
+  }
+
+  function releaseSlot(): void {
+    running -= 1
+    // The queues are checked once half of the slots are free, not after every timer.
+    if (hasBacklog && running <= firingMax / 2) init.onRoom()
+  }
+
+  return {
+    fire,
+    beginRound() {
+      hasBacklog = false
+    },
+    requestSlot() {
+      hasBacklog ||= running >= firingMax
+      return running < firingMax
+    },
+    hasBacklog: () => hasBacklog,
+    isBusy: () => running + refused > 0,
+  }
+}
+
+const readTimeoutMs = 10_000
+
+interface TimerEvent {
+  readonly event?: EventEnvelope
+  readonly part?: number
+}
+
+/** Returns the event with which a timer set by this step calls `react` again. */
+export async function timerEventOf(
+  { readEvent, log }: Pick<ReactionEnvironment, 'readEvent' | 'log'>,
+  step: Pick<StoredEvent, 'data' | 'aggregateType' | 'aggregateId'>,
+  { name, signal }: { readonly name: string; readonly signal: AbortSignal },
+): Promise<TimerEvent> {
+  const reference = (JSON.parse(step.data) as Reacted).timers?.find(timer => timer.name === name)?.again
+  if (reference === undefined) return {}
+  const [row] = await readEvent(reference, { timeoutMs: readTimeoutMs, signal })
+  if (row !== undefined) return { event: toEventEnvelope(row), ...partIn(row) }
+  const [process, instance] = [processOf(step.aggregateType), step.aggregateId]
+  const event = `${aggregateName(reference.aggregate)}/${reference.sequence}`
+  const text = `process/${process}: timer ${name} of ${instance} does nothing: its event ${event} is removed, or left out by upcast`
+  log.warn({ process, instance }, text)
+  return {}
+}
