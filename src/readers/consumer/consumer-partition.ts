@@ -3,9 +3,8 @@
 // events advance the consumer's checkpoint, as for a handler. An event that fails too often is parked along with the
 // later events of its aggregate, while other aggregates continue.
 //
-// `consumer-reader.ts` selects the next events, and `parked-events.ts` keeps the parked ones. This file tracks the
-// lease and the last failure. Leases live in memory, so after a leader change all unacknowledged events are
-// redelivered.
+// `consumer-reader.ts` selects the next events, `leases.ts` tracks the lease, `retries.ts` tracks the last failure, and
+// `parked-events.ts` keeps the parked events. This file decides what a pull, a result or an expiry does to them.
 
 import { blame } from '../../core/blame.ts'
 import { runningTime } from '../../core/clock.ts'
@@ -32,7 +31,9 @@ import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts
 import { type Restores, withRestore } from '../reactions/restores.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import { type ConsumerBatch, createConsumerReader } from './consumer-reader.ts'
+import { countThrough, indexInLease, type Lease, Leases } from './leases.ts'
 import { createOrderedConsumerReader } from './ordered-consumer.ts'
+import { Retries } from './retries.ts'
 
 /** The delay before a failed read is retried. */
 const readRetryMs = 1000
@@ -100,15 +101,6 @@ export interface ConsumerPartition extends ParkedOwner {
   status(): Promise<ConsumerPartitionStatus>
 }
 
-/** The leased events. Finished events are removed from it. */
-interface Lease extends ConsumerBatch {
-  readonly name: string
-  readonly leaseMs: number
-  readonly untilMs: number
-  /** The last finished event, whose acknowledgement may be repeated. */
-  readonly through?: string
-}
-
 export function createConsumerPartition(init: {
   readonly consumer: StoredConsumer
   readonly partition: number
@@ -143,15 +135,8 @@ export function createConsumerPartition(init: {
   const reader = ordered ?? createConsumerReader({ ...init, position: init.positions[key], parked })
   const turns = createOneAtATime()
   const lastError = createErrorMemory(clock)
-  /** Lease numbers start from the time, because terms and generations may repeat after a cluster recovery. */
-  let lastLease = Math.floor(clock.wallTime())
-  let lease: Lease | undefined
-  /** The last finished lease. Its client retries the acknowledgement if the response was lost. */
-  let lastDone: string | undefined
-  /** The event that failed last, and its number of attempts. */
-  let failing: { readonly event: string; readonly row: StoredEvent; readonly attempts: number } | undefined
-  /** No events are handed out before this `runningTime`. */
-  let notBeforeMs = 0
+  const leases = new Leases(`${partition}.${term}.${consumer.generation}`, clock)
+  const retries = new Retries(clock)
   let lastPullMs = now()
   let isOpen = false
 
@@ -162,24 +147,21 @@ export function createConsumerPartition(init: {
     isOpen = true
   }
 
-  /** Returns the number of earlier attempts. */
-  const attemptsAt = (row: StoredEvent, { released }: Pick<ConsumerBatch, 'released'>): number => {
-    const known = released ?? failing
-    return known?.event === eventIdOf(row) ? known.attempts : 0
-  }
-
   async function take({ max, leaseMs }: PullOptions): Promise<Pulled | undefined> {
-    if (now() < notBeforeMs) return undefined
+    if (retries.isWaiting) return undefined
     await open()
     await endLease()
-    if (lease !== undefined || now() < notBeforeMs) return undefined
+    if (leases.current !== undefined || retries.isWaiting) return undefined
     const found = await reader.find(max)
     const first = found?.rows[0]
     if (found === undefined || first === undefined || signal.aborted) return undefined
-    lastLease += 1
-    const name = `${partition}.${term}.${consumer.generation}.${lastLease}`
-    lease = { ...found, name, leaseMs, untilMs: now() + leaseMs }
-    return { lease: name, leaseMs, attempt: attemptsAt(first, found) + 1, rows: found.rows.map(toHandOut) }
+    const { name } = leases.grant(found, leaseMs)
+    return {
+      lease: name,
+      leaseMs,
+      attempt: retries.attemptsAt(first, found) + 1,
+      rows: found.rows.map(toHandOut),
+    }
   }
 
   /** Adds the restore number, which the client needs for its idempotency key. */
@@ -192,11 +174,9 @@ export function createConsumerPartition(init: {
 
   /** Ends the lease if it has expired. */
   async function endLease(): Promise<void> {
-    if (lease === undefined || now() < lease.untilMs) return
-    const ended = lease
-    const [first] = ended.rows
-    lease = undefined
-    if (first === undefined) return
+    const ended = leases.takeExpired()
+    const first = ended?.rows[0]
+    if (ended === undefined || first === undefined) return
     if (blame(ended.rows.length).next === 'singly') reader.suspect(ended)
     else await fail(first, ended, `nobody said within the lease of ${ended.leaseMs} ms what became of it`)
   }
@@ -211,15 +191,14 @@ export function createConsumerPartition(init: {
     message: string,
   ): Promise<void> {
     const event = eventIdOf(row)
-    const before = attemptsAt(row, { released })
+    const before = retries.attemptsAt(row, { released })
     const policy = { onError: 'park', attemptsMax: consumer.maxAttempts, attempts: before } as const
     const { next, attempts } = blame(1, policy)
     if (released !== undefined) return await parked.park(row, { message, attempts })
     lastError.remember({ message, stack: null })
     const text = `${key}: event ${event}: ${message}`
     const fields = { consumer: consumer.name, partition, index: row.index, attempt: attempts }
-    failing = { event, row, attempts }
-    notBeforeMs = now() + retryDelayMs(attempts)
+    retries.fail(row, attempts)
     if (next !== 'park') {
       const tried = `${text}; tried again in ${retryDelayMs(attempts)} ms`
       throttledLog(log, clock, `${key}: ${message}`).warn(fields, tried)
@@ -228,7 +207,7 @@ export function createConsumerPartition(init: {
     } else {
       await parked.park(row, { message, attempts })
       log.error(fields, `${text}; parked: glyn-node consumers parked ${consumer.name}`)
-      notBeforeMs = 0
+      retries.endBackoff()
       await finish([row], undefined)
     }
   }
@@ -236,7 +215,7 @@ export function createConsumerPartition(init: {
   /** Marks everything up to the last of these events as done, and resolves when that is durable. */
   async function finish(rows: readonly StoredEvent[], next: StoredEvent | undefined): Promise<void> {
     reader.done(rows, next)
-    if (rows.some(row => eventIdOf(row) === failing?.event)) failing = undefined
+    retries.done(rows)
     await persistPosition(rows.length)
   }
 
@@ -249,40 +228,31 @@ export function createConsumerPartition(init: {
     const done = held.rows.slice(0, count)
     const last = done.at(-1)
     if (last === undefined) return held
-    const rows = held.rows.slice(count)
-    if (held.released === undefined) await finish(done, rows[0] ?? held.next)
+    if (held.released === undefined) await finish(done, held.rows[count] ?? held.next)
     else {
       // Held-back events lie before the position. It must be durable first, or the next leader would redeliver them.
       await persistPosition(done.length)
       await parked.done(held.released, last)
     }
-    lease = { ...held, rows, through: eventIdOf(last) }
-    return lease
+    return leases.shrink(held, last)
   }
 
   async function settleHeld(held: Lease, settlement: Settlement): Promise<void> {
     switch (settlement.type) {
       case 'extend':
-        lease = { ...held, untilMs: now() + settlement.leaseMs }
+        leases.renew(held, settlement.leaseMs)
         return
       case 'ack': {
-        const { through } = settlement
-        const isRepeated = through !== undefined && through === held.through
-        const count = isRepeated
-          ? 0
-          : through === undefined
-            ? held.rows.length
-            : indexInLease(through, held) + 1
-        const left = await finishHeld(held, count)
-        lease = left.rows.length > 0 ? { ...left, untilMs: now() + held.leaseMs } : undefined
-        if (lease === undefined) lastDone = held.name
+        const left = await finishHeld(held, countThrough(settlement.through, held))
+        if (left.rows.length > 0) leases.renew(left, held.leaseMs)
+        else leases.complete(held)
         return
       }
       case 'nack': {
         const { event, error } = settlement
         const left = await finishHeld(held, event === undefined ? 0 : indexInLease(event, held))
         const [row] = left.rows
-        lease = undefined
+        leases.release()
         if (error !== undefined && row !== undefined) await fail(row, left, error)
       }
     }
@@ -290,7 +260,7 @@ export function createConsumerPartition(init: {
 
   async function hasNext(): Promise<boolean> {
     await open()
-    return lease === undefined && (parked.hasReleased || (await reader.find(1)) !== undefined)
+    return leases.current === undefined && (parked.hasReleased || (await reader.find(1)) !== undefined)
   }
 
   /** Runs the action exclusively. A failure is retried shortly and shows in the status until then. */
@@ -301,7 +271,7 @@ export function createConsumerPartition(init: {
       if (signal.aborted) return undefined
       const message = messageOf(error)
       lastError.remember({ message, stack: null })
-      notBeforeMs = now() + readRetryMs
+      retries.backOff(readRetryMs)
       const fields = { consumer: consumer.name, partition }
       throttledLog(log, clock, `${key}: ${message}`).warn(
         fields,
@@ -313,20 +283,20 @@ export function createConsumerPartition(init: {
 
   /** Part of a lease may already be done. Formerly parked events do not count, because they waited for an operator. */
   const waitingSinceMs = (): number | null =>
-    (lease?.released === undefined ? lease?.rows[0]?.timeMs : undefined) ?? reader.foundMs
+    (leases.current?.released === undefined ? leases.current?.rows[0]?.timeMs : undefined) ?? reader.foundMs
 
   return {
     consumer,
     async poll() {
       if (turns.isBusy) return Number.POSITIVE_INFINITY
-      if (lease !== undefined) return toClockTime(lease.untilMs)
-      if (notBeforeMs > now()) return toClockTime(notBeforeMs)
+      if (leases.current !== undefined) return toClockTime(leases.current.untilMs)
+      if (retries.isWaiting) return toClockTime(retries.notBeforeMs)
       if (isOpen && !parked.hasReleased && reader.lag() === 0) return Number.POSITIVE_INFINITY
       const found = await tryExclusively(hasNext)
       if (signal.aborted) return Number.POSITIVE_INFINITY
       // The read may have stopped before the end of the log.
-      if (found !== true && notBeforeMs <= now() && reader.lag() === 0) return Number.POSITIVE_INFINITY
-      return found === true ? 0 : Math.max(toClockTime(notBeforeMs), reader.nextPollMs)
+      if (found !== true && !retries.isWaiting && reader.lag() === 0) return Number.POSITIVE_INFINITY
+      return found === true ? 0 : Math.max(toClockTime(retries.notBeforeMs), reader.nextPollMs)
     },
     async pull(options) {
       lastPullMs = now()
@@ -336,7 +306,8 @@ export function createConsumerPartition(init: {
     async settle(name, settlement) {
       try {
         await turns.run(async () => {
-          if (settlement.type === 'ack' && name === lastDone) return
+          if (settlement.type === 'ack' && leases.wasCompleted(name)) return
+          const lease = leases.current
           if (lease?.name !== name) throw leaseEnded(name)
           await settleHeld(lease, settlement)
         })
@@ -345,14 +316,14 @@ export function createConsumerPartition(init: {
       }
     },
     async status() {
-      if (!turns.isBusy && notBeforeMs <= now()) await tryExclusively(hasNext)
+      if (!turns.isBusy && !retries.isWaiting) await tryExclusively(hasNext)
       const lag = reader.lag()
       return {
         lag,
         places: isOpen ? reader.positions() : null,
         lagMs: lag === 0 ? 0 : Math.max(0, clock.wallTime() - (waitingSinceMs() ?? clock.wallTime())),
-        isLeased: lease !== undefined && now() < lease.untilMs,
-        isRetrying: failing !== undefined,
+        isLeased: leases.isActive,
+        isRetrying: retries.failing !== undefined,
         parked: parked.count,
         silentMs: now() - lastPullMs,
         lastError: lastError.last,
@@ -368,7 +339,7 @@ export function createConsumerPartition(init: {
         await open()
         await endLease()
         // Events that a client is handling are not taken away from it.
-        const handled = lease?.released?.aggregate
+        const handled = leases.current?.released?.aggregate
         const isFree = ({ aggregate }: ParkedEvent): boolean =>
           handled === undefined || !isSameAggregateKey(aggregate, handled)
         return await parked.handle(action, one => isChosen(one) && isFree(one))
@@ -380,9 +351,11 @@ export function createConsumerPartition(init: {
     async urge(action, isChosen) {
       const count = await turns.run(async () => {
         const [event] = failingNow()
+        const { failing } = retries
         // A client that is handling the event is not disturbed.
-        if (event === undefined || failing === undefined || lease !== undefined || !isChosen(event)) return 0
-        notBeforeMs = 0
+        if (event === undefined || failing === undefined || leases.current !== undefined || !isChosen(event))
+          return 0
+        retries.endBackoff()
         if (action === 'retry') return 1
         const { row } = failing
         await parked.park(row, event)
@@ -395,6 +368,7 @@ export function createConsumerPartition(init: {
   }
 
   function failingNow(): readonly FailingEvent[] {
+    const { failing } = retries
     if (failing === undefined || lastError.last === null) return []
     const { event, row, attempts } = failing
     const { type, index } = row
@@ -426,16 +400,6 @@ export const emptyConsumerPartition = (consumer: StoredConsumer): ConsumerPartit
   failing: () => [],
   urge: async () => 0,
 })
-
-function indexInLease(event: string, { rows }: Lease): number {
-  const found = rows.findIndex(row => eventIdOf(row) === event)
-  if (found !== -1) return found
-  const allowed = rows.map(eventIdOf)
-  throw new GlynError(
-    'INVALID_ARGUMENT',
-    `event is ${JSON.stringify(event)}; allowed: one of the lease, from ${allowed[0]} to ${allowed.at(-1)}`,
-  )
-}
 
 export const leaseEnded = (lease: string): GlynError =>
   new GlynError(
