@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { basename, join, resolve } from 'node:path'
 import { InvariantError } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError, messageOf } from '../../core/errors.ts'
+import { GlynError } from '../../core/errors.ts'
 import { decodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
@@ -31,12 +31,13 @@ import {
 import { openQueryNotes } from './host/query-notes.ts'
 import { type BatchTracing, createQuerySupervisor } from './host/query-supervisor.ts'
 import type { Disk } from './host/query-version.ts'
+import { createReadModelSweeper } from './host/read-model-sweeper.ts'
 import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runner.ts'
 import type { QueryPlugin } from './load-queries.ts'
 import type { EventSource, QueryStatus } from './query.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
-import { listReadModels, readModelPaths, removeReadModels } from './thread/read-model-files.ts'
+import { listReadModels, readModelPaths } from './thread/read-model-files.ts'
 
 /**
  * A query file, or a definition passed as an object or function. The latter runs on the main thread, without isolation.
@@ -130,8 +131,17 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   let notifyLoaded = (): void => {}
   let changes: Promise<void> = Promise.resolve()
   const unsubscribes: (() => void)[] = []
-  let cancelSweep: () => void = () => {}
   let closing: Promise<void> | undefined
+
+  const sweeper = createReadModelSweeper({
+    folder: realFolder,
+    notes,
+    clock,
+    log,
+    graceMs: limits.graceMs,
+    claimed: () => new Set([...names.values()].map(({ formerly }) => formerly)),
+    isEveryNameKnown: () => [...lifecycles].every(lifecycle => names.has(lifecycle)),
+  })
 
   /** Files always keep the original name of the query. */
   const pathsOf = ({ formerly }: QueryNames): ClaimedPaths => {
@@ -174,9 +184,9 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       throw new Error(`query ${shared} is also defined by ${files}; none of them runs`)
     }
     wanted.delete(lifecycle)
-    tryCleanup(() => notes.unretire(formerly))
+    sweeper.unretire(formerly)
     // Run the sweep that was postponed while this query's name was unknown.
-    if (starting === null) scheduleSweep(0)
+    if (starting === null) sweeper.schedule(0)
     return pathsOf(own)
   }
 
@@ -189,62 +199,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const retire = (old: QueryNames): void => {
     retryWaitingFor(old)
     if ([...names.values()].some(({ formerly }) => formerly === old.formerly)) return
-    tryCleanup(() => notes.retire(old.formerly, clock.wallTime()))
-    scheduleSweep()
-  }
-
-  /**
-   * Logs a failed cleanup instead of throwing. A full or read-only disk must not stop anything, and a later sweep
-   * retries.
-   */
-  const tryCleanup = (action: () => void): void => {
-    try {
-      action()
-    } catch (error) {
-      const why = messageOf(error)
-      log.warn({}, `read models without a file cannot be tidied away: ${why}; tried again later`)
-    }
-  }
-
-  const storedNames = (): ReadonlySet<string> => new Set([...names.values()].map(({ formerly }) => formerly))
-
-  /**
-   * Deletes unclaimed read models after the grace period. Nothing is deleted while a file fails to load, because any
-   * read model could belong to it.
-   */
-  const sweep = (): void => {
-    if (realFolder === null) return
-    const claimed = storedNames()
-    const isEveryNameKnown = [...lifecycles].every(lifecycle => names.has(lifecycle))
-    for (const name of listReadModels(realFolder)) {
-      if (!claimed.has(name) && isEveryNameKnown && !notes.retired().has(name))
-        tryCleanup(() => notes.retire(name, clock.wallTime()))
-    }
-    for (const [name, timeMs] of [...notes.retired()]) {
-      if (claimed.has(name) || clock.wallTime() - timeMs < limits.graceMs || !isEveryNameKnown) continue
-      tryCleanup(() => {
-        removeReadModels(readModelPaths(realFolder, name))
-        log.info({ query: name }, `query ${name}: its file is gone for long; its read model is removed`)
-        notes.unretire(name)
-        notes.setPaused(name, false)
-      })
-    }
-  }
-
-  const scheduleSweep = (overdueMs = sweepRetryMs): void => {
-    cancelSweep()
-    if (realFolder === null || closing !== undefined) return
-    const remainingMs = [...notes.retired().values()].map(
-      timeMs => timeMs + limits.graceMs - clock.wallTime(),
-    )
-    if (remainingMs.length === 0) return
-    const nextMs = Math.min(...remainingMs)
-    // An overdue read model either could not be deleted yet, or may belong to a file that has not loaded.
-    const waitMs = nextMs > 0 ? nextMs : overdueMs
-    cancelSweep = clock.after(waitMs, () => {
-      sweep()
-      scheduleSweep()
-    })
+    sweeper.retire(old.formerly)
   }
 
   const begin = (hosted: HostedQuery): QueryLifecycle => {
@@ -379,9 +334,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       const loaded = Promise.all(begun.map(lifecycle => lifecycle.start())).then(() => {
         starting = null
         notifyLoaded()
-        if (closing !== undefined) return
-        sweep()
-        scheduleSweep()
+        if (closing === undefined) sweeper.sweep()
       })
       await within(clock, limits.startMsMax, loaded)
     },
@@ -451,7 +404,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     close() {
       closing ??= (async () => {
         for (const stop of unsubscribes) stop()
-        cancelSweep()
+        sweeper.close()
         await changes
         await Promise.all([...lifecycles].map(lifecycle => lifecycle.close()))
       })()
@@ -459,9 +412,6 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     },
   }
 }
-
-/** The interval between sweeps while a read model is overdue, for example because some file has not loaded. */
-const sweepRetryMs = 60_000
 
 const haveCommonName = (own: QueryNames, theirs: QueryNames): boolean =>
   [own.name, own.formerly].some(name => name === theirs.name || name === theirs.formerly)
