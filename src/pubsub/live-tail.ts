@@ -5,13 +5,15 @@
 // their partitions are read. Followers of the global order use a separate tail.
 
 import { aggregateName } from '../core/aggregate-name.ts'
-import type { Cancel, Clock } from '../core/clock.ts'
+import type { Clock } from '../core/clock.ts'
 import type { Positions } from '../core/position.ts'
 import type { StoredEvent } from '../core/record.ts'
 import type { EventPage } from '../store/event-page.ts'
 import { createOrderedReader, type OrderedReader } from '../store/ordered-reader.ts'
 import { type Feed, readPage } from './feed.ts'
 import { createFeedBatch, type FeedBatch, type FollowedAggregate } from './feed-batch.ts'
+import { TailBatches } from './tail-batches.ts'
+import { createTailSchedule } from './tail-schedule.ts'
 import type { Turns } from './turns.ts'
 
 /** The number of events to read at a time from one partition. */
@@ -19,11 +21,6 @@ const pageEvents = 100
 /** A batch ends with the page that reaches either limit. */
 const batchEvents = 1000
 const batchBytes = 1024 * 1024
-/** The number of recent batches that keep their cached representations. A later reader recomputes them. */
-const withFormsMax = 20
-/** The limits of the batches that are kept for lagging followers. At least one batch is always kept. */
-const batchesMax = 500
-const bytesMax = 8 * 1024 * 1024
 /** The overhead of an event apart from its data. */
 const eventBytes = 500
 /** The delay before retrying a partition that could not be read. */
@@ -67,14 +64,6 @@ interface Follower {
   due: number | undefined
 }
 
-interface KeptBatch {
-  batch: FeedBatch
-  readonly bytes: number
-  /** The aggregates in the batch, by {@link keyOf}. Empty if no follower wanted a single aggregate. */
-  readonly aggregates: ReadonlySet<string>
-  make(): FeedBatch
-}
-
 const sizeOf = (rows: readonly StoredEvent[]): number =>
   rows.reduce((sum, { data }) => sum + data.length + eventBytes, 0)
 
@@ -109,21 +98,19 @@ export function createLiveTail(init: {
   let woken = 0
   /** The partitions to read, or null for all. The set only grows while there are followers. */
   let wanted: Set<number> | null = new Set()
-  let batches: KeptBatch[] = []
-  let bytes = 0
-  /** The number of the next batch. Numbers are never reused. */
-  let next = 0
+  const batches = new TailBatches()
   /** The positions in the partitions that are read. */
   let positions: Positions = new Map()
   /** Aborted when the current read is no longer wanted. */
   let reading = new AbortController()
-  let isReading = false
   /** The partition in which the last batch ended. The next batch starts after it, so that no partition starves. */
   let lastPartition = 0
-  let lastAt = Number.NEGATIVE_INFINITY
-  let cancel: Cancel = () => {}
-  let isDue = false
   let stopListening = (): void => {}
+  const schedule = createTailSchedule({
+    clock,
+    gapMs: () => Math.max(gapMsMin, woken * gapMsPerFollower),
+    read,
+  })
 
   const wantedHeads = (): [partition: number, head: number][] =>
     [...feed.heads()].filter(([partition]) => wanted?.has(partition) ?? true)
@@ -133,10 +120,7 @@ export function createLiveTail(init: {
     reader?.forget()
     reading.abort()
     reading = new AbortController()
-    batches = []
-    bytes = 0
-    const gone = next
-    next += 1
+    const gone = batches.clear()
     if (order === undefined) positions = new Map(wantedHeads())
     for (const follower of allFollowers()) {
       follower.due = gone
@@ -154,7 +138,7 @@ export function createLiveTail(init: {
 
   function listen(): void {
     forget()
-    const stops = [feed.onAdvance(() => schedule(0)), feed.onTruncated?.(forget)]
+    const stops = [feed.onAdvance(() => schedule.request(0)), feed.onTruncated?.(forget)]
     stopListening = () => {
       for (const stop of stops) stop?.()
     }
@@ -162,29 +146,14 @@ export function createLiveTail(init: {
 
   function stopReading(): void {
     stopListening()
-    cancel()
-    isDue = false
+    schedule.cancel()
     wanted = new Set()
     forget()
   }
 
-  function schedule(waitMs: number): void {
-    if (isReading || isDue) return
-    isDue = true
-    const gapMs = Math.max(gapMsMin, woken * gapMsPerFollower)
-    const delayMs = Math.max(waitMs, lastAt + gapMs - clock.now())
-    cancel = delayMs > 0 ? clock.after(delayMs, read) : clock.soon(read)
-  }
-
-  function read(): void {
-    isDue = false
-    isReading = true
+  function read(done: (waitMs: number | null) => void): void {
     const { signal } = reading
-    const finish = (waitMs: number | null): void => {
-      isReading = false
-      lastAt = clock.now()
-      if (followers.size > 0 && waitMs !== null) schedule(waitMs)
-    }
+    const finish = (waitMs: number | null): void => done(followers.size > 0 ? waitMs : null)
     readBatch(signal).then(finish, () => {
       // Each follower then runs into the error in its own read, and can report it.
       const isUnwanted = signal.aborted
@@ -261,15 +230,8 @@ export function createLiveTail(init: {
     const aggregates = new Set(
       hasAggregateFollowers ? rows.map(row => keyOf(row.aggregateType, row.aggregateId)) : [],
     )
-    batches.push({ batch: make(), bytes: size, make, aggregates })
-    const old = batches.at(-withFormsMax)
-    if (old !== undefined) old.batch = old.make()
-    bytes += size
-    const number = next
-    next += 1
+    const number = batches.add({ bytes: size, aggregates, make })
     positions = after
-    while (batches.length > 1 && (batches.length > batchesMax || bytes > bytesMax))
-      bytes -= batches.shift()?.bytes ?? 0
     const concerned = [undefined, ...aggregates].flatMap(aggregate => [...(followers.get(aggregate) ?? [])])
     woken = concerned.length
     for (const follower of concerned) {
@@ -280,15 +242,9 @@ export function createLiveTail(init: {
 
   /** Returns the number of the follower's next batch, starting from `number`. */
   function findDue({ aggregate, due }: Follower, number: number): number | undefined {
-    if (aggregate === undefined) return number < next ? number : undefined
+    if (aggregate === undefined) return number < batches.next ? number : undefined
     if (due === undefined || due >= number) return due
-    const first = next - batches.length
-    // An evicted batch may have had events for this follower.
-    if (number < first) return number
-    const offset = batches.findIndex(
-      ({ aggregates }, at) => first + at >= number && aggregates.has(aggregate),
-    )
-    return offset === -1 ? undefined : first + offset
+    return batches.findFor(aggregate, number)
   }
 
   return {
@@ -306,12 +262,12 @@ export function createLiveTail(init: {
         reader.move(start)
       }
       return {
-        end: () => ({ next, positions }),
+        end: () => ({ next: batches.next, positions }),
         batch(number) {
           follower.due = findDue(follower, number)
           if (follower.due === undefined) return undefined
-          const kept = batches[follower.due - next + batches.length]
-          return kept === undefined ? null : { number: follower.due, batch: kept.batch }
+          const batch = batches.get(follower.due)
+          return batch === undefined ? null : { number: follower.due, batch }
         },
         leave() {
           if (!group.delete(follower) || group.size > 0) return
