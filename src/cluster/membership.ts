@@ -1,4 +1,5 @@
-// Cluster membership: forming, joining, rejoining, the hello handshake, and refusing unknown peers.
+// Cluster membership: the hello handshake, this node's own record, and which peers may connect. It also wires up joining,
+// admission and goodbyes.
 import type { Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
@@ -6,27 +7,23 @@ import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
-import type { ClusterDescription, ClusterNode, ClusterSettings } from './cluster-state.ts'
+import { serveAdmission } from './admission.ts'
+import type { ClusterNode, ClusterSettings } from './cluster-state.ts'
 import { type ControllerLog, isTransientClusterError } from './controller-log.ts'
 import { createFinder, type Finder } from './finder.ts'
 import { createGatherings } from './gathering.ts'
-import { createJoin, type Join, type JoinRequest, joinAttemptMs, joinMethod } from './joining.ts'
-import { createKnownPeers, describeMethod } from './known-peers.ts'
+import { createGoodbyes, type Goodbyes } from './goodbyes.ts'
+import { createJoin, type Join } from './joining.ts'
+import { createKnownPeers } from './known-peers.ts'
 import { createOtherClusters, otherCluster, type Replaced, type SecondCluster } from './other-clusters.ts'
 import { createOutdatedPeers } from './outdated-peers.ts'
 import { createPeerClocks } from './peer-clocks.ts'
 import { createRemovedPeers, removedError } from './removed-peers.ts'
-import { memberReplacedBy } from './replace-members.ts'
 import { createUndialablePeers, type UndialablePeers } from './undialable-peers.ts'
 
 const helloMethod = 'cluster.hello'
-const goodbyeMethod = 'cluster.goodbye'
 const putSelfRetryMs = 500
 const helloTimeoutMs = 5000
-/** How long a stopping node waits for the others to acknowledge its goodbye. */
-const goodbyeTimeoutMs = 500
-/** The maximum size of a shutdown reason. */
-const reasonBytesMax = 500
 const putSelfTimeoutMs = 10_000
 
 export interface MembershipInit {
@@ -50,7 +47,7 @@ export interface MembershipInit {
   readonly onOutdated: (error: GlynError) => void
 }
 
-export interface Membership {
+export interface Membership extends Omit<Goodbyes, 'peerChanged'> {
   readonly join: Join
   /**
    * Dials these addresses once, and then repeatedly while no leader of the controller is reachable. This helps a
@@ -72,15 +69,6 @@ export interface Membership {
   maySpeak(peerId: string): boolean
   /** The peer ids of all other nodes that this node treats as members. */
   others(): readonly string[]
-  /**
-   * Notifies every connected member that this node is about to stop. Resolves when they have answered, or after half a
-   * second.
-   */
-  sayGoodbye(reason?: string): Promise<void>
-  /** Whether this member has said goodbye and is still connected. */
-  isStopping(peerId: string): boolean
-  /** The shutdown reason that this member reported. Null if it reported none, or has come back. */
-  shutdownReasonOf(peerId: string): string | null
   /**
    * The error with which this node refuses commands because it formed a second cluster by mistake. Null if it accepts
    * them.
@@ -111,10 +99,12 @@ export function createMembership(init: MembershipInit): Membership {
     },
   })
   const outdated = createOutdatedPeers({ mesh, clock, log, controller, onChange: () => syncGate() })
-  /** The members that said goodbye on their current connection. */
-  const stopping = new Set<string>()
-  /** The shutdown reasons of members that have not come back. Its size is bounded by the number of members. */
-  const shutdownReasons = new Map<string, string>()
+  const { peerChanged, ...goodbyes } = createGoodbyes({
+    mesh,
+    rpc,
+    log,
+    isMember: peerId => isMember(peerId),
+  })
   const otherClusters = createOtherClusters({
     mesh,
     clock,
@@ -235,64 +225,7 @@ export function createMembership(init: MembershipInit): Membership {
     return true
   }
 
-  async function admit(request: JoinRequest): Promise<ClusterDescription> {
-    const settings = init.settings()
-    if (settings === undefined)
-      throw new GlynError(
-        'UNAVAILABLE',
-        `${init.self().name} belongs to no cluster yet; where there is none, start all nodes with --expect, or the first one without --bootstrap`,
-      )
-    for (const field of ['topic', 'scope'] as const) {
-      if (request[field] === settings[field]) continue
-      throw new GlynError(
-        'CLUSTER_MISMATCH',
-        `cluster ${settings.clusterId} has the ${field} ${settings[field]}, the joining node asks for ${request[field]}; ` +
-          `start it with --${field} ${settings[field]}, or let it form a cluster of its own`,
-      )
-    }
-    if (request.store !== settings.store) throw otherStore(settings)
-    const { node } = request
-    const listed = controller.state().nodes.get(node.peerId)
-    if (listed?.state === 'removed') throw removedError(node.peerId, settings.clusterId)
-    if (listed !== undefined && listed.storageId !== node.storageId) {
-      throw new GlynError(
-        'IDENTITY_MISMATCH',
-        `node ${node.peerId} is known with storage ${listed.storageId} and comes with ${node.storageId}: it lost its ` +
-          'database but kept its key; delete its identity.key so that it joins as a new node',
-      )
-    }
-    outdated.check(node)
-    if (!controller.isLeader()) {
-      const leader = controller.leader()
-      const addresses = leader === null ? [] : (controller.state().nodes.get(leader)?.addresses ?? [])
-      throw new GlynError('NOT_LEADER', controller.describeLeader(), {
-        details: { leader, addresses },
-      })
-    }
-    const replaces = memberReplacedBy(controller.state(), node)
-    const admitted = { ...node, state: 'active', ...(replaces === undefined ? {} : { replaces }) } as const
-    await controller.submit({ type: 'put-node', node: admitted }, { timeoutMs: joinAttemptMs })
-    // The level may have risen meanwhile, in which case the log ignored the command.
-    outdated.check(node)
-    return { settings: current(settings), nodes: [...controller.state().nodes.values()] }
-  }
-
-  /** Returns the stored settings, updated from the controller's log. */
-  const current = (settings: ClusterSettings): ClusterSettings => ({
-    ...settings,
-    ...controller.state().settings,
-  })
-
-  rpc.serve(joinMethod, async (from, body) => {
-    const request = decodeJson<JoinRequest>(body)
-    if (request.node.peerId !== from) {
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        `peerId is ${request.node.peerId}; allowed: ${from}, who asks to join`,
-      )
-    }
-    return encodeJson(await admit(request))
-  })
+  serveAdmission({ rpc, controller, outdated, self: init.self, settings: init.settings })
 
   rpc.serve(helloMethod, (from, body) => {
     const { clusterId, node, replaced } = decodeJson<Hello>(body)
@@ -311,24 +244,8 @@ export function createMembership(init: MembershipInit): Membership {
     } satisfies Hello)
   })
 
-  rpc.serve(goodbyeMethod, (from, body) => {
-    if (!isMember(from)) return new Uint8Array()
-    stopping.add(from)
-    const text = new TextDecoder().decode(body.subarray(0, reasonBytesMax))
-    shutdownReasons.set(from, text === '' ? 'it was stopped' : text)
-    return new Uint8Array()
-  })
-
-  rpc.serve(describeMethod, () => {
-    const settings = init.settings()
-    if (settings === undefined) throw new GlynError('UNAVAILABLE', 'this node is joining a cluster itself')
-    return encodeJson({
-      settings: current(settings),
-      nodes: [...controller.state().nodes.values()],
-    } satisfies ClusterDescription)
-  })
-
   return {
+    ...goodbyes,
     join: createJoin({ mesh, rpc, clock, self: init.self, gatherings }),
     greet(addresses) {
       const finder = createFinder({
@@ -352,8 +269,7 @@ export function createMembership(init: MembershipInit): Membership {
       }
       controller.onChange(sync)
       mesh.onPeerChange((peerId, connected) => {
-        stopping.delete(peerId)
-        if (connected) shutdownReasons.delete(peerId)
+        peerChanged(peerId, connected)
         if (!connected) return
         removed.notifyConnected()
         if (controller.state().nodes.has(peerId)) void hello(peerId)
@@ -374,23 +290,6 @@ export function createMembership(init: MembershipInit): Membership {
     learn: nodes => known.learn(nodes),
     maySpeak: peerId => known.maySpeak(peerId) && !outdated.has(peerId),
     others: () => known.addresses().map(({ peerId }) => peerId),
-    async sayGoodbye(reason = '') {
-      const body = new TextEncoder().encode(reason).subarray(0, reasonBytesMax)
-      const members = mesh.connectedPeers().filter(isMember)
-      const options = { timeoutMs: goodbyeTimeoutMs }
-      const results = await Promise.allSettled(
-        members.map(peerId => rpc.request(peerId, goodbyeMethod, body, options)),
-      )
-      for (const [index, result] of results.entries()) {
-        if (result.status === 'fulfilled') continue
-        log.debug(
-          { peer: members[index], error: String(result.reason) },
-          'cluster: a member did not hear that this node stops',
-        )
-      }
-    },
-    isStopping: peerId => stopping.has(peerId),
-    shutdownReasonOf: peerId => shutdownReasons.get(peerId) ?? null,
     refusal: () => otherClusters.refusal(),
     keepCluster: () => otherClusters.keep(),
     undialable,
@@ -403,14 +302,6 @@ export function createMembership(init: MembershipInit): Membership {
     },
   }
 }
-
-const otherStore = ({ clusterId, store }: ClusterSettings): GlynError =>
-  new GlynError(
-    'CLUSTER_MISMATCH',
-    store === 'shared'
-      ? `the events of cluster ${clusterId} rest in a shared store; start the joining node with the --store of its members`
-      : `the events of cluster ${clusterId} rest on the disks of its nodes; start the joining node without a shared --store`,
-  )
 
 interface Hello {
   readonly clusterId: string

@@ -1,0 +1,98 @@
+// The member's side of joining: it describes the cluster to any peer, and admits new nodes. `joining.ts` is the other side.
+import { GlynError } from '../core/errors.ts'
+import { decodeJson, encodeJson } from '../core/json.ts'
+import type { Rpc } from '../mesh/rpc.ts'
+import type { ClusterDescription, ClusterNode, ClusterSettings } from './cluster-state.ts'
+import type { ControllerLog } from './controller-log.ts'
+import { type JoinRequest, joinAttemptMs, joinMethod } from './joining.ts'
+import { describeMethod } from './known-peers.ts'
+import type { OutdatedPeers } from './outdated-peers.ts'
+import { removedError } from './removed-peers.ts'
+import { memberReplacedBy } from './replace-members.ts'
+
+export function serveAdmission(init: {
+  readonly rpc: Pick<Rpc, 'serve'>
+  readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'leader' | 'describeLeader' | 'submit'>
+  readonly outdated: Pick<OutdatedPeers, 'check'>
+  readonly self: () => ClusterNode
+  /** Undefined until this node belongs to a cluster. */
+  readonly settings: () => ClusterSettings | undefined
+}): void {
+  const { rpc, controller, outdated } = init
+
+  async function admit(request: JoinRequest): Promise<ClusterDescription> {
+    const settings = init.settings()
+    if (settings === undefined)
+      throw new GlynError(
+        'UNAVAILABLE',
+        `${init.self().name} belongs to no cluster yet; where there is none, start all nodes with --expect, or the first one without --bootstrap`,
+      )
+    for (const field of ['topic', 'scope'] as const) {
+      if (request[field] === settings[field]) continue
+      throw new GlynError(
+        'CLUSTER_MISMATCH',
+        `cluster ${settings.clusterId} has the ${field} ${settings[field]}, the joining node asks for ${request[field]}; ` +
+          `start it with --${field} ${settings[field]}, or let it form a cluster of its own`,
+      )
+    }
+    if (request.store !== settings.store) throw otherStore(settings)
+    const { node } = request
+    const listed = controller.state().nodes.get(node.peerId)
+    if (listed?.state === 'removed') throw removedError(node.peerId, settings.clusterId)
+    if (listed !== undefined && listed.storageId !== node.storageId) {
+      throw new GlynError(
+        'IDENTITY_MISMATCH',
+        `node ${node.peerId} is known with storage ${listed.storageId} and comes with ${node.storageId}: it lost its ` +
+          'database but kept its key; delete its identity.key so that it joins as a new node',
+      )
+    }
+    outdated.check(node)
+    if (!controller.isLeader()) {
+      const leader = controller.leader()
+      const addresses = leader === null ? [] : (controller.state().nodes.get(leader)?.addresses ?? [])
+      throw new GlynError('NOT_LEADER', controller.describeLeader(), {
+        details: { leader, addresses },
+      })
+    }
+    const replaces = memberReplacedBy(controller.state(), node)
+    const admitted = { ...node, state: 'active', ...(replaces === undefined ? {} : { replaces }) } as const
+    await controller.submit({ type: 'put-node', node: admitted }, { timeoutMs: joinAttemptMs })
+    // The level may have risen meanwhile, in which case the log ignored the command.
+    outdated.check(node)
+    return { settings: current(settings), nodes: [...controller.state().nodes.values()] }
+  }
+
+  /** Returns the stored settings, updated from the controller's log. */
+  const current = (settings: ClusterSettings): ClusterSettings => ({
+    ...settings,
+    ...controller.state().settings,
+  })
+
+  rpc.serve(joinMethod, async (from, body) => {
+    const request = decodeJson<JoinRequest>(body)
+    if (request.node.peerId !== from) {
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `peerId is ${request.node.peerId}; allowed: ${from}, who asks to join`,
+      )
+    }
+    return encodeJson(await admit(request))
+  })
+
+  rpc.serve(describeMethod, () => {
+    const settings = init.settings()
+    if (settings === undefined) throw new GlynError('UNAVAILABLE', 'this node is joining a cluster itself')
+    return encodeJson({
+      settings: current(settings),
+      nodes: [...controller.state().nodes.values()],
+    } satisfies ClusterDescription)
+  })
+}
+
+const otherStore = ({ clusterId, store }: ClusterSettings): GlynError =>
+  new GlynError(
+    'CLUSTER_MISMATCH',
+    store === 'shared'
+      ? `the events of cluster ${clusterId} rest in a shared store; start the joining node with the --store of its members`
+      : `the events of cluster ${clusterId} rest on the disks of its nodes; start the joining node without a shared --store`,
+  )
