@@ -1,5 +1,6 @@
 // The features of a node, in the order in which they start. Each takes the few things that it needs from the context, and
 // contributes its part of the node API. A feature stops when `closed` is aborted.
+
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import { persistRefusals } from '../aggregates/persist-refusals.ts'
 import type { NodeApi } from '../api/node-api.ts'
@@ -27,13 +28,14 @@ import { startLeftBehind } from '../features/left-behind/index.ts'
 import { startMessages } from '../features/messages/index.ts'
 import { createQueriesApi } from '../features/queries/queries-api.ts'
 import type { NodeQueries } from '../features/queries/start-queries.ts'
-import { startRetentionFeature } from '../features/retention/index.ts'
+import { startRetention } from '../features/retention/index.ts'
 import { createRunningCopies } from '../features/retention/running-copies.ts'
 import { createResumeReactions } from '../features/shared-store/resume-reactions.ts'
 import type { StoreGate } from '../features/shared-store/store-gate.ts'
 import { createLogApi } from '../features/subscriptions/log-api.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
+import { createReaderView, type ReaderView } from '../readers/reader-view.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { ApplicationCode } from './application-code.ts'
@@ -60,12 +62,17 @@ export interface NodeContext extends NodeParts {
   readonly partitions: number
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly queries: NodeQueries
+  /** How far every query, handler, process manager and consumer is. */
+  readonly readers: ReaderView
   readonly createCommandId: () => string
   readonly isServing: () => boolean
   readonly whenClosed: () => Promise<void>
   /** Aborted when the node closes. */
   readonly closed: AbortSignal
 }
+
+/** The context before the first features have started. */
+export type BaseContext = Omit<NodeContext, 'readers'>
 
 /** What only single features need. */
 export interface FeatureInputs {
@@ -88,17 +95,25 @@ export interface RunningFeatures {
   retryProcess(name: string): void
 }
 
-export function startFeatures(context: NodeContext, inputs: FeatureInputs): RunningFeatures {
+export function startFeatures(node: BaseContext, inputs: FeatureInputs): RunningFeatures {
   const { options, tuning, code } = inputs
-  const { store, partitions } = context
+  const { store, partitions } = node
   const counts = createCallCounts()
   const followed = new Set<SubscriptionFilter>()
 
-  const commands = createAggregateApi({ ...context, counts })
+  const commands = createAggregateApi({ ...node, counts })
+  const copies = createRunningCopies(node)
+  const subscriptions = createLogApi({ ...node, followed, copies })
+  const consumers = startConsumers({ ...node, commands, heads: subscriptions.heads })
+  // The view covers consumers, so it exists only for the features that start after them.
+  const readers = createReaderView({
+    queries: node.queries.host,
+    reactions: node.reactions,
+    consumerList: consumers.list,
+    consumers: consumers.api.consumers,
+  })
+  const context: NodeContext = { ...node, readers }
   const queries = createQueriesApi({ ...context, counts })
-  const copies = createRunningCopies(context)
-  const subscriptions = createLogApi({ ...context, followed, copies })
-  const consumers = startConsumers({ ...context, commands, heads: subscriptions.heads })
   const listConsumers = consumers.api.consumers.list
   const deadLetters = startDeadLetters({ ...context, commands, consumers, queryControl: queries.control })
   const archive = startArchiveServices({
@@ -111,19 +126,17 @@ export function startFeatures(context: NodeContext, inputs: FeatureInputs): Runn
     boundOf: createOffloadBounds({
       ...context,
       newestEntries: tuning.newestEntries,
-      consumers: () => listConsumers(),
       offloads: options.keepLocalMs !== undefined,
       isArchiveEnough: options.archiveAlone === true,
     }),
   })
   const erasure = createErasureApi({
     ...context,
-    listConsumers,
     claimsSubject,
     addKeyCopy: archive.addKeyCopy,
     findPlainReasons: keys => findUnencryptedReasons(store, keys, partitions),
   })
-  const retention = startRetentionFeature({ ...context, consumers, copies, archiveState: archive.state })
+  const retention = startRetention({ ...context, copies, archive: archive.state })
   persistRefusals({ ...context, refusals: context.host.refusals })
   const diagnosis = startDiagnosis({
     ...context,

@@ -48,7 +48,7 @@ import type { NodeParts } from './node-parts.ts'
 import { type NodePorts, systemPorts } from './node-ports.ts'
 import { createNodeShutdown, finishWork, type NodeShutdown } from './node-shutdown.ts'
 import type { NodeTuning } from './node-tuning.ts'
-import { type NodeContext, startFeatures } from './start-features.ts'
+import { type BaseContext, startFeatures } from './start-features.ts'
 import { chooseStore } from './store-choice.ts'
 
 /** Supervisors kill a process soon after they asked it to stop; Docker waits ten seconds. Closing takes some time, too. */
@@ -282,8 +282,8 @@ async function enterCluster(
 async function createContext(
   { options, ports, shutdown, code }: Start,
   { directory, sharing: { gate } }: Storage,
-  { mesh, parts, settings }: Pick<NodeContext, 'mesh' | 'parts' | 'settings'>,
-): Promise<NodeContext> {
+  { mesh, parts, settings }: Pick<BaseContext, 'mesh' | 'parts' | 'settings'>,
+): Promise<BaseContext> {
   const { store, keys } = directory
   const history = readHistory(store, settings.clusterId)
   const queries = await startQueries({
@@ -327,7 +327,7 @@ async function createContext(
 function serve(
   start: Start,
   storage: Storage,
-  context: NodeContext,
+  context: BaseContext,
   unknownHeads: () => number,
 ): { readonly api: NodeApi; readonly finish: () => Promise<void>; retryProcess(name: string): void } {
   const { options, shutdown } = start

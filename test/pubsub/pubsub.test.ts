@@ -8,6 +8,7 @@ import type { QueryMessage } from '../../src/core/query-message.ts'
 import { createSubscribers } from '../../src/features/queries/subscribers.ts'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter } from '../support/counter.ts'
+import { membersOver, viewOver } from '../support/reader-stubs.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 
 interface Told {
@@ -145,8 +146,9 @@ t.test('a node that does not answer in time is unknown; others are not waited fo
     ]),
   )
   let served: ((from: string, body: Uint8Array) => unknown) | undefined
-  const subscribers = createSubscribers({
-    self: 'peer-a',
+  const state = () => ({ ...emptyClusterState, nodes })
+  const members = membersOver('peer-a', {
+    state,
     rpc: {
       serve: (_, handler) => {
         served = handler
@@ -154,11 +156,13 @@ t.test('a node that does not answer in time is unknown; others are not waited fo
       request: async (peer, _, __, { timeoutMs }) => {
         throw new GlynError('TIMEOUT', `node.queries: ${peer} did not answer within ${timeoutMs} ms`)
       },
-      close() {},
     },
-    state: () => ({ ...emptyClusterState, nodes }),
-    isConnected: () => true,
-    queries: () => [],
+  })
+  const subscribers = createSubscribers({
+    members,
+    state,
+    memberContacts: { isThere: () => true },
+    readers: viewOver(),
   })
   t.strictSame(await subscribers.list({ timeoutMs: 70 }), [
     { peerId: 'peer-a', name: 'a', state: 'known', queries: [], error: null },
@@ -170,6 +174,10 @@ t.test('a node that does not answer in time is unknown; others are not waited fo
       error: 'it did not answer within 70 ms',
     },
   ])
-  t.throws(() => served?.('peer-c', new Uint8Array()), { code: 'MEMBER_REMOVED' })
-  t.throws(() => served?.('peer-z', new Uint8Array()), { code: 'UNAVAILABLE' }, 'a stranger is refused, too')
+  await t.rejects(async () => await served?.('peer-c', new Uint8Array()), { code: 'MEMBER_REMOVED' })
+  await t.rejects(
+    async () => await served?.('peer-z', new Uint8Array()),
+    { code: 'UNAVAILABLE' },
+    'a stranger is refused, too',
+  )
 })

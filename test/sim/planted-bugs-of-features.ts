@@ -144,9 +144,9 @@ export const featureBugs: readonly PlantedBug[] = [
     world: { ...consumerWorld, ends: true, seconds: 8, faults: [] },
     changes: [
       {
-        file: 'src/readers/reactions/pending-readers.ts',
-        find: 'if (!mayRead(consumer.filter, last)) continue',
-        replace: "if (consumer.name !== '') continue",
+        file: 'src/features/retention/reader-blockers.ts',
+        find: '[...readers.reactions(), ...consumers]',
+        replace: 'readers.reactions()',
       },
     ],
   },

@@ -1163,7 +1163,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: endingWorld,
     changes: [
       {
-        file: 'src/features/retention/find-blockers.ts',
+        file: 'src/features/retention/member-blockers.ts',
         find: 'const lines = answers.flatMap(',
         replace: "const lines = answers.filter(one => typeof one.answer !== 'string').flatMap(",
       },

@@ -5,9 +5,10 @@ import type { ParkedEventsApi } from '../../api/consumers-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { ParkedApi } from '../../api/queries-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { Log } from '../../core/log.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { canPark } from '../../readers/reactions/reaction.ts'
-import { createFailuresApi } from './failures-api.ts'
+import { createFailuresApi, type FailuresNeeds } from './failures-api.ts'
 import { createParkedApi } from './parked-entries-api.ts'
 import { createParkedEventsApi } from './parked-events-api.ts'
 import type { ParkedLeaders } from './parked-requests.ts'
@@ -19,22 +20,20 @@ export { createParkedEventsApi } from './parked-events-api.ts'
 export { createParkedRequests, type ParkedRequests } from './parked-requests.ts'
 export { findUnencryptedReasons } from './unencrypted-reasons.ts'
 
-type FailuresNeeds = Parameters<typeof createFailuresApi>[0]
-
 export type DeadLettersNeeds = Omit<
   ProcessesNeeds & RefusedCountsNeeds,
   'loadAggregate' | 'loadEvents' | 'uncorrelated' | 'isPersonal'
 > &
-  Omit<FailuresNeeds, 'refusedCounts' | 'queries' | 'node' | 'consumerList'> & {
+  Omit<FailuresNeeds, 'refusedCounts' | 'node'> & {
     readonly aggregates: ReadonlyMap<string, AggregateBinding>
     readonly commands: Pick<NodeApi, 'loadAggregate' | 'loadEvents'>
     readonly state: () => ClusterState
+    readonly log: Log
     readonly queries: { readonly host: QueryHost }
     /** The part of `node.queries` that is not about dead letters. */
     readonly queryControl: Omit<NodeApi['queries'], keyof ParkedApi>
     readonly consumers: {
       readonly api: Pick<NodeApi, 'consumers'>
-      readonly list: FailuresNeeds['consumerList']
       readonly leaders: ParkedLeaders
     }
   }
@@ -67,8 +66,6 @@ export function startDeadLetters(needs: DeadLettersNeeds): RunningDeadLetters {
       failures: createFailuresApi({
         ...needs,
         refusedCounts,
-        queries: needs.queries.host,
-        consumerList: consumers.list,
         node: { ...byKind, consumers: consumers.api.consumers },
       }),
     },

@@ -6,12 +6,11 @@ import type { NodeApi } from '../../api/node-api.ts'
 import { timeoutMsMax } from '../../api/operation.ts'
 import type { ReadOptions } from '../../api/queries-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { MemberContacts } from '../../cluster/member-contacts.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
-import type { QueryHost } from '../../readers/query/query-host.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { ReaderView } from '../../readers/reader-view.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import type { Erasure } from './erasure.ts'
@@ -19,23 +18,18 @@ import { createRemainingCopies, findEndedAggregates, listLocalRemainingCopies } 
 
 const forgetTimeoutMs = 10_000
 const statusTimeoutMs = 2000
-/** A leader that does not report the progress of consumers within this time is left out. */
-const consumersTimeoutMs = 1000
 
 type Deadline = { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined }
 
 export interface ErasureApiNeeds {
-  readonly self: string
-  readonly rpc: Rpc
+  readonly members: MemberCalls
   readonly clock: Clock
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly erasure: Erasure
   readonly parts: Parameters<typeof findEndedAggregates>[0]
   readonly store: LocalStore
-  readonly reactions: Reactions
-  readonly queries: { readonly host: QueryHost }
-  readonly listConsumers: NodeApi['consumers']['list']
+  readonly readers: ReaderView
   /** Finds failure reasons about these aggregates that an earlier release stored unencrypted. */
   readonly findPlainReasons: Parameters<typeof listLocalRemainingCopies>[0]['plainReasons']
   /** Completes a report with the state of the key copy. */
@@ -51,14 +45,11 @@ export function createErasureApi(
   const { clock, erasure, claimsSubject } = needs
   const notReached = createRemainingCopies({
     ...needs,
-    isConnected: needs.memberContacts.isThere,
     here: reference =>
       listLocalRemainingCopies({
         aggregates: erasure.aggregatesOf(reference),
         ended: keys => findEndedAggregates(needs.parts, needs.store, keys),
-        queries: needs.queries.host,
-        reactions: needs.reactions,
-        consumers: () => needs.listConsumers({ timeoutMs: consumersTimeoutMs }),
+        readers: needs.readers,
         plainReasons: needs.findPlainReasons,
       }),
   })

@@ -1,39 +1,35 @@
 // Lists where a subject's data may remain after `forget` has destroyed its keys. Each member inspects its own queries,
 // handlers and processes, because only it knows which are stalled or have parked events.
 
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { keptOutcomeType } from '../../aggregates/outcomes.ts'
-import type { ConsumerStatus } from '../../api/consumers-api.ts'
 import type { NotReached } from '../../api/erasure-reports.ts'
-import { type ClusterState, checkMember } from '../../cluster/cluster-state.ts'
+import { type ClusterState, members } from '../../cluster/cluster-state.ts'
+import type { MemberCalls } from '../../cluster/member-calls.ts'
+import type { MemberContacts } from '../../cluster/member-contacts.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { isGlynError, messageOf } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
 import { isQueryStalled } from '../../readers/query/host/version-status.ts'
-import type { QueryHost } from '../../readers/query/query-host.ts'
-import type { ParkedList } from '../../readers/query/thread/parked-operations.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
+import { readsType } from '../../readers/reader.ts'
+import type { QueryReader, ReaderView } from '../../readers/reader-view.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
 
-const notReachedMethod = 'subject.not-reached'
 /** A member that does not answer within this time is reported as unknown. */
 const askTimeoutMs = 5000
-/** The maximum number of entries that a query parks. */
-const parkedMax = 10_000
+/** Only the names and filters of consumers are needed, so leaders that are slow to report their progress are not waited for. */
+const consumersTimeoutMs = 1000
 
 interface Sources {
   /** The aggregates for which the subject has keys. */
   readonly aggregates: readonly AggregateKey[]
   /** Returns those that are deleted or have ended, according to their leaders. */
   readonly ended: (aggregates: readonly AggregateKey[]) => Promise<readonly AggregateKey[]>
-  readonly queries: Pick<QueryHost, 'status' | 'ask' | 'reads' | 'unclaimedReadModels'>
-  readonly reactions: Pick<Reactions, 'reads'>
-  readonly consumers: () => Promise<readonly Pick<ConsumerStatus, 'name' | 'filter'>[]>
+  readonly readers: Pick<ReaderView, 'queries' | 'reactions' | 'reportedConsumers' | 'unclaimedReadModels'>
   /** Returns the readers that have stored unencrypted failure reasons about these aggregates. */
   readonly plainReasons: (aggregates: ReadonlySet<string>) => readonly string[]
 }
@@ -47,7 +43,15 @@ const untrackedCopies =
  * only those that this node leads and can load.
  */
 export async function findEndedAggregates(
-  { engine, host, partitionOf }: Pick<NodeParts, 'engine' | 'host' | 'partitionOf'>,
+  {
+    engine,
+    host,
+    partitionOf,
+  }: {
+    readonly engine: Pick<RaftEngine, 'status'>
+    readonly host: Pick<AggregateHost, 'load'>
+    readonly partitionOf: (aggregate: AggregateKey) => number
+  },
   store: Pick<LocalStore, 'eventKinds'>,
   aggregates: readonly AggregateKey[],
 ): Promise<readonly AggregateKey[]> {
@@ -70,47 +74,20 @@ export async function findEndedAggregates(
 export async function listLocalRemainingCopies({
   aggregates,
   ended,
-  queries,
-  reactions,
-  consumers,
+  readers,
   plainReasons,
 }: Sources): Promise<string[]> {
   if (aggregates.length === 0) return []
-  const types = new Set(aggregates.map(({ type }) => type))
-  const reads = ({ aggregateTypes }: EventFilter): boolean =>
-    aggregateTypes === undefined || aggregateTypes.some(type => types.has(type))
-  const receivesForgotten = ({ eventTypes }: EventFilter): boolean =>
-    eventTypes === undefined || eventTypes.includes(forgottenEventType)
-  const keys = new Set(aggregates.map(aggregateName))
-  const states = new Map(queries.status().map(status => [status.name, status]))
+  const reads = (filter: EventFilter): boolean => aggregates.some(one => readsType(filter, one))
   const lines: string[] = []
   const notified: string[] = []
 
-  for (const { name, form, filter } of queries.reads()) {
-    const status = states.get(name)
-    if (!reads(filter)) continue
-    if (form === 'function') {
-      lines.push(`query ${name} is a function: what it wrote anywhere is for it to delete, or for you`)
-      continue
-    }
-    if (!receivesForgotten(filter)) {
-      lines.push(
-        `the read model of query ${name} keeps what it has: the filter leaves ${forgottenEventType} out. Add that to its eventTypes, and delete on it`,
-      )
-      continue
-    }
-    if (status !== undefined && isQueryStalled(status)) {
-      lines.push(
-        `the read model of query ${name} keeps what it has until the query goes on: it is ${status.state}`,
-      )
-      continue
-    }
-    const parked = status === undefined || status.parked + status.held === 0 ? [] : await parkedOf(name)
-    for (const aggregate of parked)
-      lines.push(
-        `query ${name} has parked entries of ${aggregate}, and keeps what it has of it until you decide: glyn-node queries retry ${name} ${aggregate}, or drop`,
-      )
-    if (parked.length === 0) notified.push(name)
+  for (const query of readers.queries()) {
+    // The read model of a query that has not loaded is listed below.
+    if (query.serving === undefined || !reads(query.serving.filter)) continue
+    const kept = await describeKept(query, aggregates)
+    lines.push(...kept)
+    if (kept.length === 0) notified.push(query.name)
   }
   if (notified.length > 0)
     lines.push(
@@ -121,11 +98,11 @@ export async function listLocalRemainingCopies({
     lines.push(
       `deleted or ended, and so without ${forgottenEventType}: ${notNotified.join(', ')}. On every node, readers keep what they have not deleted on ${removedEventType}: rebuild such queries, and tell other systems yourself`,
     )
-  for (const path of queries.unclaimedReadModels())
+  for (const path of readers.unclaimedReadModels())
     lines.push(
       `${path}, the read model of a query that is not loaded: delete the file, or wait until the node does`,
     )
-  for (const { kind, name, formerly, filter } of reactions.reads()) {
+  for (const { kind, name, formerly, filter } of readers.reactions()) {
     if (!reads(filter)) continue
     if (kind === 'process')
       lines.push(
@@ -136,58 +113,70 @@ export async function listLocalRemainingCopies({
         `handler ${name}: what it sent elsewhere${receivesForgotten(filter) ? '' : `; it is not told, because its filter leaves ${forgottenEventType} out`}`,
       )
   }
-  for (const { name, filter } of await consumers())
+  for (const { name, filter } of await readers.reportedConsumers({ timeoutMs: consumersTimeoutMs }))
     if (reads(filter))
       lines.push(
         `consumer ${name}: what its programs keep${receivesForgotten(filter) ? '' : `; they are not told, because its filter leaves ${forgottenEventType} out`}`,
       )
-  for (const owner of plainReasons(keys))
+  for (const owner of plainReasons(new Set(aggregates.map(aggregateName))))
     lines.push(
       `${owner}: an earlier release stored why it failed as it was told, and that stays in the log and in backups`,
     )
   return [...lines, untrackedCopies]
+}
 
-  async function parkedOf(name: string): Promise<readonly string[]> {
-    const options = { kind: 'parked', timeoutMs: askTimeoutMs, signal: undefined } as const
-    const { entries } = (await queries.ask(name, 'parked', { limit: parkedMax }, options)) as ParkedList
-    return [...new Set(entries.map(({ aggregate }) => aggregateName(aggregate)))].filter(each =>
-      keys.has(each),
-    )
-  }
+const receivesForgotten = ({ eventTypes }: EventFilter): boolean =>
+  eventTypes === undefined || eventTypes.includes(forgottenEventType)
+
+/** Returns why a query keeps data of these aggregates. It returns nothing if the query will receive `glyn.Forgotten` for all. */
+async function describeKept(
+  query: QueryReader,
+  aggregates: readonly AggregateKey[],
+): Promise<readonly string[]> {
+  const { name, serving, status } = query
+  if (serving?.form === 'function')
+    return [`query ${name} is a function: what it wrote anywhere is for it to delete, or for you`]
+  if (serving !== undefined && !receivesForgotten(serving.filter))
+    return [
+      `the read model of query ${name} keeps what it has: the filter leaves ${forgottenEventType} out. Add that to its eventTypes, and delete on it`,
+    ]
+  if (isQueryStalled(status))
+    return [
+      `the read model of query ${name} keeps what it has until the query goes on: it is ${status.state}`,
+    ]
+  const parked = await query.parkedAggregates({ among: aggregates, timeoutMs: askTimeoutMs })
+  return [...new Set(parked.map(aggregateName))].map(
+    aggregate =>
+      `query ${name} has parked entries of ${aggregate}, and keeps what it has of it until you decide: glyn-node queries retry ${name} ${aggregate}, or drop`,
+  )
 }
 
 /** Asks every connected member. The report already names the disconnected ones. */
-export function createRemainingCopies(init: {
-  readonly self: string
-  readonly rpc: Rpc
+export function createRemainingCopies(needs: {
+  readonly members: MemberCalls
   readonly state: () => ClusterState
-  readonly isConnected: (peerId: string) => boolean
+  readonly memberContacts: Pick<MemberContacts, 'isThere'>
   /** Lists the local copies, given the subject's reference. */
   readonly here: (reference: string) => Promise<string[]>
 }): (reference: string) => Promise<readonly NotReached[]> {
-  const { self, rpc, state } = init
-  rpc.serve(notReachedMethod, async (from, body) => {
-    checkMember(state(), from)
-    return encodeJson(await init.here(decodeJson<{ readonly reference: string }>(body).reference))
-  })
-
-  async function ask(peerId: string, reference: string): Promise<readonly string[]> {
-    if (peerId === self) return await init.here(reference)
-    const options = { timeoutMs: askTimeoutMs }
-    return decodeJson(await rpc.request(peerId, notReachedMethod, encodeJson({ reference }), options))
-  }
+  const { state, memberContacts } = needs
+  const listCopies = needs.members.method(
+    'subject.not-reached',
+    ({ reference }: { readonly reference: string }) => needs.here(reference),
+  )
 
   return async reference => {
-    const members = [...state().nodes.values()].filter(
-      node => node.state !== 'removed' && (node.peerId === self || init.isConnected(node.peerId)),
-    )
+    const answers = members(state())
+      .filter(({ peerId }) => memberContacts.isThere(peerId))
+      .map(async ({ peerId, name }) => {
+        const lines = await listCopies
+          .on(peerId, { reference }, { timeoutMs: askTimeoutMs })
+          .catch((error: unknown) => [
+            `what its queries, handlers and processes keep is not known: ${messageOf(error)}`,
+          ])
+        return { name, lines }
+      })
     const nodes = new Map<string, string[]>()
-    const answers = members.map(async ({ peerId, name }) => {
-      const lines = await ask(peerId, reference).catch((error: unknown) => [
-        `what its queries, handlers and processes keep is not known: ${messageOf(error)}`,
-      ])
-      return { name, lines }
-    })
     for (const { name, lines } of await Promise.all(answers))
       for (const line of lines) nodes.set(line, [...(nodes.get(line) ?? []), name])
     return [...nodes].map(([text, names]) => ({ text, nodes: names.sort() }))

@@ -4,24 +4,17 @@ import { checkPositive } from '../../api/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { SqlApi } from '../../api/queries-api.ts'
 import { suggesting } from '../../api/suggest.ts'
-import type { ClusterState } from '../../cluster/cluster-state.ts'
-import type { MemberContacts } from '../../cluster/member-contacts.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { decodeJson } from '../../core/json.ts'
 import type { Positions } from '../../core/position.ts'
 import { createTimings, type Timings } from '../../core/timings.ts'
 import { parseToken } from '../../core/token.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
 import { createSqlApi } from './sql-api.ts'
 import type { NodeQueries } from './start-queries.ts'
-import { createSubscribers, subscribersTimeoutMs } from './subscribers.ts'
+import { createSubscribers, type SubscribersNeeds, subscribersTimeoutMs } from './subscribers.ts'
 
-export interface QueriesApiNeeds {
-  readonly self: string
-  readonly rpc: Rpc
-  readonly state: () => ClusterState
-  readonly memberContacts: Pick<MemberContacts, 'isThere'>
+export interface QueriesApiNeeds extends SubscribersNeeds {
   readonly queries: NodeQueries
   readonly partitions: number
   readonly clock: Clock
@@ -39,11 +32,7 @@ export interface RunningQueriesApi {
 
 export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
   const { queries, partitions, clock, counts } = needs
-  const subscribers = createSubscribers({
-    ...needs,
-    isConnected: needs.memberContacts.isThere,
-    queries: () => queries.status(),
-  })
+  const subscribers = createSubscribers(needs)
   const questions = createTimings()
   async function timed<Answer>(name: string, asked: Promise<Answer>): Promise<Answer> {
     const startedMs = clock.now()

@@ -1,78 +1,65 @@
 // Implements `subscribers` by asking every member which queries it runs. A member that does not answer in time is
 // listed as unknown.
 import type { NodeSubscribers } from '../../api/node-api.ts'
-import { type ClusterState, checkMember } from '../../cluster/cluster-state.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
-import type { QueryStatus } from '../../readers/query/query.ts'
+import { type ClusterNode, type ClusterState, members } from '../../cluster/cluster-state.ts'
+import type { MemberCalls } from '../../cluster/member-calls.ts'
+import type { MemberContacts } from '../../cluster/member-contacts.ts'
+import type { ReaderView } from '../../readers/reader-view.ts'
 
-const queriesMethod = 'node.queries'
 export const subscribersTimeoutMs = 2000
-/** Members that are asked at once. */
+/** The maximum number of members that are asked at once. */
 const askedAtOnceMax = 64
-
-type Queries = NodeSubscribers['queries']
 
 export interface Subscribers {
   list(options: { readonly timeoutMs: number }): Promise<readonly NodeSubscribers[]>
 }
 
-export function createSubscribers(init: {
-  readonly self: string
-  readonly rpc: Rpc
+export interface SubscribersNeeds {
+  readonly members: MemberCalls
   readonly state: () => ClusterState
-  readonly isConnected: (peerId: string) => boolean
-  readonly queries: () => readonly QueryStatus[]
-}): Subscribers {
-  const { self, rpc, state } = init
+  readonly memberContacts: Pick<MemberContacts, 'isThere'>
+  readonly readers: Pick<ReaderView, 'queries'>
+}
 
-  rpc.serve(queriesMethod, from => {
-    checkMember(state(), from)
-    return encodeJson(own())
-  })
+export function createSubscribers(needs: SubscribersNeeds): Subscribers {
+  const { state, memberContacts, readers } = needs
 
-  const own = (): Queries =>
-    init.queries().map(({ name, version, state: queryState, lag, lastError, messages }) => ({
+  const listQueries = needs.members.method<undefined, NodeSubscribers['queries']>('node.queries', () =>
+    readers.queries().map(({ status: { name, version, state: queryState, lag, lastError, messages } }) => ({
       name,
       version,
       state: queryState,
       lag,
       lastError,
       ...(messages === undefined ? {} : { messages }),
-    }))
+    })),
+  )
 
-  async function ask(peerId: string, timeoutMs: number): Promise<Queries> {
-    if (peerId === self) return own()
-    if (!init.isConnected(peerId)) throw new GlynError('PEER_UNREACHABLE', 'it cannot be reached')
-    const answer = await rpc.request(peerId, queriesMethod, new Uint8Array(), { timeoutMs })
-    return decodeJson<Queries>(answer)
+  async function ask({ peerId, name }: ClusterNode, timeoutMs: number): Promise<NodeSubscribers> {
+    const unknown = (error: string): NodeSubscribers => ({
+      peerId,
+      name,
+      state: 'unknown',
+      queries: [],
+      error,
+    })
+    if (!memberContacts.isThere(peerId)) return unknown('it cannot be reached')
+    const reply = await listQueries.tryOn(peerId, undefined, { timeoutMs })
+    if (reply.failure === null) return { peerId, name, state: 'known', queries: reply.answer, error: null }
+    const { code, message } = reply.error
+    return unknown(code === 'TIMEOUT' ? `it did not answer within ${timeoutMs} ms` : message)
   }
 
   return {
     async list({ timeoutMs }) {
-      const members = [...state().nodes.values()]
-        .filter(node => node.state !== 'removed')
-        .sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : a.peerId < b.peerId ? -1 : 1))
+      const all = members(state()).toSorted(byName)
       const found: NodeSubscribers[] = []
-      for (let at = 0; at < members.length; at += askedAtOnceMax) {
-        const asked = members.slice(at, at + askedAtOnceMax).map(
-          async ({ peerId, name }): Promise<NodeSubscribers> =>
-            ask(peerId, timeoutMs).then(
-              queries => ({ peerId, name, state: 'known', queries, error: null }),
-              (error: unknown) => {
-                const why = hasCode(error, 'TIMEOUT')
-                  ? `it did not answer within ${timeoutMs} ms`
-                  : error instanceof Error
-                    ? error.message
-                    : String(error)
-                return { peerId, name, state: 'unknown', queries: [], error: why }
-              },
-            ),
-        )
-        found.push(...(await Promise.all(asked)))
-      }
+      for (let at = 0; at < all.length; at += askedAtOnceMax)
+        found.push(...(await Promise.all(all.slice(at, at + askedAtOnceMax).map(one => ask(one, timeoutMs)))))
       return found
     },
   }
 }
+
+const byName = (a: ClusterNode, b: ClusterNode): number =>
+  (a.name === b.name ? a.peerId < b.peerId : a.name < b.name) ? -1 : 1

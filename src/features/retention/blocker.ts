@@ -1,7 +1,10 @@
 // The reasons why events cannot be removed yet.
 
 import type { NotReached } from '../../api/erasure-reports.ts'
-import type { LastEvent } from '../../readers/reactions/pending-readers.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { hasCode } from '../../core/errors.ts'
+import type { LastEvent } from '../../readers/reader.ts'
 
 /**
  * `delete`: an operator deletes the aggregate. `end`: the aggregate is closed, and its events stay for now. `release`: the events are removed,
@@ -28,3 +31,20 @@ export interface Blocker extends NotReached, Reason {}
 
 /** Returns what blocks the removal of one aggregate's events. */
 export type BlockerCheck = (last: LastEvent) => readonly string[]
+
+/** An aggregate that cannot be loaded must not block the others. Rethrows every other error. */
+export function describeLoadFailure(aggregate: AggregateKey, error: unknown): string {
+  if (!hasCode(error, 'AGGREGATE_QUARANTINED', 'AGGREGATE_FAILED', 'KEY_UNAVAILABLE')) throw error
+  return `${aggregateName(aggregate)}: ${error.message}`
+}
+
+/** Merges the reasons that several nodes report. A merged reason keeps its `wait` only if all nodes agree on it. */
+export const groupByText = (lines: readonly NodeReason[]): readonly Blocker[] =>
+  [...Map.groupBy(lines, ({ text }) => text)].map(([text, all]) => {
+    const wait = all.every(line => line.wait === all[0]?.wait) ? all[0]?.wait : undefined
+    return {
+      text,
+      nodes: [...new Set(all.map(({ node }) => node))].sort(),
+      ...(wait === undefined ? {} : { wait }),
+    }
+  })

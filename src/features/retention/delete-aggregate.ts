@@ -3,20 +3,23 @@
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { RemoveCommandData } from '../../aggregates/system-decisions.ts'
 import type { Deletion } from '../../api/deletion.ts'
-import { checkMember, levelForRemovals } from '../../cluster/cluster-state.ts'
+import { type ClusterState, levelForRemovals } from '../../cluster/cluster-state.ts'
+import type { ControllerLog } from '../../cluster/controller-log.ts'
+import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
 import { checkAggregateKey } from '../../core/names.ts'
 import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../../core/system-types.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
+import type { Router } from '../../registry/router.ts'
 import { pause, within } from '../../time/waiting.ts'
 import type { Blocker } from './blocker.ts'
-import { askTimeoutMs, type BlockerFinder, blockingCopies, type MemberAnswers } from './find-blockers.ts'
+import type { BlockerFinder } from './find-blockers.ts'
+import { blockingCopies } from './member-blockers.ts'
+import { askTimeoutMs, type MemberAnswers } from './member-reports.ts'
 import { remainingDataOf, withStoreLine } from './remaining-data.ts'
+import type { RemovalMarks } from './removal-marks.ts'
 import type { RunningCopies } from './running-copies.ts'
 
 const method = 'aggregate.delete'
@@ -56,21 +59,27 @@ export type DeleteAggregate = (
   options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ) => Promise<Deletion>
 
-export function createDeleteAggregate(init: {
-  readonly rpc: Rpc
+export interface DeletionNeeds {
   readonly clock: Clock
-  readonly parts: Pick<
-    NodeParts,
-    'router' | 'leaderWait' | 'host' | 'partitionOf' | 'state' | 'controller' | 'removalMarks'
-  >
+  readonly members: MemberCalls
+  readonly router: Pick<Router, 'route'>
+  readonly host: Pick<AggregateHost, 'sequenceOf' | 'loadEvents' | 'execute'>
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly state: () => ClusterState
+  readonly controller: Pick<ControllerLog, 'requireLevel'>
+  readonly removalMarks: Pick<RemovalMarks, 'notifyEntry'>
   readonly blockerFinder: BlockerFinder
   readonly copies: Pick<RunningCopies, 'deleting'>
-}): DeleteAggregate {
-  const { rpc, clock, parts, blockerFinder } = init
-  const { router, leaderWait, host, partitionOf } = parts
+}
 
-  const deleteLocally = (partition: number, request: Request): Promise<Attempt> =>
-    init.copies.deleting(() => attemptLocally(partition, request))
+export function createDeleteAggregate(needs: DeletionNeeds): DeleteAggregate {
+  const { clock, members, router, host, partitionOf, blockerFinder } = needs
+
+  const deletion = members.method<Request, Attempt>(
+    method,
+    request => needs.copies.deleting(() => attemptLocally(partitionOf(request), request)),
+    { partitionOf },
+  )
 
   async function attemptLocally(partition: number, request: Request): Promise<Attempt> {
     const { type, id, askMs = askTimeoutMs, leftMs = Number.POSITIVE_INFINITY } = request
@@ -97,39 +106,30 @@ export function createDeleteAggregate(init: {
     let index: number | null = last.index
     if (!isDeletion(last)) {
       const target = { aggregate, partition, index }
-      const [held = []] = await blockerFinder.findBlockers([target], { answers, purpose: 'delete' })
-      const isStale = held.length === 0 && clock.now() - askedMs > answersMsMax
-      const blockers = isStale ? blockingCopies(await ask([]), target) : held
+      const [found = []] = await blockerFinder.findBlockers([target], { answers, purpose: 'delete' })
+      const isStale = found.length === 0 && clock.now() - askedMs > answersMsMax
+      const blockers = isStale ? blockingCopies(await ask([]), target) : found
       if (blockers.length > 0) return blocked(blockers)
       index = await appendRemoved(host, { ...target, sequence }, { isAgain: last.type === removedEventType })
       if (index === null) return blocked([])
     }
     // The deletion is committed. A slow replica finds it in its own log later, and must not turn it into a timeout.
     const waitMs = Math.min(askMs, Math.max(replyMs, replyByMs - clock.now()))
-    await within(clock, waitMs, parts.removalMarks.notifyEntry(partition, index))
+    await within(clock, waitMs, needs.removalMarks.notifyEntry(partition, index))
     return { isDeleted: true, waitsFor: [], notReached }
   }
 
   async function deleteRemotely(peerId: string, request: Request, timeoutMs: number): Promise<Attempt> {
     try {
-      const body = await rpc.request(peerId, method, encodeJson(request), { timeoutMs })
-      const attempt = decodeJson<Attempt>(body)
+      const attempt = await deletion.on(peerId, request, { timeoutMs })
       return { ...attempt, notReached: withStoreLine(attempt.notReached) }
     } catch (error) {
       // A node can lead before its queries have started, and serves this method only after that.
-      if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes(`rpc method is "${method}"`))
-        throw error
-      const nodes = [parts.state().nodes.get(peerId)?.name ?? peerId]
+      if (!isUnsupportedMethod(error, method)) throw error
+      const nodes = [needs.state().nodes.get(peerId)?.name ?? peerId]
       return { isDeleted: false, waitsFor: [{ text: 'it is starting: try again', nodes }], notReached: [] }
     }
   }
-
-  rpc.serve(method, async (from, body) => {
-    checkMember(parts.state(), from)
-    const request = decodeJson<Request>(body)
-    const partition = partitionOf(request)
-    return encodeJson(await leaderWait.run(partition, () => deleteLocally(partition, request)))
-  })
 
   return async (aggregate, { timeoutMs, signal }) => {
     checkAggregateKey(aggregate)
@@ -138,7 +138,7 @@ export function createDeleteAggregate(init: {
         'INVALID_ARGUMENT',
         `type is ${aggregate.type}, which is glyn-node's own; allowed: yours`,
       )
-    await parts.controller.requireLevel(levelForRemovals, 'delete', 'UNAVAILABLE')
+    await needs.controller.requireLevel(levelForRemovals, 'delete', 'UNAVAILABLE')
     const partition = partitionOf(aggregate)
     const untilMs = clock.now() + timeoutMs
     const askMs = Math.min(askTimeoutMs, Math.max(askMsMin, Math.floor(timeoutMs / 3)))
@@ -150,7 +150,8 @@ export function createDeleteAggregate(init: {
         // An attempt takes many round trips. If it were abandoned after the usual time, each retry would start over and fail in the same way.
         attemptMsMax,
         signal,
-        here: ({ timeoutMs: leftMs }) => deleteLocally(partition, { ...aggregate, askMs, leftMs }),
+        here: ({ timeoutMs: leftMs }) =>
+          deletion.on(members.self, { ...aggregate, askMs, leftMs }, { timeoutMs: leftMs }),
         there: (peerId, { timeoutMs: leftMs }) =>
           deleteRemotely(peerId, { ...aggregate, askMs, leftMs }, leftMs),
       })

@@ -13,6 +13,7 @@ import type { Entry } from '../../raft/entry.ts'
 import { keyOf } from '../../readers/dead-letters/parked-events.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
+import { scanPages } from '../../store/scan-pages.ts'
 
 /** An export remembers this many aggregates. Beyond that, every overlapping deletion counts. */
 const trackedMax = 100_000
@@ -86,12 +87,15 @@ export function checkExport(feed: Pick<Feed, 'heads' | 'read'>, start: Positions
       if (lastSequences.size === 0) return
       const filter = { eventTypes: [removedEventType] }
       for (const [partition, head] of [...feed.heads()]) {
-        for (let afterIndex = start.get(partition) ?? 0; afterIndex < head && !signal.aborted; ) {
-          const page = await feed.read(partition, { afterIndex, limit: pageEvents, filter }, { signal })
-          const deletion = page.events.find(event => isDeletion(event) && mayBePartial(event))
+        if (signal.aborted) return
+        const pages = scanPages(
+          afterIndex => feed.read(partition, { afterIndex, limit: pageEvents, filter }, { signal }),
+          { partition, afterIndex: start.get(partition) ?? 0, throughIndex: head, onStall: 'stop' },
+        )
+        for await (const { events } of pages) {
+          const deletion = events.find(event => isDeletion(event) && mayBePartial(event))
           if (deletion !== undefined) throw overlapError(keyOf(deletion), 'export')
-          if (page.throughIndex <= afterIndex) break
-          afterIndex = page.throughIndex
+          if (signal.aborted) return
         }
       }
     },

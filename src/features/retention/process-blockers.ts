@@ -1,13 +1,17 @@
 // Finds the instances of process managers that still need the events of an aggregate.
 
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventLocator } from '../../core/record.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
 import { isSameAggregateKey } from '../../readers/dead-letters/parked-events.ts'
 import { type RefusedCommands, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
 import { type InstanceState, instanceType } from '../../readers/process/process-aggregate.ts'
-import type { LastEvent } from '../../readers/reactions/pending-readers.ts'
+import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { LastEvent } from '../../readers/reader.ts'
+import type { EventUpcaster } from '../../readers/upcast-events.ts'
+import type { Router } from '../../registry/router.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import type { BlockerCheck, Purpose, Reason } from './blocker.ts'
 
@@ -29,14 +33,21 @@ export interface ProcessBlockers {
   neededByInstances(last: LastEvent, purpose: Purpose): Promise<readonly Reason[]>
 }
 
-export function createProcessBlockers(
-  parts: Pick<NodeParts, 'router' | 'host' | 'remote' | 'partitionOf' | 'reactions' | 'upcaster'>,
-): ProcessBlockers {
-  const { router, host, remote, reactions } = parts
+export interface ProcessBlockersNeeds {
+  readonly router: Pick<Router, 'route'>
+  readonly host: Pick<AggregateHost, 'load' | 'loadEvents'>
+  readonly remote: Pick<RemoteAggregates, 'load'>
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly reactions: Pick<Reactions, 'instancesOf'>
+  readonly upcaster: Pick<EventUpcaster, 'upcast'>
+}
+
+export function createProcessBlockers(needs: ProcessBlockersNeeds): ProcessBlockers {
+  const { router, host, remote, partitionOf, reactions, upcaster } = needs
 
   /** Loads the state of a system aggregate from its leader. */
   async function load<State>(aggregate: AggregateKey): Promise<State> {
-    const partition = parts.partitionOf(aggregate)
+    const partition = partitionOf(aggregate)
     const loaded = await router.route({
       partition,
       timeoutMs: loadTimeoutMs,
@@ -88,7 +99,7 @@ export function createProcessBlockers(
         limit: pageEvents,
       })
       const rows = page.filter(row => row.index <= throughIndex)
-      for (const row of parts.upcaster.upcast(rows))
+      for (const row of upcaster.upcast(rows))
         for (const { name, stored, id } of reactions.instancesOf(toEventEnvelope(row)))
           instances.set(`${stored}/${id}`, { name, key: { type: instanceType(stored), id } })
       through = rows.at(-1)?.sequence ?? through

@@ -3,8 +3,9 @@
 import type { NotReached } from '../../api/erasure-reports.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { removedEventType } from '../../core/system-types.ts'
-import { readsType } from '../../readers/reactions/pending-readers.ts'
-import { groupByText, type MemberAnswers, type QueryRemovalProgress } from './find-blockers.ts'
+import { readsType } from '../../readers/reader.ts'
+import { groupByText } from './blocker.ts'
+import type { MemberAnswers, QueryRemovalProgress } from './member-reports.ts'
 
 const erasingStore =
   'glyn.db: the events are overwritten in the background, but the type and id stay, and unused space in the file can keep fragments of the text. To remove those, stop the node and run VACUUM on the file'

@@ -1,18 +1,17 @@
 // Applies removals: each replica scans its log for committed tombstones and marks the affected events in its store. The
 // tombstone is the only source of truth. The scan position is saved occasionally, and after a crash the same removals
 // are marked again.
+import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import { removedEventType } from '../../core/system-types.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
 import type { RaftEngine } from '../../replication/raft-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import { removalsOf, removingTypes } from '../../store/removed-events.ts'
+import { scanPages } from '../../store/scan-pages.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { createOneAtATime, nextTurn, pause, repeat } from '../../time/waiting.ts'
+import { createOneAtATime, pause, repeat } from '../../time/waiting.ts'
 
-const scanMethod = 'removals.look'
 /** A replica that missed the notification of a removal finds it within this interval. */
 const scanIntervalMs = 60_000
 /** Extra scans after startup, while a new or restarted node catches up on removals that it was never notified of. */
@@ -56,9 +55,8 @@ export interface RemovalMarks {
 
 const settingOf = (partition: number): string => `removals/${partition}`
 
-export function createRemovalMarks(init: {
-  readonly self: string
-  readonly rpc: Rpc
+export interface RemovalMarksNeeds {
+  readonly members: MemberCalls
   readonly clock: Clock
   readonly log: Log
   readonly store: Pick<
@@ -77,10 +75,10 @@ export function createRemovalMarks(init: {
   readonly dataPartitions: () => readonly number[]
   /** The peer ids of the nodes that hold or are receiving the partition's log. */
   readonly replicasOf: (partition: number) => readonly string[]
-  /** Throws unless the peer is a member. */
-  readonly checkMember: (peerId: string) => void
-}): RemovalMarks {
-  const { self, rpc, clock, log, store, engine } = init
+}
+
+export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
+  const { members, clock, log, store, engine } = needs
   const scanned = new Map<number, number>()
   const saved = new Map<number, number>()
   const turns = createOneAtATime()
@@ -135,27 +133,29 @@ export function createRemovalMarks(init: {
   }
 
   async function scanPartition(partition: number): Promise<void> {
-    let afterIndex = scanPositionOf(partition)
-    let hasRemoved = false
+    const afterIndex = scanPositionOf(partition)
     // The end is fixed now. On a busy node, a scan that followed the commit index might never finish.
     const endIndex = readableIndexOf(partition)
-    for (;;) {
-      const throughIndex = Math.min(endIndex, readableIndexOf(partition), afterIndex + entriesPerStep)
-      if (throughIndex <= afterIndex || stopped.signal.aborted) break
-      const page = await markPage(partition, afterIndex, throughIndex)
-      hasRemoved ||= page.hasRemovals
-      if (page.throughIndex <= afterIndex) break
-      afterIndex = page.throughIndex
-      scanned.set(partition, afterIndex)
-      await nextTurn(clock)
+    const markNextPage = async (after: number): ReturnType<typeof markPage> => {
+      const through = Math.min(endIndex, readableIndexOf(partition), after + entriesPerStep)
+      const isOver = through <= after || stopped.signal.aborted
+      return isOver ? { throughIndex: after, hasRemovals: false } : await markPage(partition, after, through)
     }
-    if (hasRemoved || afterIndex - (saved.get(partition) ?? 0) > unsavedEntriesMax)
-      await saveCheckpoint(partition, afterIndex)
+    let reached = afterIndex
+    let hasRemoved = false
+    const range = { partition, afterIndex, throughIndex: endIndex }
+    for await (const page of scanPages(markNextPage, { ...range, onStall: 'stop', clock })) {
+      hasRemoved ||= page.hasRemovals
+      reached = page.throughIndex
+      scanned.set(partition, reached)
+    }
+    if (hasRemoved || reached - (saved.get(partition) ?? 0) > unsavedEntriesMax)
+      await saveCheckpoint(partition, reached)
   }
 
   async function scanAll(): Promise<void> {
     const hasAny = store.eventKinds().some(({ eventType }) => eventType === removedEventType)
-    for (const partition of init.dataPartitions()) {
+    for (const partition of needs.dataPartitions()) {
       if (stopped.signal.aborted) return
       // No committed event is a tombstone.
       if (!hasAny) scanned.set(partition, readableIndexOf(partition))
@@ -172,21 +172,13 @@ export function createRemovalMarks(init: {
     else await turns.run(() => scanPartition(partition))
   }
 
-  rpc.serve(scanMethod, async (from, body) => {
-    init.checkMember(from)
-    await handleScanRequest(decodeJson<ScanRequest>(body))
-    return encodeJson(null)
-  })
+  const requestScan = members.method('removals.look', handleScanRequest)
 
   async function notifyReplicas(request: ScanRequest): Promise<void> {
     const { partition, index } = request
-    const requests = init
+    const requests = needs
       .replicasOf(partition)
-      .map(peerId =>
-        peerId === self
-          ? handleScanRequest(request)
-          : rpc.request(peerId, scanMethod, encodeJson(request), { timeoutMs: commitMsMax }),
-      )
+      .map(peerId => requestScan.on(peerId, request, { timeoutMs: commitMsMax }))
     for (const result of await Promise.allSettled(requests))
       if (result.status === 'rejected')
         log.debug(

@@ -6,7 +6,7 @@
 // `glyn.Released` lets the replicas remove the events. No backup, export or archive therefore has a hole without a
 // tombstone.
 
-import type { NotReached } from '../../api/erasure-reports.ts'
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { durationMs } from '../../core/delay.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
@@ -23,7 +23,6 @@ import {
   removedEventType,
 } from '../../core/system-types.ts'
 import { currentTypes, upcastEvent } from '../../core/upcast.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
 import { keyOf } from '../../readers/dead-letters/parked-events.ts'
 import {
   type InstanceState,
@@ -31,10 +30,14 @@ import {
   type Reacted,
   reactedType,
 } from '../../readers/process/process-aggregate.ts'
-import { type LastEvent, readsType } from '../../readers/reactions/pending-readers.ts'
+import type { Reactions } from '../../readers/reactions/reactions.ts'
+import { type LastEvent, readsType } from '../../readers/reader.ts'
 import type { EventKind } from '../../store/store.ts'
+import { type Blocker, describeLoadFailure, groupByText } from './blocker.ts'
 import { markRemoved } from './delete-aggregate.ts'
-import { type BlockerFinder, describeLoadFailure, groupByText, type MemberAnswers } from './find-blockers.ts'
+import type { BlockerFinder } from './find-blockers.ts'
+import type { MemberAnswers } from './member-reports.ts'
+import type { RemovalMarks } from './removal-marks.ts'
 import { retentionKey } from './retention-aggregate.ts'
 
 /**
@@ -48,7 +51,7 @@ const lastEventsMax = 2000
 export interface BlockedEvent {
   readonly event: StoredEvent
   /** If empty, the event is retried without being reported. */
-  readonly by: readonly NotReached[]
+  readonly by: readonly Blocker[]
 }
 
 export interface RetentionRule {
@@ -67,8 +70,10 @@ export interface RetentionRule {
   act(partition: number, events: readonly StoredEvent[]): Promise<readonly BlockedEvent[]>
 }
 
-export interface RetentionRulesInit {
-  readonly parts: Pick<NodeParts, 'host' | 'reactions' | 'removalMarks'>
+export interface RetentionRulesNeeds {
+  readonly host: Pick<AggregateHost, 'load' | 'loadEvents' | 'execute' | 'head'>
+  readonly reactions: Pick<Reactions, 'ending' | 'logPositions'>
+  readonly removalMarks: Pick<RemovalMarks, 'notify'>
   readonly blockerFinder: BlockerFinder
   readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
   /** True if this node compresses old events. */
@@ -93,9 +98,8 @@ function isEnd(definition: AnyAggregate, storedType: string, { type, version, da
 }
 
 /** Returns a function that lists the rules of the currently loaded code. */
-export function createRetentionRules(init: RetentionRulesInit): () => readonly RetentionRule[] {
-  const { blockerFinder, aggregates } = init
-  const { host, reactions, removalMarks } = init.parts
+export function createRetentionRules(needs: RetentionRulesNeeds): () => readonly RetentionRule[] {
+  const { blockerFinder, aggregates, host, reactions, removalMarks } = needs
 
   /** While a query needs these events, all of them stay and no other check runs. */
   const unlessNeeded =
@@ -112,7 +116,7 @@ export function createRetentionRules(init: RetentionRulesInit): () => readonly R
       const answers = await blockerFinder.ask(partition, { aggregates: events.map(keyOf) })
       const needing = answers.flatMap(({ node, answer }) =>
         (typeof answer === 'string' || type.startsWith(processPrefix) ? [] : answer.queries)
-          .filter(({ needsEnded, filter }) => needsEnded && readsType(filter, { type, id: '' }))
+          .filter(({ needsEnded, filter }) => needsEnded && readsType(filter, { type }))
           .map(({ name }) => ({ node, name })),
       )
       if (needing.length === 0) return await act(partition, events, answers)
@@ -238,7 +242,7 @@ export function createRetentionRules(init: RetentionRulesInit): () => readonly R
   }
 
   function rulesOfProcess(process: ReturnType<typeof reactions.ending>[number]): readonly RetentionRule[] {
-    const { name, formerly, keepFor = init.compresses ? instancesKeptFor : 'forever' } = process
+    const { name, formerly, keepFor = needs.compresses ? instancesKeptFor : 'forever' } = process
     if (keepFor === 'forever') return []
     const own = { type: instanceType(formerly), owner: `process ${name}` }
     const end: RetentionRule = {
@@ -274,7 +278,7 @@ export function createRetentionRules(init: RetentionRulesInit): () => readonly R
 
   /** These rules resume from the progress of the former release rule. */
   function rulesOfFormerEnds(): readonly RetentionRule[] {
-    const types = init
+    const types = needs
       .eventKinds()
       .flatMap(({ aggregateType, eventType }) => (eventType === removedEventType ? aggregateType : []))
     return [...new Set(types)]

@@ -1,16 +1,14 @@
 // Tracks the backups and exports in progress on this node. They read the history up to a fixed position, and a deletion
 // beyond that position would leave an unexplained hole in them. So a deletion first asks every member for its copies
 // and waits for them. A copy that starts just after that request waits for the deletion instead.
+import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
-import { encodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 
-const method = 'removals.settled'
 /** The longest duration of a deletion attempt: members and replicas get five seconds each to answer. */
 const attemptMsMax = 15_000
 
@@ -41,24 +39,20 @@ export interface RunningCopies {
   deleting<Result>(attempt: () => Promise<Result>): Promise<Result>
 }
 
-export function createRunningCopies(init: {
-  readonly self: string
-  readonly rpc: Pick<Rpc, 'serve' | 'request'>
+export function createRunningCopies(needs: {
+  readonly members: MemberCalls
   readonly clock: Clock
   readonly log: Log
-  /** Throws unless the peer is a member. */
-  readonly checkMember: (peerId: string) => void
 }): RunningCopies {
-  const { self, rpc, clock, log } = init
+  const { members, clock, log } = needs
   const copies = new Set<RunningCopy>()
   /** When each deleting member last asked, by peer id. */
   const deleters = new Map<string, number>()
   const attempts = new Set<Promise<unknown>>()
 
-  rpc.serve(method, async from => {
-    init.checkMember(from)
+  /** Answers when the deletion attempts that were running on the member have finished. */
+  const settled = members.method<undefined, void>('removals.settled', async () => {
     await Promise.allSettled(attempts)
-    return encodeJson(null)
   })
 
   /** Gives up without an error, because a backup is needed most when a node is in trouble. `deletion-overlap.ts` catches what slips through. */
@@ -66,13 +60,10 @@ export function createRunningCopies(init: {
     peerId: string,
     { name, timeoutMs, outer }: { name: string; timeoutMs: number; outer: AbortSignal | undefined },
   ): Promise<void> {
-    const settled = (signal: AbortSignal): Promise<unknown> =>
-      peerId === self
-        ? Promise.allSettled(attempts)
-        : rpc.request(peerId, method, new Uint8Array(), { timeoutMs, signal })
+    const ask = (signal: AbortSignal): Promise<void> => settled.on(peerId, undefined, { timeoutMs, signal })
     const late = (): GlynError => new GlynError('TIMEOUT', `no answer within ${Math.ceil(timeoutMs)} ms`)
     try {
-      await withHardDeadline(clock, timeoutMs, settled, { late, outer })
+      await withHardDeadline(clock, timeoutMs, ask, { late, outer })
     } catch (error) {
       if (outer?.aborted === true) return
       log.warn(

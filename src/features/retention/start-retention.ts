@@ -1,42 +1,56 @@
-// Assembles deletion and retention for a real or simulated node.
-import type { Clock } from '../../core/clock.ts'
-import type { Log } from '../../core/log.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
+// Starts deletion and retention on a node, and returns their part of the node API.
+import { checkPositive } from '../../api/check-arguments.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import { GlynError } from '../../core/errors.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { createDeleteAggregate, type DeleteAggregate } from './delete-aggregate.ts'
-import { type BlockerFinderInit, createBlockerFinder } from './find-blockers.ts'
-import { createRetentionRules, type RetentionRulesInit } from './retention-rules.ts'
-import { type BlockedRemoval, blockedBySharedStore, startSweeper } from './sweeper.ts'
+import { createDeleteAggregate, type DeletionNeeds } from './delete-aggregate.ts'
+import { type BlockerFinderNeeds, createBlockerFinder } from './find-blockers.ts'
+import { createRetentionRules, type RetentionRulesNeeds } from './retention-rules.ts'
+import { type BlockedRemoval, blockedBySharedStore, type SweeperNeeds, startSweeper } from './sweeper.ts'
+
+const deleteTimeoutMs = 10_000
+
+export type RetentionNeeds = BlockerFinderNeeds &
+  Omit<DeletionNeeds, 'blockerFinder'> &
+  Omit<RetentionRulesNeeds, 'blockerFinder' | 'compresses' | 'eventKinds'> &
+  Omit<SweeperNeeds, 'rules'> & {
+    readonly store: Pick<LocalStore, 'compresses' | 'eventKinds'>
+    /** The location of the shared store, or null if the nodes store the events. */
+    readonly sharedLocation: string | null
+  }
 
 export interface RunningRetention {
-  readonly deleteAggregate: DeleteAggregate
+  readonly api: Pick<NodeApi, 'deleteAggregate'>
   /** Returns the blocked removals in the partitions that this node leads. */
-  blocked(): readonly BlockedRemoval[]
+  readonly blocked: () => readonly BlockedRemoval[]
 }
 
 /** Starts reporting this node's blockers, so its queries must already be started. Sweeps until `closed` is aborted. */
-export function startRetention(
-  init: Omit<BlockerFinderInit, 'parts'> & {
-    readonly clock: Clock
-    readonly log: Log
-    readonly parts: NodeParts
-    readonly aggregates: RetentionRulesInit['aggregates']
-    /** Null on a shared store. */
-    readonly store: Pick<LocalStore, 'readPartition' | 'fetch' | 'compresses' | 'eventKinds'> | null
-    readonly closed: AbortSignal
-  },
-): RunningRetention {
-  const { clock, store } = init
-  const blockerFinder = createBlockerFinder(init)
+export function startRetention(needs: RetentionNeeds): RunningRetention {
+  const { clock, store, sharedLocation } = needs
+  const isShared = sharedLocation !== null
+  const blockerFinder = createBlockerFinder(needs)
   const rules = createRetentionRules({
-    ...init,
+    ...needs,
     blockerFinder,
-    compresses: store?.compresses === true,
-    eventKinds: () => store?.eventKinds() ?? [],
+    compresses: !isShared && store.compresses === true,
+    eventKinds: () => (isShared ? [] : store.eventKinds()),
   })
+  const deleteAggregate = createDeleteAggregate({ ...needs, blockerFinder })
   return {
-    deleteAggregate: createDeleteAggregate({ ...init, blockerFinder }),
-    blocked:
-      store === null ? () => blockedBySharedStore(rules(), clock) : startSweeper({ ...init, store, rules }),
+    api: {
+      async deleteAggregate(type, id, { timeoutMs = deleteTimeoutMs, signal } = {}) {
+        if (isShared)
+          throw new GlynError(
+            'INVALID_ARGUMENT',
+            `the events rest in ${sharedLocation}, from which glyn-node deletes nothing; allowed: where the nodes keep the events themselves`,
+          )
+        return await deleteAggregate(
+          { type, id },
+          { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal },
+        )
+      },
+    },
+    blocked: isShared ? () => blockedBySharedStore(rules(), clock) : startSweeper({ ...needs, rules }),
   }
 }

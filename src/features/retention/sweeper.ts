@@ -1,12 +1,13 @@
 // Applies the retention rules to expired events in the partitions that this node leads. Blocked events stay in memory
 // and are retried every round. Progress is recorded in the log, so that the next leader resumes there.
-import { levelForRemovals } from '../../cluster/cluster-state.ts'
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import { type ClusterState, levelForRemovals } from '../../cluster/cluster-state.ts'
 import { type Clock, runningTime } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
-import type { NodeParts } from '../../node/node-parts.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { nextTurn } from '../../time/waiting.ts'
@@ -79,20 +80,25 @@ interface Leadership {
   readonly scans: Map<string, Scan>
 }
 
+export interface SweeperNeeds {
+  readonly clock: Clock
+  readonly log: Log
+  readonly engine: Pick<RaftEngine, 'status'>
+  readonly host: Pick<AggregateHost, 'load' | 'execute'>
+  readonly state: () => ClusterState
+  readonly dataPartitions: () => readonly number[]
+  readonly store: Pick<LocalStore, 'readPartition' | 'fetch'>
+  readonly rules: () => readonly RetentionRule[]
+  readonly closed: AbortSignal
+}
+
 /**
  * Sweeps until `closed` is aborted. The returned function reports the most urgent, oldest blocked removal of each
  * owner.
  */
-export function startSweeper(init: {
-  readonly clock: Clock
-  readonly log: Log
-  readonly parts: Pick<NodeParts, 'engine' | 'host' | 'state' | 'dataPartitions'>
-  readonly store: Pick<LocalStore, 'readPartition' | 'fetch'>
-  readonly rules: () => readonly RetentionRule[]
-  readonly closed: AbortSignal
-}): () => readonly BlockedRemoval[] {
+export function startSweeper(init: SweeperNeeds): () => readonly BlockedRemoval[] {
   const { clock, log, store, closed } = init
-  const { engine, host, state, dataPartitions } = init.parts
+  const { engine, host, state, dataPartitions } = init
   const leaderships = new Map<number, Leadership>()
   /** The partitions whose whole round fails, because their retention state cannot be read or written. */
   const failing = new Map<number, { readonly text: string; readonly sinceMs: number }>()

@@ -1,4 +1,5 @@
 // Runs all handlers and process managers of a node, on the partitions that it currently leads.
+
 import { GlynError } from '../../core/errors.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import type { PluginFile } from '../../plugin/plugin-files.ts'
@@ -8,10 +9,12 @@ import { createHeadHistory } from '../../time/head-history.ts'
 import { within } from '../../time/waiting.ts'
 import type { StoredConsumer } from '../consumer/consumer.ts'
 import { type ConsumerHost, createConsumerHost } from '../consumer/consumer-host.ts'
+import type { ConsumerPartition } from '../consumer/consumer-partition.ts'
 import { allOf, type ParkedOwner } from '../dead-letters/parked-events.ts'
 import { handlerKey } from '../handler/handler-reaction.ts'
 import { processOf } from '../process/process-aggregate.ts'
 import type { StuckTimers } from '../process/timers.ts'
+import type { LastEvent } from '../reader.ts'
 import {
   createHostedReactions,
   type HostedHandler,
@@ -21,7 +24,12 @@ import {
 import { handleLeft, type LeftBehindRequest } from './left-behind.ts'
 import { processKeys, withLeftBehind } from './names.ts'
 import { createPartitionReactions, type LastReader, type PartitionReactions } from './partition-reactions.ts'
-import { describePendingReaders, describePendingSteps, type LastEvent } from './pending-readers.ts'
+import {
+  checkpointOfReaction,
+  describeOrphans,
+  describePendingSteps,
+  type PendingWork,
+} from './pending-readers.ts'
 import type { ReactionEnvironment } from './reaction.ts'
 import { byName, createStatusOf, type OwnReactionStatus, type ReactionStatus } from './reaction-status.ts'
 
@@ -77,11 +85,17 @@ export interface Reactions
   processNames(): readonly { readonly name: string; readonly formerly: string }[]
   /** Returns the timers that cannot fire in the partitions that this node leads. */
   stuckTimers(): readonly StuckTimers[]
+  /** See {@link checkpointOfReaction}. Throws like `owners`. */
+  checkpointOf(kind: ReactionStatus['kind'], name: string, partition: number): number | undefined
+  /** Returns a consumer's state in a partition, or undefined unless this node leads it and has loaded its checkpoint. */
+  consumerIn(consumer: StoredConsumer, partition: number): ConsumerPartition | undefined
+  /** Returns the handler and process files that have not loaded. */
+  unloadedFiles(): readonly string[]
   /**
-   * Returns one line per reader that has not handled all events of an aggregate, or all steps of an instance. It runs
-   * on the partition's leader, and `consumers` must list all consumers.
+   * Returns the unfinished work on an aggregate that no loaded reader accounts for: that of reactions without a file,
+   * or the steps of a process instance. It runs on the partition's leader.
    */
-  pendingReaders(last: LastEvent, consumers: readonly StoredConsumer[]): Promise<readonly string[]>
+  pendingWork(last: LastEvent): Promise<readonly PendingWork[]>
   /** Starts no new work, waits a limited time for current work and writes checkpoints. */
   drain(): Promise<void>
   close(): Promise<void>
@@ -305,18 +319,21 @@ export function createReactions(init: ReactionsInit): Reactions {
           : [{ ...first, timers: others.reduce((sum, { timers }) => sum + timers, first.timers) }],
       )
     },
-    async pendingReaders(last, consumers) {
+    checkpointOf: (kind, name, partition) =>
+      checkpointOfReaction(led.get(partition), hosted.find(kind, name).key),
+    consumerIn(consumer, partition) {
+      need()
+      return led.get(partition)?.consumer(consumer)
+    },
+    unloadedFiles: () => [...hosted.unloadedFiles(), ...unloadedProcesses],
+    async pendingWork(last) {
       // Even without reactions, removed ones may have left state here.
       need()
       const partition = led.get(last.partition)
       const process = processOf(last.aggregate.type)
       if (process !== undefined) return describePendingSteps(last, { partition, process })
-      const readers = hosted.reads().map(one => ({ ...one, key: hosted.find(one.kind, one.name).key }))
-      const unloaded = [...hosted.unloadedFiles(), ...unloadedProcesses]
-      return [
-        ...unloaded.map(file => `${file} has not loaded, and may want these events`),
-        ...(await describePendingReaders(last, { partition, readers, consumers })),
-      ]
+      const loadedKeys = hosted.reads().map(({ kind, name }) => hosted.find(kind, name).key)
+      return await describeOrphans(last, loadedKeys, partition?.left())
     },
     reloadHandler(plugin) {
       headsOfFile.set(plugin.file, heads())

@@ -13,7 +13,7 @@ import {
   type Reacted,
 } from '../../readers/process/process-aggregate.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import { readsType } from '../../readers/reactions/pending-readers.ts'
+import { readsType } from '../../readers/reader.ts'
 import type { AggregateHistory, Canon, Release } from './canon.ts'
 import { dueTo } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
@@ -71,9 +71,7 @@ export function createEndWatch(init: {
 
   const isNeeded = (type: string): boolean =>
     processOf(type) === undefined &&
-    init.queries.some(
-      ({ needsEnded = true, filter = {} }) => needsEnded && readsType(filter, { type, id: '' }),
-    )
+    init.queries.some(({ needsEnded = true, filter = {} }) => needsEnded && readsType(filter, { type }))
 
   /** NaN: for ever. */
   function keepMsOf(type: string, reason: Reason): number {

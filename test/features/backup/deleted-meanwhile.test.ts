@@ -1,23 +1,24 @@
 import t from 'tap'
+import type { MemberCalls } from '../../../src/cluster/member-calls.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { backupFrom, createRunningCopies } from '../../../src/features/retention/running-copies.ts'
 import { startRetention } from '../../../src/features/retention/start-retention.ts'
 import { createLogApi, type LogApi } from '../../../src/features/subscriptions/log-api.ts'
-import type { Rpc } from '../../../src/mesh/rpc.ts'
 import type { NodeParts } from '../../../src/node/node-parts.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
+import { noConsumers } from '../../../src/readers/consumer/consumer.ts'
 import { gather } from '../../support/gather.ts'
+import { membersOver, viewOver } from '../../support/reader-stubs.ts'
 import { atLevel, startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
 const settings = { clusterId: 'old', topic: 'test', scope: 'default', partitions: 1, replicas: 1 }
 
 /** The test runs its own instances of the deletion and the copies, so that it can pause them. Their methods need other names than the node's. */
-const rpcOf = ({ rpc }: NodeParts): Rpc => ({
-  serve: (method, handler) => rpc.serve(`test.${method}`, handler),
-  request: (peerId, method, ...rest) => rpc.request(peerId, `test.${method}`, ...rest),
-  close() {},
+const membersOf = ({ members }: NodeParts): MemberCalls => ({
+  ...members,
+  method: (name, ...rest) => members.method(`test.${name}`, ...rest),
 })
 
 /** `gone` is deleted by its leader `a`. In the gap, `through` begins to read a copy; the rest of it is read afterwards. */
@@ -41,29 +42,20 @@ async function copyInGap<Part>(
   let isWanted = false
   let skippedMs = 0
   const clock = { ...world.clock, now: () => world.clock.now() + skippedMs }
-  /** The copy waits for its own node, or asks another. */
+  /** Resolved when the copy sets the deadline of its wait for the deletion. */
   const waiting = Promise.withResolvers<void>()
   let copy: AsyncIterator<Part> | undefined
   let first: Promise<IteratorResult<Part>> | undefined
   const apis = new Map<string, LogApi>()
   const [leader] = nodes.map(({ peerId: self, parts, store }) => {
-    const rpc = rpcOf(parts)
-    const init = { self, rpc, parts, clock, log: silentLog, closed: closed.signal }
+    const init = { ...parts, parts, members: membersOf(parts), clock, log: silentLog, closed: closed.signal }
     const copies = createRunningCopies({
       ...init,
-      checkMember() {},
       clock: {
         ...clock,
         after(...all) {
           waiting.resolve()
           return clock.after(...all)
-        },
-      },
-      rpc: {
-        serve: rpc.serve,
-        request(...all) {
-          waiting.resolve()
-          return rpc.request(...all)
         },
       },
     })
@@ -75,21 +67,25 @@ async function copyInGap<Part>(
       store,
       copies,
       aggregates: new Map(),
-      here: { queries: async () => [], archive: () => null },
-      consumersApi: { list: async () => [], parked: async () => [] },
-      // Asked for when the members have answered.
-      async consumers() {
-        if (!isWanted) return []
-        copy ??= copyOf(apis.get(through) as LogApi)[Symbol.asyncIterator]()
-        first ??= copy.next()
-        await Promise.race([first, waiting.promise])
-        skippedMs = gapMs
-        return []
-      },
+      sharedLocation: null,
+      archive: () => null,
+      readers: viewOver({
+        reactions: parts.reactions,
+        consumerList: {
+          // The deletion loads the list when the members have answered.
+          async load() {
+            if (!isWanted) return noConsumers
+            copy ??= copyOf(apis.get(through) as LogApi)[Symbol.asyncIterator]()
+            first ??= copy.next()
+            await Promise.race([first, waiting.promise])
+            skippedMs = gapMs
+            return noConsumers
+          },
+        },
+      }),
     })
   })
-  const remove = (id: string, timeoutMs = 30_000) =>
-    leader?.deleteAggregate({ type: 'counter', id }, { timeoutMs })
+  const remove = (id: string, timeoutMs = 30_000) => leader?.api.deleteAggregate('counter', id, { timeoutMs })
   // The first deletion of a leader takes several attempts.
   await remove('early')
   await world.until(() => (nodes[1]?.parts.feed.heads().get(1) ?? 0) > 201, 'b knows how far the log is')
@@ -170,17 +166,17 @@ t.test('a copy begins with a warning when who has asked is gone, and asks nobody
   const warnings: unknown[] = []
   const log = { ...silentLog, warn: (...all: unknown[]) => void warnings.push(all) }
   const copies = createRunningCopies({
-    self: 'b',
     log,
     clock: { ...systemClock, now: () => nowMs },
-    checkMember() {},
-    rpc: {
-      serve() {},
-      async request(peerId, _method, _body, { timeoutMs }) {
-        asked.push(`${peerId} ${timeoutMs}`)
-        throw new Error('it is gone')
+    members: membersOver('b', {
+      rpc: {
+        serve() {},
+        async request(peerId, _method, _body, { timeoutMs }) {
+          asked.push(`${peerId} ${timeoutMs}`)
+          throw new Error('it is gone')
+        },
       },
-    },
+    }),
   })
   copies.list()
   copies.list('a')
@@ -199,9 +195,7 @@ for (const what of ['backup', 'export'] as const)
       const { parts } = await startMember(world, 'a', { partitions: 1, replicas: 1 })
       const aborting = new AbortController()
       const copies = createRunningCopies({
-        self: 'a',
-        rpc: rpcOf(parts),
-        checkMember() {},
+        members: membersOf(parts),
         log: { ...silentLog, warn: () => void t.fail('nobody gets this copy') },
         clock: {
           ...world.clock,

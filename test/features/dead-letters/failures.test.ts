@@ -5,12 +5,13 @@ import { deadLetterOwners, deadLettersIn } from '../../../src/api/dead-letters.t
 import type { Failure, FailureKind } from '../../../src/api/failures-api.ts'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { defineAggregate, reject } from '../../../src/core/aggregate.ts'
-import { silentLog } from '../../../src/core/log.ts'
-import { createFailuresApi, mergeOwners } from '../../../src/features/dead-letters/failures-api.ts'
+import { createFailuresApi } from '../../../src/features/dead-letters/failures-api.ts'
+import { mergeOwners } from '../../../src/features/dead-letters/merge-failures.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
+import { membersOver, viewOver } from '../../support/reader-stubs.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 const order = defineAggregate({
@@ -243,40 +244,36 @@ t.test('commands have their turn while a long history is looked through for what
   let pages = 0
   let turns = 0
   const api = createFailuresApi({
-    self: 'a',
+    members: membersOver('a'),
+    memberContacts: { isThere: () => true },
     clock: systemClock,
-    log: silentLog,
     closed: new AbortController().signal,
-    rpc: { serve() {} } as never,
-    parts: {
-      state: () => ({ nodes: new Map([['a', { peerId: 'a', name: 'a', state: 'active' }]]) }),
-      reactions: { reads: () => [] },
-      upcaster: { renamed: new Map() },
-      feed: {
-        heads: () => new Map([[1, head]]),
-        async read(_: number, { afterIndex }: { readonly afterIndex: number }) {
-          pages += 1
-          const event = {
-            partition: 1,
-            index: 1_000_000,
-            aggregateType: 'order',
-            aggregateId: 'a',
-            type: 'Placed',
-          }
-          const throughIndex = Math.min(head, afterIndex + 2000)
-          const isHere = afterIndex < event.index && event.index <= throughIndex
-          return { events: isHere ? [event] : [], throughIndex }
-        },
+    state: () => ({ nodes: new Map([['a', { peerId: 'a', name: 'a', state: 'active' }]]) }) as never,
+    upcaster: { renamed: new Map() },
+    feed: {
+      heads: () => new Map([[1, head]]),
+      async read(_: number, { afterIndex }: { readonly afterIndex: number }) {
+        pages += 1
+        const event = {
+          partition: 1,
+          index: 1_000_000,
+          aggregateType: 'order',
+          aggregateId: 'a',
+          type: 'Placed',
+        }
+        const throughIndex = Math.min(head, afterIndex + 2000)
+        const isHere = afterIndex < event.index && event.index <= throughIndex
+        return { events: isHere ? [event] : [], throughIndex }
       },
     } as never,
-    queries: {
-      status: () => [{ name: 'list', parked: 0, held: 0 }],
-      failing: () => [
-        { name: 'list', partition: 1, afterIndex: 0, attempts: 1, message: 'no', stack: null, time: '' },
-      ],
-      reads: () => [],
-    } as never,
-    consumerList: { known: async () => ({ generation: 0, byName: {} }) },
+    readers: viewOver({
+      queries: {
+        status: () => [{ name: 'list', parked: 0, held: 0 }],
+        failing: () => [
+          { name: 'list', partition: 1, afterIndex: 0, attempts: 1, message: 'no', stack: null, time: '' },
+        ],
+      },
+    }),
     node: {} as never,
     refusedCounts: async () => new Map(),
   })

@@ -194,7 +194,8 @@ t.test('who has no file here still has to handle what somebody wants to remove',
   partition.happen('c')
 
   const { reactions, settle } = partition.lead({})
-  const notThrough = (id: string) => reactions.pendingReaders(partition.lastEventOf(id), [])
+  const notThrough = async (id: string) =>
+    (await reactions.pendingWork(partition.lastEventOf(id))).map(({ text }) => text)
   t.match(await notThrough('b'), [/not known yet/], 'nobody has asked before')
   await settle()
   const held = [/^handler mail has no file on this node.*glyn-node left-behind/]
@@ -202,7 +203,7 @@ t.test('who has no file here still has to handle what somebody wants to remove',
   t.same(await notThrough('b'), [])
   t.match(await notThrough('c'), held, 'it was gone before')
   const invoice = { ...partition.lastEventOf('c'), aggregate: { type: 'invoice', id: 'c' } }
-  t.same(await reactions.pendingReaders(invoice, []), [], 'it never wanted those')
+  t.same(await reactions.pendingWork(invoice), [], 'it never wanted those')
   await reactions.leftBehind({ kind: 'handler', name: 'mail', action: 'drop' })
   t.same(await notThrough('c'), [])
 })

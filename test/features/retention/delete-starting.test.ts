@@ -5,6 +5,7 @@ import type { Clock } from '../../../src/core/clock.ts'
 import { createDeleteAggregate } from '../../../src/features/retention/delete-aggregate.ts'
 import type { BlockerFinder } from '../../../src/features/retention/find-blockers.ts'
 import { createRpc } from '../../../src/mesh/create-rpc.ts'
+import { membersOver } from '../../support/reader-stubs.ts'
 import { add, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -21,13 +22,12 @@ t.test('a leader that is still starting is named as the blocker', t =>
     // The one attempt is waited for, however short the deadline of the call is.
     const route: typeof parts.router.route = given => parts.router.route({ ...given, timeoutMs: 60_000 })
     const init: Parameters<typeof createDeleteAggregate>[0] = {
-      rpc: {
-        ...parts.rpc,
-        serve() {},
-        request: (_leader, ...rest) => parts.rpc.request('starting', ...rest),
-      },
+      ...parts,
+      members: membersOver(parts.self, {
+        rpc: { serve() {}, request: (_leader, ...rest) => parts.rpc.request('starting', ...rest) },
+      }),
       clock: world.clock,
-      parts: { ...parts, router: { ...parts.router, route } },
+      router: { route },
       blockerFinder: {} as BlockerFinder,
       copies: { deleting: attempt => attempt() },
     }
@@ -49,13 +49,9 @@ t.test('a leader that is still starting is named as the blocker', t =>
     const removeLate = createDeleteAggregate({
       ...init,
       clock,
-      parts: {
-        ...parts,
-        router: {
-          ...parts.router,
-          route: given =>
-            given.timeoutMs > 1 ? parts.router.route(given) : Promise.reject(new Error('no time')),
-        },
+      router: {
+        route: given =>
+          given.timeoutMs > 1 ? parts.router.route(given) : Promise.reject(new Error('no time')),
       },
     })
     t.match(

@@ -2,13 +2,14 @@
 
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
-import { progressOfQueries } from '../../../src/features/retention/find-blockers.ts'
+import { progressOfQueries } from '../../../src/features/retention/member-reports.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { after, again, end, send } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { accountKeptFor, orderKeptFor, till } from '../../node/shop.ts'
 import { gather } from '../../support/gather.ts'
+import { viewOver } from '../../support/reader-stubs.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 
 const rows = (needsEnded?: false) =>
@@ -86,9 +87,9 @@ t.test('a query needs ended aggregates by default', async t => {
     status: () =>
       Object.keys(said).map(name => ({ name, positions: {}, building: null, parked: 0, held: 0 })),
     reads: () => Object.entries(said).map(([name, needsEnded]) => ({ name, needsEnded })),
-  } as never
+  }
   t.same(
-    (await progressOfQueries(host, 1)).map(({ needsEnded }) => needsEnded),
+    (await progressOfQueries(viewOver({ queries: host }), 1)).map(({ needsEnded }) => needsEnded),
     [true, true, false],
   )
 })

@@ -5,6 +5,7 @@ import { silentLog } from '../../../src/core/log.ts'
 import { createRemovalMarks } from '../../../src/features/retention/removal-marks.ts'
 import { createMemoryStore } from '../../../src/store/memory/memory-store.ts'
 import { batchOf, createChain } from '../../store/entries.ts'
+import { membersOver } from '../../support/reader-stubs.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
 type Init = Parameters<typeof createRemovalMarks>[0]
@@ -18,13 +19,11 @@ t.test('what a node gets after its start is gone within seconds, and not after a
     let commitIndex = 0
     let looks = 0
     const marks = createRemovalMarks({
-      self: 'a',
+      members: membersOver('a'),
       clock: world.clock,
       log: silentLog,
       store,
       replicasOf: () => [],
-      checkMember() {},
-      rpc: { serve() {} } as unknown as Init['rpc'],
       engine: { status: () => ({ commitIndex, durableIndex: commitIndex }) } as unknown as Init['engine'],
       dataPartitions() {
         looks += 1
@@ -53,13 +52,11 @@ t.test('so is what was committed before it was written here', t =>
     let durableIndex = 0
     let looks = 0
     const marks = createRemovalMarks({
-      self: 'a',
+      members: membersOver('a'),
       clock: world.clock,
       log: silentLog,
       store,
       replicasOf: () => [],
-      checkMember() {},
-      rpc: { serve() {} } as unknown as Init['rpc'],
       engine: { status: () => ({ commitIndex: 2, durableIndex }) } as unknown as Init['engine'],
       dataPartitions() {
         looks += 1

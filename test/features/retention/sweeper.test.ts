@@ -1,4 +1,4 @@
-// The sweeper on a partition that is in trouble. runtime/ends has it with real nodes.
+// The sweeper on a partition that is in trouble. `ends.test.ts` covers it with real nodes.
 import t, { type Test } from 'tap'
 import { levelForRemovals } from '../../../src/cluster/cluster-state.ts'
 import { silentLog } from '../../../src/core/log.ts'
@@ -19,17 +19,15 @@ function sweep(t: Test, partition: { broken?: string; commitIndex: number; event
     clock,
     log: silentLog,
     closed: closing.signal,
-    parts: {
-      state: () => ({ level: levelForRemovals }),
-      dataPartitions: () => [7],
-      engine: { status: () => ({ role: 'leader', canServe: true, term: 1, commitIndex, durableIndex: 5 }) },
-      host: {
-        load: unlessBroken('load', { state: { ageMs: 0, rules: {} } }),
-        execute: unlessBroken('execute', {}),
-      },
+    state: () => ({ level: levelForRemovals }),
+    dataPartitions: () => [7],
+    engine: { status: () => ({ role: 'leader', canServe: true, term: 1, commitIndex, durableIndex: 5 }) },
+    host: {
+      load: unlessBroken('load', { state: { ageMs: 0, rules: {} } }),
+      execute: unlessBroken('execute', {}),
     },
     store: { readPartition: () => ({ events, throughIndex: 5 }) },
-    rules: () => [{ key: 'order', owner: 'order', keepMs: 1000, filter: {}, isMeant: () => true }],
+    rules: () => [{ key: 'order', owner: 'order', keepMs: 1000, filter: {}, matches: () => true }],
   } as unknown as Parameters<typeof startSweeper>[0])
   return { clock, heldUp }
 }

@@ -1,25 +1,27 @@
-// Who holds up that events are removed, where a leader does not know yet how far somebody is.
+// A leader must not take a checkpoint that it does not know yet for one that is past all events.
 import t from 'tap'
-import { describePendingReaders } from '../../../src/readers/reactions/pending-readers.ts'
+import { checkpointOfReaction, describeOrphans } from '../../../src/readers/reactions/pending-readers.ts'
 
 const last = { aggregate: { type: 'order', id: 'o1' }, partition: 1, index: 5 }
-const readers = [{ kind: 'handler', name: 'mail', key: 'handler/mail', filter: {} }] as const
 
-t.test('a place that is not known is not past anything', async t => {
-  const partition = {
-    cursor: () => undefined,
-    consumer: () => ({ status: async () => ({ places: null }) }),
-    left: () => ({ checkpointer: { places: () => ({}) } }),
-  } as never
-  const consumers = [{ name: 'shipping', filter: {} }] as never
-  t.match(await describePendingReaders(last, { partition, readers, consumers }), [
-    /^handler mail .* where it was is not known yet/,
-    /^consumer shipping .* where it was is not known yet/,
-  ])
+/** A partition in which `mail` took over from `old` at index 4. */
+const partitionWith = (positions: Readonly<Record<string, number>>) =>
+  ({
+    cursor: (key: string) =>
+      key in positions ? { status: () => ({ position: positions[key] }) } : undefined,
+    left: () => ({ checkpointer: { positions: () => ({ 'instead/handler/mail#handler/old': 4 }) } }),
+  }) as never
+
+t.test('a checkpoint includes the work that a handler took over, until that is done', async t => {
+  const checkpointWith = (positions: Record<string, number>) =>
+    checkpointOfReaction(partitionWith(positions), 'handler/mail')
+  t.equal(checkpointWith({ 'handler/mail': 9, 'handler/old': 2 }), 2)
+  t.equal(checkpointWith({ 'handler/mail': 9, 'handler/old': 4 }), 9)
+  t.equal(checkpointWith({ 'handler/mail': 9 }), undefined)
+  t.equal(checkpointWith({ 'handler/old': 4 }), undefined)
+  t.equal(checkpointOfReaction(undefined, 'handler/mail'), undefined)
 })
 
-t.test('nor are those of handlers without a file, before the leader has read them', async t => {
-  t.match(await describePendingReaders(last, { partition: undefined, readers: [], consumers: [] }), [
-    /not known yet/,
-  ])
+t.test('handlers without a file are pending until the leader has loaded their checkpoints', async t => {
+  t.match(await describeOrphans(last, [], undefined), [{ text: /not known yet/, isLag: true }])
 })

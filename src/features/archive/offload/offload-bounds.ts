@@ -1,22 +1,18 @@
 // Computes how far a partition's old events may be offloaded to the archive. Another voter must keep them, and all
 // replicas, queries, handlers, processes and consumers must be past them. Then only rebuilds, new replicas and
 // passivated aggregates need the archive.
-import type { ConsumerStatus } from '../../../api/consumers-api.ts'
-import { type ClusterNode, checkMember, members } from '../../../cluster/cluster-state.ts'
+
+import { type ClusterNode, type ClusterState, members } from '../../../cluster/cluster-state.ts'
+import type { MemberCalls } from '../../../cluster/member-calls.ts'
 import type { Clock } from '../../../core/clock.ts'
-import { isGlynError } from '../../../core/errors.ts'
-import { decodeJson, encodeJson } from '../../../core/json.ts'
 import { peerIdOf } from '../../../core/replica-id.ts'
-import { parseToken } from '../../../core/token.ts'
-import type { Rpc } from '../../../mesh/rpc.ts'
-import type { NodeOptions } from '../../../node/node-options.ts'
-import type { NodeParts } from '../../../node/node-parts.ts'
 import type { LastReader } from '../../../readers/reactions/partition-reactions.ts'
+import type { Reader } from '../../../readers/reader.ts'
+import type { ReaderView } from '../../../readers/reader-view.ts'
+import type { RaftEngine } from '../../../replication/raft-engine.ts'
 import type { LocalStore } from '../../../store/store.ts'
-import type { NodeQueries } from '../../queries/start-queries.ts'
 import type { OffloadLimit } from './offload-blocks.ts'
 
-const method = 'history.copy'
 const askTimeoutMs = 5000
 /** How long consumer positions are cached, so that one request serves many partitions. */
 const listedMsMax = 1000
@@ -35,7 +31,10 @@ interface ReplicaReport {
 
 /** What a starting node records in the cluster about its old events. Removing `--keep-local` does not bring offloaded events back. */
 export function oldEventsOfNode(
-  { keepLocalMs, archiveAlone }: Pick<NodeOptions, 'keepLocalMs' | 'archiveAlone'>,
+  {
+    keepLocalMs,
+    archiveAlone,
+  }: { readonly keepLocalMs?: number | undefined; readonly archiveAlone?: boolean | undefined },
   store: Pick<LocalStore, 'archivable'>,
   partitions = 0,
 ): ClusterNode['oldEvents'] {
@@ -45,77 +44,71 @@ export function oldEventsOfNode(
   return undefined
 }
 
-/** Serves this node's reports, and returns a function that computes the offload bound of a partition. */
-export function createOffloadBounds(init: {
-  readonly self: string
-  readonly rpc: Rpc
-  readonly parts: Pick<NodeParts, 'engine' | 'reactions' | 'state' | 'removalMarks' | 'isLocal'>
-  readonly store: Pick<LocalStore, 'archivable'>
-  readonly queries: Pick<NodeQueries, 'status'>
+export interface OffloadBoundsNeeds {
+  readonly members: MemberCalls
   readonly clock: Clock
-  readonly consumers: () => Promise<readonly ConsumerStatus[]>
+  readonly engine: Pick<RaftEngine, 'status'>
+  readonly state: () => ClusterState
+  readonly isLocal: (partition: number) => boolean
+  readonly store: Pick<LocalStore, 'archivable'>
+  readonly readers: Pick<ReaderView, 'queries' | 'slowestReaction' | 'reportedConsumers'>
+  /** `scan` applies all committed removals to the local store, and returns the index that it has reached. */
+  readonly removalMarks: { scan(partition: number): Promise<number> }
   readonly isConnected: (peerId: string) => boolean
   /** True if this node offloads old events. */
   readonly offloads: boolean
   /** True if no other voter has to keep the events. */
   readonly isArchiveEnough: boolean
   readonly newestEntries?: number | undefined
-}): (partition: number) => Promise<OffloadLimit> {
-  const { self, rpc, parts, store, queries, newestEntries = newestEntriesDefault } = init
-  const { engine, reactions } = parts
+}
 
-  function localReport(partition: number): ReplicaReport {
+/** Serves this node's reports, and returns a function that computes the offload bound of a partition. */
+export function createOffloadBounds(needs: OffloadBoundsNeeds): (partition: number) => Promise<OffloadLimit> {
+  const { engine, store, readers, newestEntries = newestEntriesDefault } = needs
+  const { self } = needs.members
+
+  const report = needs.members.method('history.copy', ({ partition }: { readonly partition: number }) =>
+    localReport(partition),
+  )
+
+  async function localReport(partition: number): Promise<ReplicaReport> {
     const status = engine.status(partition)
     const isVoter = status?.configuration.voters.map(peerIdOf).includes(self) === true
     // A node that is about to hand over its replica will delete it.
-    const isWanted = parts.state().wanted.get(partition)?.voters.map(peerIdOf).includes(self) === true
+    const isWanted = needs.state().wanted.get(partition)?.voters.map(peerIdOf).includes(self) === true
     const keeps =
       isVoter &&
       isWanted &&
-      !init.offloads &&
+      !needs.offloads &&
       store.archivable !== undefined &&
       store.archivable.lastArchived(partition) === undefined
     const leads = status?.role === 'leader' && status.canServe
-    const replica = parts.isLocal(partition) ? status : undefined
+    const replica = needs.isLocal(partition) ? status : undefined
+    const lastReader = leads ? (readers.slowestReaction(partition) ?? null) : null
     return {
       keepsThrough: keeps ? status.commitIndex : 0,
       readers: [
         ...(replica === undefined ? [] : [{ name: 'the replica', position: replica.commitIndex }]),
-        ...queries
-          .status()
-          .map(({ name, positions }) => ({ name: `query ${name}`, position: positions[partition] ?? 0 })),
+        // Unlike a removal, offloading does not wait for a version that is being built. It can read from the archive.
+        ...(await positionsOf(readers.queries(), partition)),
       ],
-      lastReader: leads ? (reactions.lastReader(partition) ?? null) : null,
+      lastReader,
     }
   }
-
-  rpc.serve(method, (from, body) => {
-    checkMember(parts.state(), from)
-    return encodeJson(localReport(decodeJson<{ readonly partition: number }>(body).partition))
-  })
 
   /** Returns the reason as a string if the member does not answer. */
   async function ask(peerId: string, partition: number): Promise<ReplicaReport | string> {
-    if (peerId === self) return localReport(partition)
-    if (!init.isConnected(peerId)) return 'it is not connected'
-    try {
-      const answer = await rpc.request(peerId, method, encodeJson({ partition }), { timeoutMs: askTimeoutMs })
-      return decodeJson<ReplicaReport>(answer)
-    } catch (error) {
-      if (!isGlynError(error)) throw error
-      return error.message
-    }
+    if (peerId !== self && !needs.isConnected(peerId)) return 'it is not connected'
+    const reply = await report.tryOn(peerId, { partition }, { timeoutMs: askTimeoutMs })
+    return reply.failure === null ? reply.answer : reply.error.message
   }
 
-  let listed: { readonly atMs: number; readonly consumers: readonly ConsumerStatus[] } | undefined
+  let listed: { readonly atMs: number; readonly consumers: readonly Reader[] } | undefined
   async function consumersIn(partition: number): Promise<readonly LastReader[]> {
-    const atMs = init.clock.now()
+    const atMs = needs.clock.now()
     if (listed === undefined || atMs - listed.atMs > listedMsMax)
-      listed = { atMs, consumers: await init.consumers() }
-    return listed.consumers.map(({ name, token = '' }) => ({
-      name: `consumer ${name}`,
-      position: parseToken(token).get(partition) ?? 0,
-    }))
+      listed = { atMs, consumers: await readers.reportedConsumers() }
+    return await positionsOf(listed.consumers, partition)
   }
 
   const nothing = (heldUpBy: string | null): OffloadLimit => ({ throughIndex: 0, heldUpBy })
@@ -124,7 +117,7 @@ export function createOffloadBounds(init: {
     const committed = engine.status(partition)?.commitIndex ?? 0
     if (committed <= newestEntries) return nothing(null)
     const answers = await Promise.all(
-      members(parts.state()).map(async ({ peerId, name }) => ({
+      members(needs.state()).map(async ({ peerId, name }) => ({
         node: name,
         copy: await ask(peerId, partition),
       })),
@@ -134,7 +127,7 @@ export function createOffloadBounds(init: {
       if (typeof copy === 'string') return nothing(`node ${node} does not say how far it has read: ${copy}`)
       copies.push({ ...copy, node })
     }
-    const kept = init.isArchiveEnough ? committed : Math.max(0, ...copies.map(copy => copy.keepsThrough))
+    const kept = needs.isArchiveEnough ? committed : Math.max(0, ...copies.map(copy => copy.keepsThrough))
     if (kept === 0)
       return nothing(
         `no other voter of partition ${partition} keeps all events: run one without --keep-local, or say that the archive is enough with --archive-alone`,
@@ -145,12 +138,12 @@ export function createOffloadBounds(init: {
         `the leader of partition ${partition} does not say yet how far handlers and processes are`,
       )
     // Tombstones are never looked up in the archive, so they must be processed first.
-    const marked = await parts.removalMarks.scan(partition)
+    const marked = await needs.removalMarks.scan(partition)
     let last: LastReader = { name: null, position: Math.min(kept, marked, committed - newestEntries) }
-    const readers = copies.flatMap(({ node, readers }) =>
+    const ofMembers = copies.flatMap(({ node, readers }) =>
       readers.map(({ name, position }) => ({ name: `${name} of node ${node}`, position })),
     )
-    for (const reader of [...readers, ofLeader, ...(await consumersIn(partition))])
+    for (const reader of [...ofMembers, ofLeader, ...(await consumersIn(partition))])
       if (reader.position < last.position) last = reader
     const { name, position } = last
     return {
@@ -160,3 +153,12 @@ export function createOffloadBounds(init: {
     }
   }
 }
+
+/** A reader whose checkpoint is unknown counts as being at the start. */
+const positionsOf = (readers: readonly Reader[], partition: number): Promise<readonly LastReader[]> =>
+  Promise.all(
+    readers.map(async reader => ({
+      name: `${reader.kind} ${reader.name}`,
+      position: (await reader.checkpoint(partition)) ?? 0,
+    })),
+  )
