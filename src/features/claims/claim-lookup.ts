@@ -1,0 +1,115 @@
+// Finds out which values aggregates hold and whether they are reserved. It only reads, and asks the aggregates' leaders.
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import { claimAggregate } from '../../aggregates/claims.ts'
+import type { RemoteAggregates } from '../../aggregates/remote-aggregates.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { heldBy } from '../../core/claims.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import type { Router } from '../../registry/router.ts'
+import type { LocalStore } from '../../store/store.ts'
+
+/** The sample size. If one aggregate in ten is unreserved, a sample rarely misses that. */
+const sampleSize = 32
+/** The part of the sample that is chosen by id, because long stretches of a log may lack the type. */
+const byIdMax = 16
+/** The number of positions per partition at which the rest is sampled, to cover old and new aggregates. */
+const samplePointsMax = 4
+const askTimeoutMs = 5000
+
+export interface ClaimLookupNeeds {
+  readonly store: Pick<LocalStore, 'aggregates'>
+  readonly feed: Pick<Feed, 'heads' | 'read'>
+  readonly dataPartitions: () => readonly number[]
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly router: Pick<Router, 'route'>
+  readonly remote: Pick<RemoteAggregates, 'load' | 'sequenceOf'>
+  readonly host: () => Pick<AggregateHost, 'load' | 'sequenceOf'>
+  readonly registersOf: (claim: string) => Promise<readonly string[]>
+}
+
+export interface ClaimLookup {
+  stateOf(key: AggregateKey): Promise<unknown>
+  sequenceOf(key: AggregateKey): Promise<number>
+  /** Returns the aggregate's claims as its leader sees them. An ended aggregate holds none. */
+  heldNow(definition: AnyAggregate, key: AggregateKey): Promise<readonly string[]>
+  /** Samples aggregates of the type, and returns one that holds an unreserved value, if any does. */
+  findUnreserved(definition: AnyAggregate): Promise<AggregateKey | undefined>
+}
+
+export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal): ClaimLookup {
+  const { feed, router, remote, partitionOf } = needs
+
+  const load = (key: AggregateKey) => {
+    const partition = partitionOf(key)
+    return router.route({
+      partition,
+      timeoutMs: askTimeoutMs,
+      signal,
+      here: () => needs.host().load(partition, key),
+      there: (peerId, { timeoutMs }) => remote.load(peerId, partition, key, timeoutMs),
+    })
+  }
+
+  const sequenceOf = (key: AggregateKey) => {
+    const partition = partitionOf(key)
+    return router.route({
+      partition,
+      timeoutMs: askTimeoutMs,
+      signal,
+      here: () => needs.host().sequenceOf(partition, key),
+      there: (peerId, { timeoutMs }) => remote.sequenceOf(peerId, partition, key, timeoutMs),
+    })
+  }
+
+  /** Samples the first aggregates by id, and others from the start, the middle and the end of each partition. */
+  async function sample(type: string): Promise<readonly AggregateKey[]> {
+    const heads = feed.heads()
+    const byId = needs.store.aggregates({ type, limit: byIdMax })
+    const found = new Map<string, AggregateKey>(byId.map(({ id }) => [id, { type, id }]))
+    for (let round = 0; round < samplePointsMax; round += 1)
+      for (const partition of needs.dataPartitions()) {
+        const head = heads.get(partition)
+        if (head === undefined)
+          throw new GlynError('UNAVAILABLE', `how far partition ${partition} is is not known yet`)
+        const afterIndex = Math.floor((head * ((partition + round) % samplePointsMax)) / samplePointsMax)
+        const range = { afterIndex, limit: 1, filter: { aggregateTypes: [type] } }
+        const { events } = await feed.read(partition, range, { signal })
+        const first = events.find(({ aggregateType }) => aggregateType === type)
+        if (first !== undefined) found.set(first.aggregateId, { type, id: first.aggregateId })
+        if (found.size === sampleSize) return [...found.values()]
+      }
+    return [...found.values()]
+  }
+
+  async function heldNow(definition: AnyAggregate, key: AggregateKey): Promise<readonly string[]> {
+    const { hasEnded, ...loaded } = await load(key)
+    return hasEnded === true ? [] : heldBy(definition, { id: key.id, ...loaded })
+  }
+
+  async function isReserved(definition: AnyAggregate, key: AggregateKey): Promise<boolean> {
+    let held: readonly string[]
+    try {
+      held = await heldNow(definition, key)
+    } catch (error) {
+      // A broken aggregate is no evidence either way, and its error is reported when it is loaded.
+      if (hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED')) return true
+      throw error
+    }
+    for (const claim of held) {
+      const registers = await needs.registersOf(claim)
+      const sequences = await Promise.all(registers.map(id => sequenceOf({ type: claimAggregate.type, id })))
+      if (sequences.every(sequence => sequence === 0)) return false
+    }
+    return true
+  }
+
+  async function findUnreserved(definition: AnyAggregate): Promise<AggregateKey | undefined> {
+    const keys = await sample(definition.type)
+    const answers = await Promise.all(keys.map(key => isReserved(definition, key)))
+    return keys[answers.indexOf(false)]
+  }
+
+  return { stateOf: async key => (await load(key)).state, sequenceOf, heldNow, findUnreserved }
+}
