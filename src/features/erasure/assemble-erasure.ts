@@ -1,22 +1,22 @@
-// Wires the subjects' encryption keys into a node.
+// Derives what erasure needs, such as members, voters and leadership, from the parts of a node.
 
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
-import type { ClusterState } from '../../cluster/cluster-state.ts'
+import { type ClusterState, members } from '../../cluster/cluster-state.ts'
+import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { Log } from '../../core/log.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import type { RaftEngine } from '../../replication/raft-engine.ts'
 import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createErasure, type Erasure } from './erasure.ts'
 
-export function assembleErasure(init: {
-  readonly mesh: Mesh
-  readonly rpc: Rpc
+export interface ErasureNeeds {
+  readonly mesh: Pick<Mesh, 'peerId' | 'isConnected'>
+  readonly members: Pick<MemberCalls, 'method'>
   readonly keys: KeyStore
   /** Generates encryption keys. The default uses `node:crypto`. */
   readonly createSubjectKey?: CreateSubjectKey | undefined
@@ -25,26 +25,25 @@ export function assembleErasure(init: {
   readonly scope: string
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly codeMayChange?: boolean
-  readonly engine: RaftEngine
+  readonly engine: Pick<RaftEngine, 'status'>
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
   readonly partitionOf: (aggregate: AggregateKey) => number
-  readonly host: () => AggregateHost
-  readonly logCopy: () => LogCopy
-}): Erasure {
-  const { mesh, rpc, clock, log, scope, engine, state } = init
+  readonly host: () => Pick<AggregateHost, 'execute' | 'forgetKeysOf'>
+  readonly logCopy: () => Pick<LogCopy, 'head' | 'entries'>
+}
+
+export function assembleErasure(init: ErasureNeeds): Erasure {
+  const { mesh, clock, log, scope, engine, state } = init
   return createErasure({
     self: mesh.peerId,
     scope,
     store: init.keys,
     createSubjectKey: init.createSubjectKey,
-    rpc,
+    members: init.members,
     clock,
     log,
-    members: () =>
-      [...state().nodes.values()]
-        .filter(node => node.state !== 'removed')
-        .map(({ peerId, name }) => ({ peerId, name })),
+    listMembers: () => members(state()).map(({ peerId, name }) => ({ peerId, name })),
     isConnected: peerId => mesh.isConnected(peerId),
     votersOf: partition => engine.status(partition)?.configuration.voters.map(peerIdOf) ?? [],
     voterSets: () =>

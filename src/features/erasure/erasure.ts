@@ -2,7 +2,6 @@
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
 import type { Log } from '../../core/log.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
 import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
@@ -11,20 +10,18 @@ import { type GatherKeysInit, gatherKeys } from './gather-keys.ts'
 import { createKeyExchange } from './key-exchange.ts'
 import { createKeyGate, type KeyGate } from './key-gate.ts'
 import { createLostKeySearch, type LostKeySearch, type LostKeySearchInit } from './lost-keys.ts'
+import type { MemberMethodNeeds } from './member-methods.ts'
 import { createSubjectKeys } from './subject-keys.ts'
 import { createTombstones } from './tombstones.ts'
 
-export interface ErasureInit {
+export interface ErasureInit extends MemberMethodNeeds {
   readonly self: string
   readonly scope: string
   readonly store: KeyStore
   /** Generates encryption keys. The default uses `node:crypto`. */
   readonly createSubjectKey?: CreateSubjectKey | undefined
-  readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
-  /** Returns the members, excluding removed ones. */
-  readonly members: () => readonly { readonly peerId: string; readonly name: string }[]
   readonly isConnected: (peerId: string) => boolean
   /** Returns the peer ids of a partition's voters. */
   readonly votersOf: (partition: number) => readonly string[]
@@ -61,25 +58,24 @@ export interface Erasure extends Forgetting {
 }
 
 export function createErasure(init: ErasureInit): Erasure {
-  const { self, scope, store, rpc, clock, members } = init
+  const { self, scope, store, clock } = init
   const tombstones = createTombstones(init)
   const listeners: (() => void)[] = []
   const newKeyListeners: ((keys: readonly SubjectKey[]) => void)[] = []
   const exchange = createKeyExchange({
     ...init,
-    members: () => members().map(({ peerId }) => peerId),
     onDestroyed(keys) {
       init.onForgotten(keys.map(({ aggregate }) => aggregate))
       for (const listener of listeners) listener()
     },
-    onUntold: tombstones.wake,
+    onTombstonesNeeded: tombstones.wake,
     onNewKeys(keys) {
       for (const listener of newKeyListeners) listener(keys)
     },
   })
   const isUsed = (): boolean => init.hasSubjects || !store.isEmpty()
   const gate = createKeyGate({ self, exchange, clock, isUsed })
-  const forgetting = createForgetting({ self, scope, store, exchange, tombstones, rpc, clock, members })
+  const forgetting = createForgetting({ ...init, exchange, tombstones })
   return {
     ...forgetting,
     cipher: createSubjectKeys({ scope, store, exchange, clock, createKey: init.createSubjectKey }),

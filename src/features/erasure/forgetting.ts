@@ -1,19 +1,17 @@
 // Erases a subject on every member and reports which members have confirmed. A member that is down learns of the
 // erasure when it returns.
 import type { ForgetOptions, KeysReport, MemberMemory } from '../../api/erasure-reports.ts'
+import type { CallOptions, MemberMethod } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
-import { decodeJson, encodeJson } from '../../core/json.ts'
 import { checkName } from '../../core/names.ts'
-import type { Rpc } from '../../mesh/rpc.ts'
 import { referenceOf } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { pause } from '../../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
+import { type Member, type MemberMethodNeeds, serveToMembers } from './member-methods.ts'
 import type { TombstoneProgress, Tombstones } from './tombstones.ts'
 
-const forgetMethod = 'subject.forget'
-const statusMethod = 'subject.status'
 /** The delay before unconfirmed members are asked again. */
 const retryDelayMs = 250
 
@@ -32,6 +30,8 @@ interface Answer extends Pick<MemberMemory, 'state' | 'keys' | 'untold'> {
 }
 
 type MemberResponse = MemberMemory & Answer
+
+type SubjectMethod = MemberMethod<{ readonly reference: unknown }, Answer>
 
 /**
  * During an election or leadership transfer, every member may be idle while a log still lacks tombstones. A log is
@@ -69,17 +69,16 @@ const answerCount = (known: readonly MemberMemory[]): number =>
 /** A key reaches a majority before its first event is stored, so only a majority can prove that there is none. */
 const isMajority = (known: readonly MemberMemory[]): boolean => 2 * answerCount(known) > known.length
 
-export function createForgetting(init: {
-  readonly self: string
-  readonly scope: string
-  readonly store: KeyStore
-  readonly exchange: KeyExchange
-  readonly tombstones: Tombstones
-  readonly rpc: Rpc
-  readonly clock: Clock
-  readonly members: () => readonly { readonly peerId: string; readonly name: string }[]
-}): Forgetting {
-  const { self, scope, store, exchange, tombstones, rpc, clock, members } = init
+export function createForgetting(
+  init: MemberMethodNeeds & {
+    readonly scope: string
+    readonly store: KeyStore
+    readonly exchange: KeyExchange
+    readonly tombstones: Tombstones
+    readonly clock: Clock
+  },
+): Forgetting {
+  const { scope, store, exchange, tombstones, clock } = init
 
   const here = (reference: string): Answer => ({
     state: store.isForgotten(reference) ? 'forgotten' : 'remembers',
@@ -92,27 +91,27 @@ export function createForgetting(init: {
     return here(reference)
   }
 
+  const serve = (name: string, answer: (reference: string) => Answer | Promise<Answer>): SubjectMethod =>
+    serveToMembers(init, name, ({ reference }: { readonly reference: unknown }) => {
+      if (typeof reference !== 'string' || !/^[A-Za-z0-9_-]{43}$/.test(reference))
+        throw new GlynError('INVALID_ARGUMENT', `${name}: the reference cannot be read`)
+      return answer(reference)
+    })
+  const forgetMethod = serve('subject.forget', forgetHere)
+  const statusMethod = serve('subject.status', here)
+
+  /** Any failure, even of this node's own key store, becomes part of the report. */
   async function ask(
-    method: string,
+    method: SubjectMethod,
     reference: string,
-    member: { readonly peerId: string; readonly name: string },
-    options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+    member: Member,
+    options: CallOptions,
   ): Promise<MemberResponse> {
-    const { timeoutMs, signal } = options
     try {
-      if (member.peerId === self) {
-        const own = method === forgetMethod ? await forgetHere(reference) : here(reference)
-        return { ...member, ...own, error: null }
-      }
-      const body = await rpc.request(member.peerId, method, encodeJson({ reference }), {
-        timeoutMs,
-        ...(signal === undefined ? {} : { signal }),
-      })
-      return { ...member, ...decodeJson<Answer>(body), error: null }
+      return { ...member, ...(await method.on(member.peerId, { reference }, options)), error: null }
     } catch (error) {
-      signal?.throwIfAborted()
-      const why = messageOf(error)
-      return { ...member, state: 'unknown', keys: null, untold: null, error: why }
+      options.signal?.throwIfAborted()
+      return { ...member, state: 'unknown', keys: null, untold: null, error: messageOf(error) }
     }
   }
 
@@ -124,30 +123,12 @@ export function createForgetting(init: {
   })
 
   async function askAll(
-    method: string,
+    method: SubjectMethod,
     reference: string,
-    options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+    options: CallOptions,
   ): Promise<readonly MemberMemory[]> {
-    const { timeoutMs, signal } = options
-    return countMissingTombstones(
-      await Promise.all(members().map(member => ask(method, reference, member, { timeoutMs, signal }))),
-    )
-  }
-
-  for (const [method, answer] of [
-    [forgetMethod, forgetHere],
-    [statusMethod, here],
-  ] as const) {
-    rpc.serve(method, async (from, body) => {
-      if (!members().some(({ peerId }) => peerId === from)) {
-        throw new GlynError('UNAUTHORIZED', `${method}: ${from} is no member of this cluster`)
-      }
-      const { reference } = decodeJson<{ readonly reference: unknown }>(body)
-      if (typeof reference !== 'string' || !/^[A-Za-z0-9_-]{43}$/.test(reference)) {
-        throw new GlynError('INVALID_ARGUMENT', `${method}: the reference cannot be read`)
-      }
-      return encodeJson(await answer(reference))
-    })
+    const responses = init.listMembers().map(member => ask(method, reference, member, options))
+    return countMissingTombstones(await Promise.all(responses))
   }
 
   return {

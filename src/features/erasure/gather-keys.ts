@@ -3,6 +3,7 @@ import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { pause } from '../../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
+import type { Member } from './member-methods.ts'
 
 const pollIntervalMs = 50
 /** Once majorities have answered, a connected member gets this long to answer, too. */
@@ -13,7 +14,7 @@ export interface GatherKeysInit {
   readonly self: string
   readonly exchange: Pick<KeyExchange, 'hasAgreedSince'>
   readonly clock: Clock
-  readonly members: () => readonly { readonly peerId: string; readonly name: string }[]
+  readonly listMembers: () => readonly Member[]
   readonly isConnected: (peerId: string) => boolean
   /** The peer ids of the voters of each data partition. */
   readonly voterSets: () => readonly (readonly string[])[]
@@ -25,7 +26,7 @@ export async function gatherKeys(init: GatherKeysInit, signal: AbortSignal): Pro
   const since = clock.now()
   for (;;) {
     const missing = init
-      .members()
+      .listMembers()
       .filter(({ peerId }) => peerId !== self && !exchange.hasAgreedSince(peerId, since))
     const missingIds = new Set(missing.map(({ peerId }) => peerId))
     const hasMajorities = init

@@ -12,6 +12,7 @@ import type { KeyStore } from '../../store/key-store.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import { pause } from '../../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
+import type { Member } from './member-methods.ts'
 
 const pollIntervalMs = 50
 /** Members that have not compared keys within this time are reported. Unreachable members are reported sooner. */
@@ -39,7 +40,7 @@ export interface LostKeySearchInit {
   readonly store: KeyStore
   readonly exchange: KeyExchange
   readonly clock: Clock
-  readonly members: () => readonly { readonly peerId: string; readonly name: string }[]
+  readonly listMembers: () => readonly Member[]
   readonly isConnected: (peerId: string) => boolean
   readonly partitions: () => readonly number[]
   /** Reads the committed history from whichever members hold it. */
@@ -50,7 +51,7 @@ export interface LostKeySearchInit {
 }
 
 export function createLostKeySearch(init: LostKeySearchInit): LostKeySearch {
-  const { self, scope, store, exchange, clock, members } = init
+  const { self, scope, store, exchange, clock, listMembers } = init
 
   /**
    * Waits until this node has the keys that the other members had at the call. Returns the members that did not answer.
@@ -58,7 +59,7 @@ export function createLostKeySearch(init: LostKeySearchInit): LostKeySearch {
   async function gatherKeys(signal: AbortSignal): Promise<readonly string[]> {
     const since = clock.now()
     for (;;) {
-      const silent = members().filter(
+      const silent = listMembers().filter(
         ({ peerId }) => peerId !== self && !exchange.hasAgreedSince(peerId, since),
       )
       const waitMsMax = silent.some(({ peerId }) => init.isConnected(peerId)) ? agreeMsMax : reachMsMax

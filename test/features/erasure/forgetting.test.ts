@@ -1,5 +1,6 @@
 // What `forget` says of members that do not answer, and of logs that nobody leads just now.
 import t from 'tap'
+import { createMemberCalls, type MemberCallsInit } from '../../../src/cluster/member-calls.ts'
 import { encodeJson } from '../../../src/core/json.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createErasure, type ErasureInit } from '../../../src/features/erasure/erasure.ts'
@@ -31,11 +32,11 @@ function startMember(others: readonly string[], answer: (peerId: string, method:
     self: 'self',
     scope: 'default',
     store,
-    rpc: rpc as Rpc,
+    members: createMemberCalls({ self: 'self', rpc } as MemberCallsInit),
     clock,
     log: silentLog,
     hasSubjects: true,
-    members: () => ['self', ...others].map(peerId => ({ peerId, name: peerId })),
+    listMembers: () => ['self', ...others].map(peerId => ({ peerId, name: peerId })),
     partitionOf: () => 1,
     leads: () => facts.leads,
     async execute() {
