@@ -52,7 +52,7 @@ export const featureBugs: readonly PlantedBug[] = [
     world: erasureWorld,
     changes: [
       {
-        file: 'src/features/erasure/key-exchange.ts',
+        file: 'src/features/erasure/key-pusher.ts',
         find: 'return 2 * have.length > voters.length',
         replace: 'return have.length > 0',
       },
