@@ -39,7 +39,7 @@ interface Pending {
 }
 
 export function createRpc(init: RpcInit): Rpc {
-  const { mesh, clock, pendingMax = pendingMaxDefault, log = silentLog, standstill } = init
+  const { mesh, clock, pendingMax = pendingMaxDefault, log = silentLog, stallDetector } = init
   const pending = new Map<number, Pending>()
   const handlers = new Map<string, RpcHandler>()
   let lastId = firstIdOf(clock.wallTime())
@@ -179,7 +179,7 @@ export function createRpc(init: RpcInit): Rpc {
     const { id, method = '', timeoutMs, body } = frame
     const untilMs = clock.now() + timeoutMs
     try {
-      standstill?.refuseLate(timeoutMs)
+      stallDetector?.refuseLate(timeoutMs)
       const handler = handlers.get(method)
       if (handler === undefined) {
         const known = [...handlers.keys()].join(', ') || 'none'

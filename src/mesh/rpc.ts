@@ -54,5 +54,5 @@ export interface RpcInit {
   /** Receives dropped answers, and handler errors that are not a GlynError. Defaults to a silent log. */
   readonly log?: Log
   /** Refuses requests that expired while this process was stalled. If omitted, none are refused. */
-  readonly standstill?: Pick<StallDetector, 'refuseLate'>
+  readonly stallDetector?: Pick<StallDetector, 'refuseLate'>
 }

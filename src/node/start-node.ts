@@ -180,9 +180,9 @@ async function startParts(
   const { store } = directory
   const mesh = await ports.startMesh({ options, directory, clock })
   shutdown.onClose(() => mesh.stop())
-  const standstill = tuning.refusesLateRequests === false ? undefined : startStallDetector(clock)
-  shutdown.onClose(() => standstill?.stop())
-  const rpc = createRpc({ mesh, clock, log, ...(standstill === undefined ? {} : { standstill }) })
+  const stallDetector = tuning.refusesLateRequests === false ? undefined : startStallDetector(clock)
+  shutdown.onClose(() => stallDetector?.stop())
+  const rpc = createRpc({ mesh, clock, log, ...(stallDetector === undefined ? {} : { stallDetector }) })
   const clients = serveClients(rpc, clock, log)
   const parts = assembleNode({
     mesh,

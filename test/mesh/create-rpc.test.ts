@@ -14,8 +14,8 @@ const text = (value: Uint8Array): string => Buffer.from(value).toString()
 
 async function twoNodes({
   pendingMax,
-  standstill,
-}: Pick<Partial<RpcInit>, 'pendingMax' | 'standstill'> = {}) {
+  stallDetector,
+}: Pick<Partial<RpcInit>, 'pendingMax' | 'stallDetector'> = {}) {
   const clock = createManualClock()
   const network = createMemoryNetwork({ clock })
   const errors: string[] = []
@@ -25,7 +25,7 @@ async function twoNodes({
   a.setMembers([{ peerId: 'b', addresses: b.addresses() }])
   await clock.advance(1)
   const client = createRpc({ mesh: a, clock, log, ...(pendingMax === undefined ? {} : { pendingMax }) })
-  const server = createRpc({ mesh: b, clock, log, ...(standstill === undefined ? {} : { standstill }) })
+  const server = createRpc({ mesh: b, clock, log, ...(stallDetector === undefined ? {} : { stallDetector }) })
   /** The outcome of a promise, once the clock has moved. */
   const outcome = async (promise: Promise<Uint8Array>, ms = 1): Promise<string> => {
     const settled = promise.then(
@@ -111,7 +111,7 @@ t.test('a request that waited too long because the process stood still is not be
   const refuseLate = (timeoutMs: number): void => {
     if (timeoutMs <= 500) throw new GlynError('TIMEOUT', 'it stood still')
   }
-  const { client, server, outcome } = await twoNodes({ standstill: { refuseLate } })
+  const { client, server, outcome } = await twoNodes({ stallDetector: { refuseLate } })
   const begun: string[] = []
   server.serve('note', (_, body) => {
     begun.push(text(body))
