@@ -53,20 +53,20 @@ const countUserEntries = (entries: readonly (readonly [string, unknown])[]): num
 
 /** Returns the map, or throws INVALID_ARGUMENT that names the key. */
 export function checkMetadata(metadata: unknown): Metadata {
-  const complain = (what: string): never => {
+  const refuse = (what: string): never => {
     throw new GlynError(
       'INVALID_ARGUMENT',
       `metadata ${what}; allowed: up to ${limits.metadataEntriesMax} texts by name`,
     )
   }
   if (typeof metadata !== 'object' || metadata === null || Array.isArray(metadata)) {
-    return complain(`is ${showValue(metadata)}`)
+    return refuse(`is ${showValue(metadata)}`)
   }
   const entries = Object.entries(metadata)
   const count = countUserEntries(entries)
-  if (count > limits.metadataEntriesMax) complain(`has ${count} entries`)
+  if (count > limits.metadataEntriesMax) refuse(`has ${count} entries`)
   for (const [key, value] of entries) {
-    if (typeof value !== 'string') complain(`${key} is ${showValue(value)}`)
+    if (typeof value !== 'string') refuse(`${key} is ${showValue(value)}`)
   }
   return metadata as Metadata
 }
