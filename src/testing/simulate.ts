@@ -1,4 +1,4 @@
-// The door of the simulator: one seed, everything else may be left out.
+// The entry point of the simulator. It turns a seed and options into a plan, and runs that plan.
 
 import { copyLimits } from '../cluster/copying.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
@@ -33,96 +33,115 @@ import { runSimulation } from './simulator/simulation.ts'
 import type { SimulationInit, SimulationPlan, SimulationReport } from './simulator/simulation-plan.ts'
 import type { TakenBackup } from './simulator/taken-backup.ts'
 
-/** What `simulate` takes. Everything but the seed may be left out. */
+/** The options of {@link simulate}. Only the seed is required. */
 export interface SimulateOptions {
-  /** A whole number. The same seed and the same code: the same run. */
+  /** An integer. The same seed and the same code produce the same run. */
   readonly seed: number
-  /** Yours; counters that the simulator brings along when left out. */
+  /** Your aggregates. Defaults to the simulator's built-in counters. */
   readonly aggregates?: readonly AnyAggregate[]
   readonly queries?: readonly AnyQuery[]
   readonly handlers?: readonly AnyHandler[]
   readonly processes?: readonly AnyProcess[]
-  /** Called by every client again and again while things break. */
+  /** Each client calls this function repeatedly while faults are injected. */
   readonly workload?: (client: SimulatedClient) => Promise<void>
-  /** Asked after every command that is committed, and when all is over. */
+  /** The invariants are checked after every committed command, and at the end of the run. */
   readonly invariants?: readonly Invariant[]
-  /** Nodes at the beginning. 3 to 6, as the seed wants it, when left out. */
+  /** The initial number of nodes. If omitted, the seed chooses 3 to 6. */
   readonly nodes?: number
-  /** Data partitions. A few, as the seed wants it, when left out. */
+  /** The number of data partitions. If omitted, the seed chooses 1 to 3. */
   readonly partitions?: number
-  /** Voters per partition. 3 or 5, as the seed wants it, when left out. */
+  /** The number of voters per partition. If omitted, the seed chooses 3 or 5. */
   readonly replicas?: number
-  /** Clients at the same time. 4 when left out. */
+  /** The number of concurrent clients. Defaults to 4. */
   readonly clients?: number
-  /** Seconds of virtual time in which things break. As the seed wants it when left out. */
+  /** The duration of the fault phase, in seconds of virtual time. If omitted, the seed chooses it. */
   readonly seconds?: number
-  /** The handler and the process that the simulator brings along run too. In some seeds when left out. */
+  /** Also runs the built-in event handlers and process manager. If omitted, the seed decides. */
   readonly reacts?: boolean
-  /** Clients also give names to members, which are unique in the cluster. In some seeds when left out. */
+  /** Clients also claim member names, which must be unique in the cluster. If omitted, the seed decides. */
   readonly claims?: boolean
   /**
-   * So many of the first nodes form the cluster, as `glyn-node start --expect` does, while things break; at most half of them could be
-   * missing. Null: the first one forms it alone. As the seed wants it when left out.
+   * The number of initial nodes that form the cluster together under faults, as with `glyn-node start --expect`. Use
+   * more than half of the nodes. With null, the first node forms the cluster alone. If omitted, the seed decides.
    */
   readonly expect?: number | null
   /**
-   * What the cluster becomes before things break, one after the other, while clients use it: `[{ nodes: 5 }, { nodes: 3, replicas: 1 }]`.
-   * In some seeds when left out, unless `nodes` or `faults` are given.
+   * The sizes that the cluster takes in turn, under load and before the fault phase: `[{ nodes: 5 }, { nodes: 3,
+   * replicas: 1 }]`. If omitted, the seed decides, unless `nodes` or `faults` is set.
    */
   readonly growth?: readonly GrowthStep[]
-  /** Before things break, the disk of one node is slow for a minute: others must lead meanwhile. In some seeds when left out. */
+  /**
+   * Before the fault phase, the disk of one node is slow for a minute, and other nodes must take over its leaderships.
+   * If omitted, the seed decides.
+   */
   readonly slowDisk?: boolean
   /**
-   * Backups are made while things break. The last one that ends at a restore point is restored into another cluster, in which all has to go
-   * on: also your invariants, though what your clients did by several commands may be cut in two. In some seeds when left out.
+   * Takes backups during the fault phase, and restores the last one that ends at a restore point into a new cluster.
+   * All checks must hold there too, including your invariants, although the backup may contain only some of the
+   * commands that a client sent in sequence. If omitted, the seed decides.
    */
   readonly restores?: boolean
-  /** A query that sees all events in one order runs, too: with `order: 'cluster'`. In some seeds when left out. */
+  /** Also runs a query that reads events in global order (`order: 'cluster'`). If omitted, the seed decides. */
   readonly ordered?: boolean
   /**
-   * Tickets end, books are closed, and instances of a process go, beside the counters. In some seeds when left out, and nothing else is given. Your own
-   * `ends`, `carry` and `keepFor` count without it: what is kept for 10 s or less has to go in the end.
+   * Also runs built-in aggregates and a process manager whose events are removed: tickets that end, books that are
+   * carried forward, and finished instances. If the seed is the only option, it decides.
+   *
+   * Your own `ends`, `carry` and `keepFor` are checked without this option: events that are kept for 10 s or less must
+   * be removed by the end of the run.
    */
   readonly ends?: boolean
-  /** Workers of named consumers read all events, and fail at some of them. If only the seed is given, it decides. */
+  /**
+   * Workers of named consumers read all events, and fail at some of them. If the seed is the only option, it decides.
+   */
   readonly consumers?: boolean
-  /** Clients also write personal data, and subjects are forgotten during the faults. Ignored with your own `aggregates`. If only the seed is given, it decides. */
+  /**
+   * Clients also write personal data, and subjects are forgotten during the faults. Ignored with your own `aggregates`.
+   * If the seed is the only option, it decides.
+   */
   readonly forgets?: boolean
-  /** While clients work, wall clocks jump by seconds, hours and years. In some seeds with `ordered` when left out. */
+  /**
+   * Wall clocks jump by seconds, hours and years under load. If omitted, it is enabled in some seeds with `ordered`.
+   */
   readonly clockJumps?: boolean
   /**
-   * The nodes begin at the level of the release before the order of all events, without queries that ask for it, and are upgraded one by
-   * one while clients work. In some seeds with `ordered` when left out.
+   * Performs a rolling upgrade under load. The nodes start at the level of the last release without global order, and
+   * without the queries that need it. If omitted, it is enabled in some seeds with `ordered`.
    */
   readonly upgrades?: boolean
-  /** Where all events have one order, a partition stands still for some seconds: the others must go on. In some seeds when left out. */
+  /**
+   * In a cluster with global order, one partition stalls for some seconds, and the others must keep making progress. If
+   * omitted, the seed decides.
+   */
   readonly standstill?: boolean
   /**
-   * The nodes run with an archive and a key copy, which fail too. Clients also register customers with encrypted events, and an operator
-   * forgets some of them. The seed chooses what is left out of `{}`. `restores` then restores from the archive. Default: no archive.
+   * The nodes run with an archive and a key copy, which also have faults. Clients register customers with encrypted
+   * events, and an operator forgets some of them. The seed chooses the omitted members of this object. `restores` then
+   * restores from the archive. Defaults to no archive.
    */
   readonly archive?: ArchiveOptions
-  /** What may break. A mix that the seed chooses when left out; none: nothing. */
+  /** The kinds of faults to inject. An empty list disables faults. If omitted, the seed chooses a mix. */
   readonly faults?: readonly FaultKind[]
-  /** Told of everything that happens, a line at a time. */
+  /** Receives each line of the trace as it is recorded. */
   readonly onLine?: (line: string) => void
 }
 
-/** What came of one seed. */
+/** The result of one seed. */
 export interface SimulateReport extends SimulationReport {
   readonly seed: number
-  /** What the seed and the options came to. */
+  /** The plan that was derived from the seed and the options. */
   readonly plan: SimulationPlan
 }
 
-/** What the seed makes of the options. */
+/** Derives the plan from the seed and the options. */
 export function planOf(options: SimulateOptions): SimulationPlan {
   return drawPlan(options, createDice(options.seed).apart('plan'))
 }
 
 /**
- * Runs one seed: a cluster is formed, things break while the clients work, all is healed, and everything must come right
- * again. Resolves with what was found; never rejects for what the code under test does. Throws INVALID_ARGUMENT.
+ * Runs one seed: forms a cluster, injects faults under load, heals all faults, and checks that the cluster recovers. A
+ * failure of the code under test appears in the report and never rejects the promise. Throws INVALID_ARGUMENT for
+ * invalid options.
  */
 export async function simulate(options: SimulateOptions): Promise<SimulateReport> {
   assertNodeVersion()
@@ -141,7 +160,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
     ],
     queries: options.queries ?? (options.aggregates === undefined ? queriesOf(plan) : []),
     agreeing: plan.ends && options.queries === undefined ? [current.name] : [],
-    // A cluster without a history knows no former names.
+    // A new cluster has no checkpoints under former names.
     handlers: options.handlers?.map(withoutFormerName) ?? [
       ...(plan.reacts ? [witness, clerk] : []),
       ...(plan.ends ? [porter, keeper] : []),
@@ -181,7 +200,7 @@ function workloadOf({ claims, ordered, ends, forgets }: SimulationPlan): Simulat
   }
 }
 
-/** Where a cluster is restored, this is enough to see whether it is as it was. */
+/** The fault phase of a restored cluster. It is long enough to check that the restore is faithful. */
 const restoredSeconds = 2
 
 async function runRestored(
@@ -213,7 +232,7 @@ async function runRestored(
   return { ok, story, traceHash, violation: violation === null ? null : `after a restore: ${violation}` }
 }
 
-/** Throws INVALID_ARGUMENT that names the option. */
+/** Throws INVALID_ARGUMENT with the name of the invalid option. */
 function checkOptions(options: SimulateOptions): void {
   const refuse = (name: string, value: unknown, allowed: string): never => {
     throw new GlynError('INVALID_ARGUMENT', `simulate: ${name} is ${String(value)}; allowed: ${allowed}`)
@@ -249,9 +268,9 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
   const nodes = options.nodes ?? dice.pick([3, 3, 3, 4, 5]) + queryNodes
   const founders = nodes - queryNodes
   const replicas = options.replicas ?? (nodes - queryNodes >= 5 && dice.chance(0.5) ? 5 : 3)
-  // Some kinds of faults are left out of every seed: rare combinations need room.
+  // Each seed omits some kinds of faults, which makes rare combinations of the others more likely.
   const drawn = faultKinds.filter(kind =>
-    // By itself, so that every other seed is what it was.
+    // This kind has its own random stream, so that it does not shift the other choices of the seed.
     kind === 'lost-link' ? dice.apart(kind).chance(0.3) : dice.chance(0.6),
   )
   const kinds = options.faults ?? drawn
@@ -276,7 +295,11 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     actorsMax: dice.pick([1, 2, 100]),
     reacts: options.reacts ?? (options.aggregates === undefined && dice.chance(0.3)),
     expect:
-      options.expect === undefined ? (dice.chance(0.3) ? fewest(founders, dice) : null) : options.expect,
+      options.expect === undefined
+        ? dice.chance(0.3)
+          ? drawMajority(founders, dice)
+          : null
+        : options.expect,
     claims: options.claims ?? (options.aggregates === undefined && dice.chance(0.2)),
     growth: options.growth ?? (isFree ? drawGrowth({ nodes: founders, replicas }, dice.apart('growth')) : []),
     caughtUpEntriesMax: dice.apart('catching up').pick([1000, 30, 3]),
@@ -287,17 +310,17 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     ordered: options.ordered ?? (options.aggregates === undefined && dice.apart('order').chance(0.25)),
     ends:
       options.aggregates === undefined &&
-      (options.ends ?? (isUpToSeed(options) && dice.apart('what goes').chance(0.1))),
-    consumers: options.consumers ?? (isUpToSeed(options) && dice.apart('consumers').chance(0.25)),
+      (options.ends ?? (hasOnlySeed(options) && dice.apart('what goes').chance(0.1))),
+    consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
     forgets:
       options.aggregates === undefined &&
-      (options.forgets ?? (isUpToSeed(options) && dice.apart('forgetting').chance(0.25))),
+      (options.forgets ?? (hasOnlySeed(options) && dice.apart('forgetting').chance(0.25))),
     restores: options.restores ?? (options.aggregates === undefined && dice.chance(0.3)),
   }
   return { ...plan, ...drawForOrder(options, { ...plan, isFree }, dice.apart('what disturbs the order')) }
 }
 
-const isUpToSeed = (options: SimulateOptions): boolean =>
+const hasOnlySeed = (options: SimulateOptions): boolean =>
   Object.keys(options).every(name => name === 'seed' || name === 'onLine')
 
 function drawForOrder(
@@ -308,27 +331,30 @@ function drawForOrder(
   dice: Dice,
 ): Pick<SimulationPlan, 'clockJumps' | 'upgrades' | 'standstill' | 'restorePoints'> {
   const { aggregates, handlers, processes, workload, invariants } = options
-  const isOurs =
+  const usesBuiltIns =
     plan.ordered && [aggregates, handlers, processes, workload, invariants].every(one => one === undefined)
   const draw = (name: 'clockJumps' | 'upgrades' | 'standstill'): boolean =>
-    options[name] ?? (isOurs && plan.isFree && options.archive === undefined && dice.apart(name).chance(0.3))
+    options[name] ??
+    (usesBuiltIns && plan.isFree && options.archive === undefined && dice.apart(name).chance(0.3))
   return {
     clockJumps: draw('clockJumps'),
     upgrades: draw('upgrades'),
     standstill: draw('standstill'),
-    // Reactions and unique values need them.
-    restorePoints: !isOurs || plan.reacts || plan.claims || plan.ends || plan.consumers || dice.chance(0.3),
+    // Reactions and unique values need restore points.
+    restorePoints:
+      !usesBuiltIns || plan.reacts || plan.claims || plan.ends || plan.consumers || dice.chance(0.3),
   }
 }
 
-/** In some seeds: another size, and back. */
+/** In some seeds, the cluster changes to another size and back. */
 function drawGrowth(first: Required<GrowthStep>, dice: Dice): readonly GrowthStep[] {
   if (!dice.chance(0.2)) return []
   return [{ nodes: dice.integer(1, 5), replicas: dice.pick([1, 3, 5]) }, first]
 }
 
-/** So many that the others are too few for a second cluster. */
-const fewest = (founders: number, dice: Dice): number => dice.integer(Math.floor(founders / 2) + 1, founders)
+/** Draws a majority of the founders, so that the remaining nodes cannot form a second cluster. */
+const drawMajority = (founders: number, dice: Dice): number =>
+  dice.integer(Math.floor(founders / 2) + 1, founders)
 
 const withoutFormerName = <Definition extends AnyHandler | AnyProcess>(
   definition: Definition,

@@ -1,13 +1,13 @@
-// Seeds that failed once are kept, and run for ever.
+// Records the seeds that have failed, so that they remain regression tests.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { WorldName } from './worlds.ts'
 
 export interface FailedSeed {
   readonly seed: number
-  /** `any` when left out. */
+  /** Defaults to `any`. */
   readonly world?: WorldName
-  /** What was wrong when it failed. */
+  /** The violation that the seed produced. */
   readonly violation: string
 }
 

@@ -1,5 +1,5 @@
-// `npm run sim:bugs`: plants every bug of the list in a copy of the source, lets the simulator look for it, and prints a
-// table. Ends with 1 when one is not found within its number of seeds.
+// Implements `npm run sim:bugs`: plants each bug in a copy of the source, runs the simulator on it, and prints a table.
+// Exits with 1 if a bug is not found within its number of seeds.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -31,7 +31,7 @@ if (!Number.isSafeInteger(jobs) || jobs < 1)
 interface Result extends Search {
   readonly bug: PlantedBug
   readonly seconds: number
-  /** Why there was no search. */
+  /** The reason why the search could not run. */
   readonly failure: string | null
 }
 
@@ -40,7 +40,7 @@ const queue = [...wanted]
 const results = new Map<PlantedBug, Result>()
 const worker = async (): Promise<void> => {
   for (let bug = queue.shift(); bug !== undefined; bug = queue.shift()) {
-    const result = await look(bug)
+    const result = await plantAndSearch(bug)
     results.set(bug, result)
     process.stderr.write(`${bug.name}: ${verdictOf(result)}, ${result.seconds.toFixed(0)} s\n`)
   }
@@ -67,7 +67,7 @@ process.stdout.write(
 )
 process.exitCode = missed === 0 ? 0 : 1
 
-async function look(bug: PlantedBug): Promise<Result> {
+async function plantAndSearch(bug: PlantedBug): Promise<Result> {
   const folder = mkdtempSync(join(tmpdir(), 'glyn-bug-'))
   const began = performance.now()
   const seconds = (): number => (performance.now() - began) / 1000
@@ -94,16 +94,16 @@ function searchIn(folder: string, { seedsMax, world = {}, inGroups = false }: Pl
       },
     )
     let output = ''
-    let complaint = ''
+    let stderr = ''
     child.stdout.setEncoding('utf8').on('data', chunk => (output += chunk))
-    child.stderr.setEncoding('utf8').on('data', chunk => (complaint = (complaint + chunk).slice(-2000)))
+    child.stderr.setEncoding('utf8').on('data', chunk => (stderr = (stderr + chunk).slice(-2000)))
     const timer = setTimeout(() => child.kill('SIGKILL'), searchTimeoutMs)
     child.once('error', reject)
     child.once('close', (code, signal) => {
       clearTimeout(timer)
       const last = output.trim().split('\n').at(-1) ?? ''
       if (code === 0 && last.startsWith('{')) resolve(JSON.parse(last) as Search)
-      else reject(new Error(`the search ended with ${code ?? signal}: ${complaint}`))
+      else reject(new Error(`the search ended with ${code ?? signal}: ${stderr}`))
     })
   })
 }

@@ -1,4 +1,4 @@
-// A copy of the source with a bug in it.
+// Creates a copy of the source with a planted bug.
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -6,7 +6,10 @@ import type { Change, PlantedBug } from './planted-bugs.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Copies what the simulator needs into an empty folder and plants the bug there. Throws when the source has moved on. */
+/**
+ * Copies what the simulator needs into an empty folder, and plants the bug there. Throws if the bug no longer matches
+ * the source.
+ */
 export function plant(bug: PlantedBug, folder: string): void {
   for (const name of ['src', 'test', 'config', 'package.json'])
     cpSync(join(project, name), join(folder, name), { recursive: true })

@@ -1,5 +1,5 @@
-// A world for the simulator in which one command changes several aggregates of a group: purses that give money to others, and people who
-// count it.
+// A simulated application in which one command changes several aggregates of a group. Purses transfer money, and
+// clients count it.
 import { defineAggregate, reject } from '../../src/core/aggregate.ts'
 import type { Command } from '../../src/core/command.ts'
 import { hasCode } from '../../src/core/errors.ts'
@@ -10,10 +10,10 @@ const first = 100
 
 type Give = Command<'Give', { to: string[]; each: number }>
 type Take = Command<'Take', { amount: number }>
-/** What somebody has read of purses one after the other, and believes to be so. */
+/** The balances that a client has read one after another, and expects to be current. */
 type Count = Command<'Count', { read: Readonly<Record<string, number>> }>
 
-/** A purse gives to others of its group. Nobody may have less than nothing, and a full purse takes no more. */
+/** A purse gives money to others in its group. No balance may be negative, and a full purse rejects more money. */
 export const purse = defineAggregate({
   type: 'purse',
   grouped: true,
@@ -66,7 +66,7 @@ async function give({ dice, execute, load }: SimulatedClient, from: string): Pro
   )
 }
 
-/** Reads some purses, and says what they have, unless one of them has changed since. */
+/** Reads some purses, and submits their balances on the condition that none has changed since. */
 async function count({ dice, execute, load }: SimulatedClient, by: string): Promise<void> {
   const counted = groupOf(by).filter(id => id === by || dice.chance(0.7))
   const read: Record<string, number> = {}

@@ -1,4 +1,4 @@
-// The simulator from the command line: one seed, told as it happens, or many of them.
+// The command line of the simulator. It runs one seed with a live trace, or many seeds in parallel.
 import { Worker } from 'node:worker_threads'
 import { planOf, simulate } from '../../src/testing/simulate.ts'
 import { endUsage, parseFlags } from '../support/parse-flags.ts'
@@ -6,12 +6,12 @@ import { rememberFailedSeed } from './failed-seeds.ts'
 import type { SeedDone } from './seed-worker.ts'
 import { isWorldName, worlds } from './worlds.ts'
 
-/** Of processor time: a seed of the default size takes some seconds; one that takes so long goes in circles. */
+/** A seed of the default size takes a few seconds of CPU time. One that exceeds this limit is in an endless loop. */
 const seedCpuMsMax = 120_000
-/** One that takes so long stands still, however busy the machine is. */
+/** A seed that takes this much real time is stalled, even on a busy machine. */
 const seedMsMax = 900_000
-/** How often a seed is looked at. */
-const lookMs = 10_000
+/** The interval at which the watchdog checks a seed. */
+const watchdogIntervalMs = 10_000
 const progressMs = 5000
 
 const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, told as it happens
@@ -42,16 +42,16 @@ else if (values.seeds !== undefined) {
     jobs: wholeNumber('jobs', values.jobs),
   })
 } else {
-  say(usage)
+  print(usage)
   process.exitCode = 2
 }
 
 async function replay(seed: number): Promise<void> {
-  say(`seed ${seed}: ${JSON.stringify(planOf(worlds[world](seed)))}`)
-  const report = await simulate({ ...worlds[world](seed), ...(values.quiet ? {} : { onLine: say }) })
+  print(`seed ${seed}: ${JSON.stringify(planOf(worlds[world](seed)))}`)
+  const report = await simulate({ ...worlds[world](seed), ...(values.quiet ? {} : { onLine: print }) })
   const { ok, traceHash, virtualMs, events, committed, accepted } = report
-  if (!ok) tellFailure(report)
-  say(
+  if (!ok) printFailure(report)
+  print(
     `${ok ? 'passed' : 'FAILED'}: trace ${traceHash}, ${virtualMs / 1000} s of virtual time, ${events} events, ${committed} entries, ${accepted} commands accepted`,
   )
   if (ok) return
@@ -65,7 +65,7 @@ async function runMany(init: {
   readonly jobs: number
 }): Promise<void> {
   const { from, count, jobs } = init
-  say(`seeds ${from} to ${from + count - 1}, ${jobs} at a time`)
+  print(`seeds ${from} to ${from + count - 1}, ${jobs} at a time`)
   const startedMs = performance.now()
   let next = from
   let done = 0
@@ -73,17 +73,17 @@ async function runMany(init: {
   let accepted = 0
   const pace = (): string => `${Math.round(done / ((performance.now() - startedMs) / 60_000))} seeds a minute`
   const progress = setInterval(
-    () => say(`${done} of ${count} seeds, ${failed} failed, ${pace()}`),
+    () => print(`${done} of ${count} seeds, ${failed} failed, ${pace()}`),
     progressMs,
   )
 
-  /** Takes seeds until there are none left. Resolves early when its thread had to be ended. */
+  /** Runs seeds on one worker thread until none is left. A thread that fails or is terminated is replaced. */
   const job = (): Promise<void> =>
     new Promise((resolve, reject) => {
       const worker = new Worker(new URL('./seed-worker.ts', import.meta.url), { workerData: world })
       let watchdog: NodeJS.Timeout | undefined
       let current = 0
-      const give = (): void => {
+      const dispatchNext = (): void => {
         if (next >= from + count) {
           void worker.terminate().then(() => resolve())
           return
@@ -94,7 +94,7 @@ async function runMany(init: {
         watchdog = watch(seed)
         worker.postMessage(seed)
       }
-      /** Ends a seed that does not end by itself. */
+      /** Terminates a seed that exceeds its time limits. */
       const watch = (seed: number): NodeJS.Timeout => {
         const startedMs = performance.now()
         let before: NodeJS.CpuUsage | undefined
@@ -105,42 +105,42 @@ async function runMany(init: {
           before ??= used
           if (current !== seed || !(isOver || tookMs > seedMsMax)) return
           const violation = `it did not end within ${Math.round(tookMs / 1000)} s`
-          take({ seed, ok: false, violation, story: [], accepted: 0 })
+          recordResult({ seed, ok: false, violation, story: [], accepted: 0 })
           void worker.terminate().then(() => job().then(resolve, reject))
-        }, lookMs)
+        }, watchdogIntervalMs)
       }
-      const take = (result: SeedDone): void => {
+      const recordResult = (result: SeedDone): void => {
         clearInterval(watchdog)
         done += 1
         accepted += result.accepted
         if (result.ok) return
         failed += 1
-        tellFailure(result)
+        printFailure(result)
         rememberFailedSeed({ seed: result.seed, world, violation: result.violation ?? '' })
       }
       worker.on('message', (result: SeedDone) => {
-        take(result)
-        give()
+        recordResult(result)
+        dispatchNext()
       })
-      // What nobody catches ends a real process, too.
+      // An uncaught error would also terminate a real process.
       worker.on('error', error => {
         const violation = `an error that nobody caught: ${error instanceof Error ? error.stack : String(error)}`
-        take({ seed: current, ok: false, violation, story: [], accepted: 0 })
+        recordResult({ seed: current, ok: false, violation, story: [], accepted: 0 })
         job().then(resolve, reject)
       })
-      give()
+      dispatchNext()
     })
 
   await Promise.all(Array.from({ length: jobs }, job))
   clearInterval(progress)
-  say(`${done} seeds, ${failed} failed, ${accepted} commands accepted, ${pace()}`)
+  print(`${done} seeds, ${failed} failed, ${accepted} commands accepted, ${pace()}`)
   if (failed > 0) process.exitCode = 1
 }
 
-function tellFailure({ seed, violation, story }: Pick<SeedDone, 'seed' | 'violation' | 'story'>): void {
-  say(`\nseed ${seed} failed: ${violation}`)
-  for (const line of story) say(line)
-  say(`replay it with: npm run sim -- --seed ${seed}${world === 'any' ? '' : ` --world ${world}`}\n`)
+function printFailure({ seed, violation, story }: Pick<SeedDone, 'seed' | 'violation' | 'story'>): void {
+  print(`\nseed ${seed} failed: ${violation}`)
+  for (const line of story) print(line)
+  print(`replay it with: npm run sim -- --seed ${seed}${world === 'any' ? '' : ` --world ${world}`}\n`)
 }
 
 function wholeNumber(name: string, text: string): number {
@@ -149,6 +149,6 @@ function wholeNumber(name: string, text: string): number {
   return endUsage(`--${name} is ${text}; allowed: a whole number above 0`)
 }
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`)
 }

@@ -1,4 +1,4 @@
-// Runs the seeds it is told, one after the other.
+// A worker thread that runs the seeds that it receives, one at a time.
 import { parentPort, workerData } from 'node:worker_threads'
 import { simulate } from '../../src/testing/simulate.ts'
 import { type WorldName, worlds } from './worlds.ts'
@@ -11,7 +11,7 @@ export interface SeedDone {
   readonly accepted: number
 }
 
-// Errors that are part of the play are made by the hundred, and nobody reads their stacks.
+// A simulation creates hundreds of expected errors, whose stack traces are never read.
 Error.stackTraceLimit = 1
 
 parentPort?.on('message', (seed: number) => {

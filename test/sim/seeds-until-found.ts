@@ -1,12 +1,12 @@
-// Runs seeds, from the first, until one fails. A process of its own: the source beside it may have a planted bug.
+// Runs seeds from 1 until one fails. It runs in its own process, because the source next to it may have a planted bug.
 // `node seeds-until-found.ts <seeds> [<options of the simulation, as JSON> [true: purses]]` prints one line of JSON.
 import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
 import { purses } from './purses.ts'
 
 export interface Search {
-  /** The seed that failed; null when all of them passed. */
+  /** The seed that failed, or null if all seeds passed. */
   readonly foundBy: number | null
-  /** What was violated. */
+  /** The violation that the seed found. */
   readonly violation: string | null
 }
 

@@ -1,4 +1,4 @@
-// Worlds for `npm run sim -- --world <name>`: what a seed does not choose by itself there.
+// The worlds of `npm run sim -- --world <name>`. Each fixes some options that the seed would otherwise choose.
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/seeded-random.ts'
 
@@ -19,10 +19,10 @@ function smallCluster(seed: number): SimulateOptions {
 import { archiveWorld } from './archive-world.ts'
 
 export const worlds = {
-  /** All is up to the seed. */
+  /** The seed chooses every option. */
   any: (seed: number): SimulateOptions => ({ seed }),
   archive: archiveWorld,
-  /** One order of all events, with all that could disturb it. Small: a seed takes about a second. */
+  /** Global order, with every fault that could disturb it. The cluster is small, so a seed takes about a second. */
   order(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')
     return {
@@ -43,7 +43,9 @@ export const worlds = {
       restores: dice.chance(0.3),
     }
   },
-  /** Aggregates end, books are closed and instances go, while leaders change and clocks jump. */
+  /**
+   * Aggregates end, books are carried forward and process instances are removed, while leaders change and clocks jump.
+   */
   ends(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')
     return {

@@ -1,5 +1,5 @@
-// Loaded with `--import`: the file system and the sockets of this process answer as those of Windows do, where that matters to a node.
-// A folder cannot be synced (FlushFileBuffers wants a handle that writes), and a socket has no path, but a name that begins with \\.\pipe\.
+// Load this file with `--import` to emulate the Windows behavior that matters to a node. A directory cannot be synced,
+// because FlushFileBuffers needs a writable handle. A socket has no path, but a name that starts with \\.\pipe\.
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'

@@ -1,4 +1,4 @@
-// The bank of the config folder, whose imports of `glyn-node` mean this checkout.
+// The example bank from the config folder, with its imports of `glyn-node` resolved to this checkout.
 import { installPluginResolution } from '../../src/plugin/resolve-hook.ts'
 
 installPluginResolution()

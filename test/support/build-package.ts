@@ -1,11 +1,11 @@
-// The package as it is published, in a folder of the checkout: a node of it starts in half the time of one from `src`.
+// Builds the publishable package into a folder of the checkout. A node starts twice as fast from it as from `src`.
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 
 const checkout = join(import.meta.dirname, '../..')
 
-/** For `PACKAGE_UNDER_TEST`. */
+/** Pass the folder to tests as `PACKAGE_UNDER_TEST`. */
 export function buildPackage(folder: string): void {
   mkdirSync(folder, { recursive: true })
   for (const part of ['bin', 'config', 'proto', 'package.json'])

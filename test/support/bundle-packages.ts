@@ -1,10 +1,13 @@
-// The packages that tests load, a file for each instead of a thousand modules: a test process is there in half the time. See
-// test-process.ts, which gives them to the tests.
+// Bundles each large dependency into one file instead of a thousand modules, which halves the start time of a test
+// process. test-process.ts redirects the imports to the bundles.
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 
-/** Those that cost the most. Only ES modules: the names that another one exports are known to Node, but not to the bundler. */
+/**
+ * The packages that are slowest to load. Only ES modules qualify, because the bundler cannot detect the named exports
+ * of CommonJS.
+ */
 const bundled = [
   'tap',
   'zod',
@@ -27,7 +30,10 @@ const bundled = [
   'uint8arraylist',
 ]
 
-/** In `folder`, `@libp2p/tcp` is `@libp2p+tcp.js`. What they share is in `chunks`, so that each module is loaded once. */
+/**
+ * Writes `@libp2p/tcp` to `<folder>/@libp2p+tcp.js`, and so on. Shared code goes to `chunks`, so that each module is
+ * loaded once.
+ */
 export async function bundlePackages(folder: string): Promise<void> {
   rmSync(folder, { recursive: true, force: true })
   await build({
@@ -42,7 +48,7 @@ export async function bundlePackages(folder: string): Promise<void> {
     platform: 'node',
     format: 'esm',
     target: 'node22.18',
-    // CommonJS packages call it for the modules of Node.
+    // CommonJS packages need `require` for the built-in modules.
     banner: { js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);" },
     logLevel: 'warning',
   })

@@ -1,4 +1,4 @@
-// The directory of a test whose processes or threads write there until its teardowns have ended them.
+// A directory for a test whose processes or threads write to it until the teardown stops them.
 
 export interface TestWithDirectory {
   testdir(): string
@@ -6,8 +6,8 @@ export interface TestWithDirectory {
 }
 
 /**
- * `t.testdir()`, removed after every teardown of the test. Tap removes it before the first of them, when that was added after
- * the directory was made, while others still write there.
+ * Returns `t.testdir()`, and ensures that it is removed after all teardowns. If the first teardown were added after the
+ * directory is created, tap would remove the directory while it is still in use.
  */
 export function directoryOf(t: TestWithDirectory): string {
   t.teardown(() => Promise.resolve())

@@ -1,4 +1,4 @@
-// The executable that tests start as a process: of the package that `npm test` has built, or else of the checkout.
+// The executable that tests spawn. It comes from the package that `npm test` has built, or otherwise from the checkout.
 import { join } from 'node:path'
 
 const checkout = join(import.meta.dirname, '../..')

@@ -1,4 +1,4 @@
-// All values of an async iterable.
+// Collects all values of an async iterable.
 
 export async function gather<Value>(values: AsyncIterable<Value>): Promise<Value[]> {
   const gathered: Value[] = []

@@ -1,4 +1,4 @@
-// Whether what was used for a moment can be collected afterwards.
+// Checks that short-lived objects can be garbage-collected.
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
@@ -6,13 +6,13 @@ setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void
 const attemptsMax = 20
 
-/** Runs the action `times` times. Resolves with how many of the objects that it gave are still held by something. */
+/** Runs the action `times` times. Resolves with the number of its results that are still reachable. */
 export async function countHeld(times: number, action: () => Promise<object>): Promise<number> {
-  const given: WeakRef<object>[] = []
-  for (let time = 0; time < times; time += 1) given.push(new WeakRef(await action()))
-  const held = (): number => given.filter(one => one.deref() !== undefined).length
+  const references: WeakRef<object>[] = []
+  for (let time = 0; time < times; time += 1) references.push(new WeakRef(await action()))
+  const held = (): number => references.filter(one => one.deref() !== undefined).length
   for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
-    // A reference that was looked at is held until the end of the turn.
+    // A dereferenced WeakRef keeps its target alive until the end of the current job.
     await new Promise(resolve => setImmediate(resolve))
     collect()
     await new Promise(resolve => setImmediate(resolve))

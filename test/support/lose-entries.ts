@@ -1,4 +1,4 @@
-// What a failover to a standby that lagged does to a history: its newest entries are gone, and their indexes are given out again.
+// Simulates a failover to a lagging standby: the newest entries are lost, and their indexes are reused.
 import type { SharedMemory } from '../../src/store/memory/memory-shared-store.ts'
 
 export function loseEntries(memory: SharedMemory, partition: number, keptIndex: number): void {

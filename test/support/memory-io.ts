@@ -1,4 +1,5 @@
-// A process for commands under test: streams in memory, an environment and a folder of its own.
+// The process environment for CLI commands under test: in-memory streams, environment variables and a working
+// directory.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,7 +11,7 @@ import { run } from '../../src/cli/main.ts'
 export interface MemoryIo extends Io {
   out(): string
   err(): string
-  /** What SIGTERM or SIGINT would do. */
+  /** Simulates SIGTERM or SIGINT. */
   signal(name: NodeJS.Signals): void
 }
 
@@ -65,7 +66,7 @@ export interface Ran {
   readonly err: string
 }
 
-/** Runs one command line to its end. */
+/** Runs one command line to completion. */
 export async function runCli(
   cwd: string,
   argv: readonly string[],

@@ -1,10 +1,10 @@
-// The flags of a program that developers run: `--help` prints its usage, a mistake is one line, and neither a stack.
+// Parses the flags of a developer tool. `--help` prints the usage, and a mistake prints one line without a stack trace.
 import { type ParseArgsConfig, parseArgs } from 'node:util'
 
 type Options = NonNullable<ParseArgsConfig['options']>
 type Values<T extends Options> = ReturnType<typeof parseArgs<{ options: T }>>['values']
 
-/** Ends the process after `--help` (exit code 0), and on a flag that is not known or wants a value (2). */
+/** Exits with 0 after `--help`, and with 2 for an unknown flag or a missing value. */
 export function parseFlags<T extends Options>(usage: string, options: T): Values<T> {
   if (process.argv.slice(2).some(flag => flag === '--help' || flag === '-h')) {
     process.stdout.write(`${usage}\n`)
@@ -19,7 +19,7 @@ export function parseFlags<T extends Options>(usage: string, options: T): Values
   }
 }
 
-/** A value that is not allowed: one line, and the exit code of a mistake in usage. */
+/** Prints a usage error and exits with 2. */
 export function endUsage(message: string): never {
   process.stderr.write(`${message}\n`)
   return process.exit(2)

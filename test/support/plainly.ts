@@ -1,7 +1,7 @@
-// Child processes that run as at a user's. tap hands its module hooks down to every child by NODE_OPTIONS: they slow each
-// process down, and some tools cannot be loaded with them.
+// Runs child processes as they run for a user. tap passes its module hooks to every child in NODE_OPTIONS. The hooks
+// slow down each process, and some tools cannot load with them.
 
-/** `spawn(...plainly(file, args), options)`: what is run is `file`, with the same pid, and without tap's NODE_OPTIONS. */
+/** `spawn(...withoutTapHooks(file, args), options)` runs `file` under the spawned pid, without tap's NODE_OPTIONS. */
 export function plainly(file: string, args: readonly string[]): [file: string, args: readonly string[]] {
   return ['env', ['-u', 'NODE_OPTIONS', file, ...args]]
 }

@@ -1,4 +1,5 @@
-// A PostgreSQL of our own, from the binaries of the machine: a new cluster of databases in a temporary folder, on a free port of loopback and a socket.
+// Starts a private PostgreSQL server from the installed binaries. It has a temporary data folder, and listens on a free
+// loopback port and a Unix socket.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -17,33 +18,35 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 
 export interface PostgresServer {
-  /** Of a superuser, who needs no password here, on the database `postgres`. */
+  /** Connects to the database `postgres` as a superuser, without a password. */
   readonly connectionString: string
   readonly port: number
-  /** Its unix socket, and beneath it `data`. */
+  /** The folder that holds the Unix socket and the `data` directory. */
   readonly folder: string
-  /** The same with another user, password or database. */
+  /** Returns the connection string with another user, password or database. */
   url(parts: { readonly user?: string; readonly password?: string; readonly database?: string }): string
   /** Runs SQL with psql. Throws when it fails. */
   sql(text: string, database?: string): string
-  /** SIGKILL to the server and each of its processes, as when the machine loses its power, but for the disk's cache. */
+  /**
+   * Sends SIGKILL to the server and its children. This resembles a power failure, except that the page cache survives.
+   */
   kill(): Promise<void>
-  /** SIGSTOP or SIGCONT to the server and each of its processes. */
+  /** Sends SIGSTOP or SIGCONT to the server and its children. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void
-  /** Starts it again on the same data and port. */
+  /** Restarts the server with the same data and port. */
   start(): Promise<void>
-  /** In good order: its standbys have everything. It can be started again. */
+  /** Shuts the server down cleanly, so its standbys have all changes. It can be started again. */
   shutDown(): Promise<void>
-  /** Of one that is down: it is a standby of the other when it is started again. */
+  /** Configures a stopped server to start as a standby of `primary`. */
   follow(primary: PostgresServer): void
-  /** Ends it and removes its folder. Idempotent. */
+  /** Stops the server and removes its folder. It is idempotent. */
   stop(): Promise<void>
 }
 
 const startTimeoutMs = 60_000
 const debianFolder = '/usr/lib/postgresql'
 
-/** Why there is none to be had here, or null. */
+/** Returns the reason why PostgreSQL cannot run here, or null. */
 export function postgresIsMissing(): string | null {
   if (findBinaries() === null) {
     return `PostgreSQL is not installed: no initdb and postgres in ${debianFolder}/*/bin nor on the PATH (Debian: apt-get install postgresql)`
@@ -54,14 +57,14 @@ export function postgresIsMissing(): string | null {
   return null
 }
 
-/** Durable as it comes: fsync and synchronous_commit are on. */
+/** Starts a server with the default durability: fsync and synchronous_commit are on. */
 export async function startPostgres(
   options: {
-    /** Lines of postgresql.conf. */
+    /** Additional lines for postgresql.conf. */
     readonly settings?: readonly string[]
-    /** Where its folder is made. Default: that of the system for temporary files. */
+    /** The parent of the server's folder. Defaults to the system's temporary directory. */
     readonly under?: string
-    /** Makes a standby of this one, which streams its changes without keeping it waiting. */
+    /** Makes the server an asynchronous streaming standby of this primary. */
     readonly standbyOf?: PostgresServer
   } = {},
 ): Promise<PostgresServer> {
@@ -131,7 +134,7 @@ export async function startPostgres(
         if (run('pg_isready', ['-q', '-h', '127.0.0.1', '-p', `${port}`]).status === 0) return
         await new Promise(resolve => setTimeout(resolve, 30))
       }
-      // Processes of one that was killed may still hold its memory for a moment.
+      // The children of a killed server may hold its shared memory for a moment.
       if (performance.now() < deadline && /is still in use|lock file/.test(log)) continue
       throw new Error(`PostgreSQL did not start: ${log}`)
     }
@@ -207,7 +210,7 @@ export async function startPostgres(
   }
 }
 
-/** Nothing of ours: PGHOST and the like would lead it elsewhere. */
+/** A minimal environment, because PGHOST and similar variables would redirect the tools. */
 const bare = { PATH: process.env['PATH'] ?? '', LC_ALL: 'C' }
 
 function findBinaries(): string | null {
@@ -216,13 +219,15 @@ function findBinaries(): string | null {
         .sort((a, b) => Number(b) - Number(a))
         .map(version => join(debianFolder, version, 'bin'))
     : []
-  const places = [...debian, ...(process.env['PATH'] ?? '').split(delimiter)]
+  const directories = [...debian, ...(process.env['PATH'] ?? '').split(delimiter)]
   return (
-    places.find(place => existsSync(join(place, 'initdb')) && existsSync(join(place, 'postgres'))) ?? null
+    directories.find(
+      directory => existsSync(join(directory, 'initdb')) && existsSync(join(directory, 'postgres')),
+    ) ?? null
   )
 }
 
-/** For root: the user `postgres`, else `nobody`. */
+/** Returns the user to run as when we are root: `postgres`, or otherwise `nobody`. */
 function unprivilegedUser(): { readonly uid: number; readonly gid: number } | null {
   for (const name of ['postgres', 'nobody']) {
     const id = (flag: string): number =>
@@ -242,7 +247,7 @@ function killOne(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal)
   } catch (error) {
-    // It ended by itself meanwhile.
+    // The process may have exited meanwhile.
     if ((error as { code?: unknown }).code !== 'ESRCH') throw error
   }
 }
@@ -250,8 +255,9 @@ function killOne(pid: number, signal: NodeJS.Signals): void {
 let portsTried = 0
 
 /**
- * Below those that the system gives to whoever wants any: nobody else has it while the server is not up. Test files run side by
- * side, so each process begins elsewhere: two that drew the same port would both find it free, and use one server.
+ * Returns a free port below the ephemeral range, so that the OS does not assign it while the server is down. Test files
+ * run in parallel, so each process starts at a different port. Otherwise two could find the same port free and share
+ * one server.
  */
 export async function freePort(): Promise<number> {
   for (let attempt = 1; attempt <= 100; attempt += 1) {

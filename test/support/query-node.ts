@@ -1,4 +1,5 @@
-// A whole node in this process, with its data directory, its config folder and its socket: for what people do with queries.
+// A complete in-process node with a data directory, a config folder and a control socket, for tests that operate
+// queries.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
@@ -9,7 +10,7 @@ import type { NodeOptions } from '../../src/node/node-options.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { createFolder, type Ran, runCli } from './memory-io.ts'
 
-/** A till takes any amount; `Poison` is an event that queries of tests fail at. */
+/** A till accepts any amount. `Poison` produces an event at which the test queries fail. */
 const till = `
 import { defineAggregate } from 'glyn-node'
 export default defineAggregate({
@@ -22,14 +23,14 @@ export default defineAggregate({
 
 export interface QueryNode {
   readonly node: NodeApi
-  /** Its working directory: `data` and `config` are in it. */
+  /** The working directory, which contains `data` and `config`. */
   readonly folder: string
   readonly url: string
-  /** A command line, by words. */
-  cli(words: readonly string[], options?: Parameters<typeof runCli>[2]): Promise<Ran>
+  /** Runs the CLI with these arguments. */
+  cli(argv: readonly string[], options?: Parameters<typeof runCli>[2]): Promise<Ran>
 }
 
-/** Closed when the test ends. */
+/** Starts a node, and closes it when the test ends. */
 export async function startQueryNode(
   t: Test,
   queries: Readonly<Record<string, string>>,
@@ -59,6 +60,6 @@ export async function startQueryNode(
     node,
     folder,
     url: server.url ?? '',
-    cli: (words, cliOptions) => runCli(folder, words, cliOptions),
+    cli: (argv, cliOptions) => runCli(folder, argv, cliOptions),
   }
 }

@@ -1,4 +1,5 @@
-// `node --import` this: in programs of documents `glyn-node` is the package that `npm test` has built, or else this checkout.
+// Load this file with `node --import` to run examples from the docs. It resolves `glyn-node` to the package that `npm
+// test` has built, or otherwise to this checkout.
 import { registerHooks } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

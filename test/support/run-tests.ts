@@ -9,9 +9,9 @@ import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.t
 import { bundles } from './test-process.ts'
 
 const shell = process.platform === 'win32'
-const [suite, ...words] = process.argv.slice(2)
-const flags = words.filter(word => word.startsWith('-'))
-const files = chooseFiles(words.filter(word => !word.startsWith('-')))
+const [suite, ...args] = process.argv.slice(2)
+const flags = args.filter(arg => arg.startsWith('-'))
+const files = chooseFiles(args.filter(arg => !arg.startsWith('-')))
 
 // tap generates its Test class from the plugins in .taprc, but too late for the run that notices a difference. We leave out
 // @tapjs/typescript, because Node strips types itself, and @tapjs/mock, whose hooks slow down every import.

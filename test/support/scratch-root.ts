@@ -1,4 +1,5 @@
-// The place for temporary databases whose durability is not under test. In memory, SQLite's sync after each commit costs nothing.
+// The directory for temporary databases whose durability is not under test. In memory, SQLite's sync after each commit
+// costs nothing.
 import { existsSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 

@@ -1,4 +1,4 @@
-// A small file system of a test's own, in memory: one that can be full.
+// Mounts a small in-memory file system that a test can fill up.
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -6,7 +6,7 @@ import { join } from 'node:path'
 
 const run = (program: string, ...rest: string[]): boolean => spawnSync(program, rest).status === 0
 
-/** Undefined where this process may not mount. `size`: as `mount` takes it, `64m`. */
+/** Returns undefined if this process may not mount. `size` has the format of `mount`, such as `64m`. */
 export function mountSmall(
   size: string,
 ): { readonly directory: string; readonly unmount: () => void } | undefined {
@@ -21,7 +21,7 @@ export function mountSmall(
   return undefined
 }
 
-/** Why tests that mount are skipped; false when they are not. */
+/** Returns the reason to skip tests that mount, or false if they can run. */
 export function whyNoMount(): string | false {
   const probe = mountSmall('64k')
   probe?.unmount()

@@ -1,4 +1,4 @@
-// The code blocks of a document.
+// Extracts the code blocks of a Markdown document.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -6,14 +6,14 @@ import { fileURLToPath } from 'node:url'
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 
 export interface Snippet {
-  /** `ts`, `sh`, … */
+  /** The language of the fence, such as `ts` or `sh`. */
   readonly language: string
-  /** The name of a file, which the fence or the first line, a comment, says. Null when neither does. */
+  /** The file name from the fence or from a comment on the first line. Null if there is none. */
   readonly file: string | null
   readonly text: string
 }
 
-/** In order. `document` is a path from the root of the repository. */
+/** Returns the code blocks in order. `document` is relative to the root of the repository. */
 export function snippetsOf(document: string): readonly Snippet[] {
   const text = readFileSync(join(root, document), 'utf8')
   return [...text.matchAll(/^ *```(\w+) *([^\n]*)\n([\s\S]*?)^ *```$/gm)].map(

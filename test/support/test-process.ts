@@ -2,13 +2,13 @@
 import { readdirSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 
-/** What bundle-packages.ts makes. Inside of `@tapjs`: what tap shows of a stack leaves such files out. */
+/** The output of bundle-packages.ts. It is inside `@tapjs`, so that tap omits these files from stack traces. */
 export const bundles = new URL('../../.tap/node_modules/@tapjs/bundles/', import.meta.url)
 
-// tap itself is started with it too, and hands it on.
+// The tap runner also imports this file, and passes the option on to its children.
 if (process.env['TAP_CHILD_ID'] !== undefined) {
   loadBundles()
-  // What a test starts is as it is elsewhere.
+  // Processes that a test spawns must run without these hooks.
   const { NODE_OPTIONS = '' } = process.env
   const others = NODE_OPTIONS.replace(
     /"?--import=\S*\/(test\/support\/test-process\.ts|@tapjs\/processinfo\/\S*)"?/g,

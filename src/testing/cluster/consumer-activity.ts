@@ -1,4 +1,5 @@
-// Tells the cluster when a loop of `node.consume` has work. A consumer is a client, so the node itself does not know.
+// Reports to the test cluster when a `node.consume` loop has work. A consumer is a client, so the node itself does not
+// know.
 import type { Clock, Sleeper } from '../../core/clock.ts'
 import { retryDelayMs } from '../../readers/reactions/reaction.ts'
 

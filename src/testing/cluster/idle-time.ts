@@ -1,4 +1,4 @@
-// Finds out when a cluster has nothing to do, and skips the time until it has.
+// Detects when a cluster is idle, and skips the time until it has work again.
 import type { Sleeper } from '../../core/clock.ts'
 import type { NodeInternals } from '../../node/node-ports.ts'
 import { pause } from '../../time/waiting.ts'
@@ -10,7 +10,7 @@ const pollIntervalMs = 15
 const pollIntervalMsMax = 250
 /** A cluster that stays busy is simulated for this long. That covers an election, and all retries before an event is parked. */
 export const patienceMs = 120_000
-/** The patience after the full one has run out, as it does with a handler that always fails. */
+/** The shorter limit that applies after `patienceMs` has run out, as it does with a handler that always fails. */
 const shortPatienceMs = 2000
 /** `advance` spends at most this long on work in progress, before and after the time that it was asked for. */
 const finishMsMax = 1000
@@ -48,7 +48,7 @@ export function createIdleTime({ world, hasPendingCalls, forbidsSkips }: IdleTim
     if (positions().size > 1) yield 'some nodes have not received all events'
   }
 
-  /** How far the logs are on each node. Nodes that agree share one entry. */
+  /** The log positions of the nodes. Nodes that agree share one entry. */
   const positions = (): ReadonlySet<string> =>
     new Set(
       [...world.machines.values()].flatMap(({ internals }) =>
@@ -101,7 +101,7 @@ export function createIdleTime({ world, hasPendingCalls, forbidsSkips }: IdleTim
   return { settle, advance, reasons: () => [...reasons()] }
 }
 
-/** How far the node knows the logs to be. */
+/** The heads of all data partitions, as this node knows them. */
 export function positionOf({ parts }: NodeInternals): string {
   const heads = parts.feed.heads()
   return parts

@@ -70,14 +70,14 @@ export function toHostedQuery(
   return Object.defineProperty(wrapped, 'name', { value: name })
 }
 
-function checkDirectory(given: string | URL): string {
+function checkDirectory(directory: string | URL): string {
   // Jest has its own module loader, which refuses the hooks that load a config directory.
   if (process.env['JEST_WORKER_ID'] !== undefined)
     throw new GlynError(
       'INVALID_ARGUMENT',
       'configDirectory does not work in Jest. Import the definitions in the test, and pass them as aggregates, queries, handlers and processes.',
     )
-  const path = given instanceof URL ? fileURLToPath(given) : resolve(given)
+  const path = directory instanceof URL ? fileURLToPath(directory) : resolve(directory)
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) return path
   throw new GlynError(
     'INVALID_ARGUMENT',

@@ -24,7 +24,10 @@ const synchronousMethods: ReadonlySet<PropertyKey> = new Set([
 ])
 
 export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynNode {
-  /** Copies the shape of an object. Each method looks up its object anew, because a restart replaces it. */
+  /**
+   * Copies the shape of an object. Each method looks up its object on every call, because a restart replaces the
+   * object.
+   */
   function wrap(find: () => Members, wait: NodeHandleInit['call']): Members {
     const shape = find()
     const handle: Record<PropertyKey, unknown> = {}

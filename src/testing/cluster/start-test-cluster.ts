@@ -82,7 +82,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   function consumeOn(name: TestNodeName): GlynNode['consume'] {
     return async (consumer, handle, consumeOptions) => {
       const { node, internals, sleepers, run } = runningNode(name)
-      // The node reports that this is not a function.
+      // The node validates the argument and reports the error.
       if (typeof handle !== 'function') return await node.consume(consumer, handle, consumeOptions)
       const activity = createConsumerActivity(clock, () => positionOf(internals))
       const tracked: typeof handle = (event, context) =>
@@ -182,9 +182,9 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   }
 
   /** Checks the nodes that a fault or a repair names, and notes its time. */
-  function beginFault(...given: readonly (TestNodeName | undefined)[]): void {
+  function beginFault(...affected: readonly (TestNodeName | undefined)[]): void {
     checkOpen()
-    for (const name of given)
+    for (const name of affected)
       if (!names.some(known => known === name)) throw invalid('the node', name, names.join(', '))
     lastFaultMs = clock.now()
   }

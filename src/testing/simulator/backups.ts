@@ -1,4 +1,4 @@
-// Backups that are made while things break, and the cluster that begins with one of them: everything that held before has to hold on.
+// Takes backups during the fault phase, and restores one into a new cluster in which all invariants must still hold.
 
 import { invariant } from '../../core/assert.ts'
 import { isGlynError } from '../../core/errors.ts'
@@ -25,15 +25,15 @@ import type { VirtualTime } from './virtual-time.ts'
 const pauseMsMax = 3000
 /** An archive accepts only a UUID. */
 const restoredClusterId = '019b76da-a800-7000-8000-000000000002'
-/** So long the leader of a partition may take to say how far it is. */
+/** The maximum delay before the leader of a partition reports its head. */
 const headMsMax = 300
 
 export interface Backups {
-  /** The last one that ends at a restore point, or needs none; null when there was none. */
+  /** The last backup that ends at a restore point or needs none. Null if there is no such backup. */
   taken(): TakenBackup | null
 }
 
-/** Somebody makes backups through any node, one after the other. */
+/** Takes one backup after another, each through a random node. */
 export function startBackups(init: {
   readonly time: VirtualTime
   readonly dice: Dice
@@ -44,7 +44,7 @@ export function startBackups(init: {
   readonly nodes: () => readonly SimulatedNode[]
   readonly disks: () => readonly SimulatedDisk[]
   readonly violated: (text: string) => void
-  /** No restore point is made, and nothing in the cluster needs one. */
+  /** True if backups have no restore point, because nothing in the cluster needs one. */
   readonly isWithoutPoint: boolean
   readonly placeInOrder: () => string | null
   readonly isOver: () => boolean
@@ -94,15 +94,15 @@ export function startBackups(init: {
   function next(): void {
     if (init.isOver()) return
     const nodes = init.nodes()
-    const again = (): void => void time.after(dice.between(1, pauseMsMax), next)
+    const scheduleNext = (): void => void time.after(dice.between(1, pauseMsMax), next)
     if (nodes.length === 0) {
-      again()
+      scheduleNext()
       return
     }
-    take(dice.pick(nodes)).then(again, (error: unknown) => {
+    take(dice.pick(nodes)).then(scheduleNext, (error: unknown) => {
       if (!isGlynError(error)) init.violated(`a backup failed: ${String(error)}`)
       story.tell(`a backup failed: ${String(error)}`)
-      again()
+      scheduleNext()
     })
   }
 
@@ -129,7 +129,7 @@ function backupWithoutPoint({ parts, clock }: RunningNode, dice: Dice): AsyncIte
   })
 }
 
-/** The disk of this node, which is empty, is that of the only node of a new cluster then. */
+/** Restores the backup onto the empty disk of this node, which becomes the only member of a new cluster. */
 export async function restoreTo(
   { peerId, disk }: SimulatedNode,
   { bytes, keys = [], timeMs }: TakenBackup,

@@ -1,5 +1,5 @@
-// What the cluster has committed, as the simulator knows it: one log per partition, built from what the replicas are told.
-// Everything else is measured against it.
+// The test oracle: one reference log per partition, built from the commit notifications of all replicas. Every other
+// check compares what it observes with these logs.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -26,60 +26,62 @@ import type { About } from './story.ts'
 
 export interface CanonicalEntry {
   readonly entry: Entry
-  /** At or above the term in which it was committed. Never falls along the log. */
+  /** An upper bound of the term in which the entry was committed. It never decreases along the log. */
   readonly term: number
   readonly record: CommandRecord | null
 }
 
-/** With the term in which it was known to be committed. */
+/** An entry, with the term in which it was known to be committed. */
 export interface CommittedEntry {
   readonly partition: number
   readonly entry: Entry
   readonly term: number
 }
 
-/** One aggregate, as its committed events made it. */
+/** The committed events and states of one aggregate. */
 export interface AggregateHistory {
   readonly key: AggregateKey
   readonly partition: number
   readonly events: StoredEvent[]
   /** `states[n]` is the state after n events. */
   readonly states: unknown[]
-  /** Index of the entry, by command id. */
+  /** The log index of each command, by command id. */
   readonly commands: Map<string, number>
 }
 
-/** Events of one aggregate may leave the replicas from now on. */
+/** A release allows the replicas to delete events of one aggregate. */
 export interface Release {
   readonly history: AggregateHistory
-  /** The event that says so. */
+  /** The event that records the release. */
   readonly by: StoredEvent
-  /** Those that were not gone before. */
+  /** The events that no earlier release covered. */
   readonly rows: readonly StoredEvent[]
-  /** The first event that stays. */
+  /** The first event that remains, which must be a tombstone. */
   readonly word: StoredEvent | undefined
 }
 
 export interface CanonInit {
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
-  /** True for a command that some client, or a process, has sent to this aggregate. */
+  /** True if a client or a process manager has sent this command to this aggregate. */
   readonly wasAsked: (aggregate: AggregateKey, commandId: string) => boolean
   readonly violated: (text: string, about: About) => void
-  /** Where the cluster was restored from a backup: the entries after these have voters of their own. */
+  /** The positions of the backup that the cluster was restored from. The next entry may replace all voters. */
   readonly restoredThrough?: Positions | undefined
-  /** By aggregate: events through this sequence were released before that backup was complete, and it may lack them. */
+  /**
+   * By aggregate, the last sequence that was released before that backup completed. The backup may lack those events.
+   */
   readonly releasedBefore?: ReadonlyMap<string, number> | undefined
   /** `forget` was called for the subject of this aggregate. */
   readonly mayBeForgotten: (aggregate: AggregateKey) => boolean
   readonly onRelease?: (release: Release) => void
-  /** A command has been committed. `isWhole`: with all that it has changed. */
+  /** Called for each committed command. `isWhole` is false while further entries of the same atomic command follow. */
   readonly onCommand: (history: AggregateHistory, rows: readonly StoredEvent[], isWhole: boolean) => void
 }
 
 export class Canon {
   readonly #init: CanonInit
   readonly #logs = new Map<number, CanonicalEntry[]>()
-  /** Of all data partitions. */
+  /** The entries of all data partitions, in commit order. */
   readonly #order: CommittedEntry[] = []
   readonly #events = new Map<number, StoredEvent[]>()
   readonly #current = new Map<number, StoredEvent[]>()
@@ -88,10 +90,10 @@ export class Canon {
     { readonly index: number; readonly configuration: Configuration }[]
   >()
   readonly #aggregates = new Map<string, AggregateHistory>()
-  /** By aggregate: the last sequence that is released. */
+  /** The last released sequence of each aggregate. */
   readonly released = new Map<string, number>()
 
-  /** What filters have to know. */
+  /** The renamed types, which event filters need. */
   readonly renamed: RenamedTypes
 
   constructor(init: CanonInit) {
@@ -103,17 +105,17 @@ export class Canon {
     return this.#logs.get(partition) ?? []
   }
 
-  /** Everything up to these positions, in the order in which it was committed. */
+  /** Returns all entries up to these positions, in commit order. */
   committedThrough(positions: Positions): readonly CommittedEntry[] {
     return this.#order.filter(({ partition, entry }) => entry.index <= (positions.get(partition) ?? 0))
   }
 
-  /** All committed events of a partition that readers are shown, in order. */
+  /** Returns the committed events of a partition that are visible to readers, in order. */
   events(partition: number): readonly StoredEvent[] {
     return this.#events.get(partition) ?? []
   }
 
-  /** The same as queries and reactions are shown them: upcast. */
+  /** Returns the same events after upcasting, as queries and reactions receive them. */
   current(partition: number): readonly StoredEvent[] {
     return this.#current.get(partition) ?? []
   }
@@ -146,12 +148,12 @@ export class Canon {
     return ends === undefined && carry === undefined
   }
 
-  /** Nodes may be unable to decrypt its events. The canon still has them in plain text. */
+  /** True if nodes may be unable to decrypt the aggregate's events. The oracle still has them in plain text. */
   mayBeForgotten(key: AggregateKey): boolean {
     return this.#init.mayBeForgotten(key)
   }
 
-  /** Readers and replicas may lack it. */
+  /** True if the event was released, so readers and replicas may lack it. */
   mayBeGone = ({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): boolean =>
     sequence <=
     Math.max(
@@ -159,11 +161,11 @@ export class Canon {
       this.#init.releasedBefore?.get(aggregateName({ type, id })) ?? 0,
     )
 
-  /** A replica was told that these entries are committed, in a term that it has reached. */
+  /** Records that a replica was notified of these committed entries. `term` is a term that the replica has reached. */
   committed(
     partition: number,
     entries: readonly Entry[],
-    facts: { readonly term: number; readonly by: string },
+    source: { readonly term: number; readonly by: string },
   ): void {
     let log = this.#logs.get(partition)
     if (log === undefined) {
@@ -174,16 +176,16 @@ export class Canon {
       const known = log[entry.index - 1]
       if (known !== undefined) {
         if (!isKnownHash(entry.hash) || sameBytes(known.entry.hash, entry.hash)) continue
-        const text = `entry ${entry.index} was committed in term ${known.entry.term}, and ${facts.by} was told that another one of term ${entry.term} is`
+        const text = `entry ${entry.index} was committed in term ${known.entry.term}, and ${source.by} was told that another one of term ${entry.term} is`
         this.#init.violated(text, { partition })
         return
       }
       if (entry.index !== log.length + 1) {
-        const text = `${facts.by} was told that ${entry.index} is committed before anyone was told of ${log.length + 1}`
+        const text = `${source.by} was told that ${entry.index} is committed before anyone was told of ${log.length + 1}`
         this.#init.violated(text, { partition })
         return
       }
-      this.#add(partition, log, entry, facts.term)
+      this.#add(partition, log, entry, source.term)
     }
   }
 
@@ -196,7 +198,7 @@ export class Canon {
     this.#addCommand(partition, entry, record)
   }
 
-  /** Majorities of consecutive configurations overlap when at most one voter differs. */
+  /** Checks that at most one voter changes, so that the majorities of consecutive configurations overlap. */
   #addConfiguration(partition: number, entry: Entry): void {
     const list = this.#configurations.get(partition) ?? []
     this.#configurations.set(partition, list)
@@ -282,7 +284,7 @@ function addTo(all: Map<number, StoredEvent[]>, partition: number, rows: readonl
   else known.push(...rows)
 }
 
-/** Nothing came after the word that its events count no more. */
+/** True if the last event of the aggregate is a tombstone. */
 export const hasEnded = (history: AggregateHistory | undefined): boolean =>
   history?.events.at(-1)?.type === removedEventType
 
@@ -296,6 +298,6 @@ const newHistory = (key: AggregateKey, partition: number, definition: AnyAggrega
 
 export const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => {
   if (a.length !== b.length) return false
-  for (let place = 0; place < a.length; place += 1) if (a[place] !== b[place]) return false
+  for (let index = 0; index < a.length; index += 1) if (a[index] !== b[index]) return false
   return true
 }

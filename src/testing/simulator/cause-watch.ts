@@ -1,5 +1,7 @@
-// Whoever reads all events in one order sees no effect before its cause: nothing that a handler or a process did before the event that it was told
-// of, no apology before what made it necessary, and no command before the one that it was sent after. Unless a node has said so meanwhile.
+// Checks that the global order is causal, unless a node has reported meanwhile that it cannot guarantee that:
+// - The effect of a handler or a process manager follows the event that triggered it.
+// - A compensation follows the event that caused the rejection.
+// - A command follows the position that it was sent `after`.
 import type { AggregateKey, Metadata } from '../../core/command.ts'
 import { cutsAggregate } from '../../core/event-order.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
@@ -13,38 +15,38 @@ import type { About } from './story.ts'
 export interface CauseWatch {
   /** The rows of one command were committed. */
   committed(rows: readonly StoredEvent[]): void
-  /** This node ends, and says nothing any more. */
+  /** Collects the last report of a node that is exiting. */
   ends(parts: NodeParts): void
 }
 
 export function createCauseWatch(init: {
   readonly canon: () => Canon
   readonly now: () => number
-  /** Of the nodes that run. */
+  /** The parts of the running nodes. */
   readonly parts: () => readonly NodeParts[]
-  /** What the refusal was based on that led to this command of a process. */
+  /** Returns the event behind the rejection that led a process manager to send this command. */
   readonly refusedBecauseOf: (commandId: string) => string | undefined
-  /** The token that a client has sent with this command. */
+  /** Returns the position token that a client sent with this command. */
   readonly afterOf: (aggregate: AggregateKey, commandId: string) => string | undefined
   readonly violated: (text: string, about: About) => void
 }): CauseWatch {
   const { now, violated } = init
   const committedMs = new Map<string, number>()
-  /** By event: those that have to come before it. */
+  /** By event id, the events that must precede it. */
   const causes = new Map<string, readonly string[]>()
-  /** When a node has said last that effects may come before causes in this partition. */
-  const namedMs = new Map<number, number>()
+  /** By partition, the last time that a node reported that effects may precede their causes. */
+  const reportedMs = new Map<number, number>()
   let dueInOrder: (() => readonly StoredEvent[]) | undefined
   let due: readonly StoredEvent[] = []
-  let placed = new Set<string>()
-  /** Before the first cut of a list nothing has an order that could be wrong. */
+  let ordered = new Set<string>()
+  /** The current list of cuts. Events that were committed before its first cut have no causal guarantee. */
   let list = { id: '', fromMs: 0 }
 
-  function hear(parts: NodeParts): void {
-    for (const partition of parts.order?.unordered()?.partitions ?? []) namedMs.set(partition, now())
+  function collectUnordered(parts: NodeParts): void {
+    for (const partition of parts.order?.unordered()?.partitions ?? []) reportedMs.set(partition, now())
   }
 
-  /** The last event of a partition through this index. */
+  /** Returns the last event of a partition up to this index. */
   const eventAt = (partition: number, index: number): StoredEvent | undefined =>
     init
       .canon()
@@ -53,11 +55,11 @@ export function createCauseWatch(init: {
 
   function causesOf(row: StoredEvent): readonly string[] {
     const { aggregateType: type, aggregateId: id, commandId } = row
-    const isNamed = (cause: string): boolean => {
+    const isReported = (cause: string): boolean => {
       const partition = init.canon().aggregate(keyOf(cause))?.partition ?? 0
-      return (namedMs.get(partition) ?? -1) >= (committedMs.get(cause) ?? 0)
+      return (reportedMs.get(partition) ?? -1) >= (committedMs.get(cause) ?? 0)
     }
-    const told = (JSON.parse(row.metadata) as Metadata)[causationName]
+    const trigger = (JSON.parse(row.metadata) as Metadata)[causationName]
     const refused = init.refusedBecauseOf(commandId)
     const after = [...parseToken(init.afterOf({ type, id }, commandId) ?? '')].flatMap(
       ([partition, index]) => {
@@ -66,22 +68,22 @@ export function createCauseWatch(init: {
       },
     )
     return [
-      ...[told, refused].flatMap(cause => (cause === undefined || isNamed(cause) ? [] : [cause])),
+      ...[trigger, refused].flatMap(cause => (cause === undefined || isReported(cause) ? [] : [cause])),
       ...after,
     ]
   }
 
-  function lookAtOrder(cut: StoredEvent): void {
+  function checkOrder(cut: StoredEvent): void {
     if (cut.aggregateId !== list.id) list = { id: cut.aggregateId, fromMs: now() }
     dueInOrder ??= followOrder(init.canon(), events => events)
     const all = dueInOrder()
-    if (all !== due) placed = new Set()
+    if (all !== due) ordered = new Set()
     due = all
-    for (const event of all.slice(placed.size)) {
+    for (const event of all.slice(ordered.size)) {
       const id = eventIdOf(event)
-      placed.add(id)
+      ordered.add(id)
       const early = (causes.get(id) ?? []).find(
-        cause => !placed.has(cause) && (committedMs.get(cause) ?? 0) > list.fromMs,
+        cause => !ordered.has(cause) && (committedMs.get(cause) ?? 0) > list.fromMs,
       )
       if (early !== undefined)
         violated(`readers of all events in one order get ${id} before ${early}, which it follows from`, event)
@@ -92,8 +94,8 @@ export function createCauseWatch(init: {
     committed(rows) {
       const [first] = rows
       if (first === undefined) return
-      for (const parts of init.parts()) hear(parts)
-      if (first.aggregateType === cutsAggregate.type) lookAtOrder(first)
+      for (const parts of init.parts()) collectUnordered(parts)
+      if (first.aggregateType === cutsAggregate.type) checkOrder(first)
       if (isSystemType(first.aggregateType)) return
       for (const row of rows) {
         committedMs.set(eventIdOf(row), now())
@@ -101,11 +103,11 @@ export function createCauseWatch(init: {
         if (found.length > 0) causes.set(eventIdOf(row), found)
       }
     },
-    ends: hear,
+    ends: collectUnordered,
   }
 }
 
-/** Of an event id, `counter/a/3`. */
+/** Extracts the aggregate from an event id such as `counter/a/3`. */
 function keyOf(id: string): AggregateKey {
   const [type = '', ...rest] = id.split('/')
   return { type, id: rest.slice(0, -1).join('/') }

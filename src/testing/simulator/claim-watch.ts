@@ -1,4 +1,5 @@
-// Who holds which claim, by what is committed: one at a time, and whoever was told that a claim is taken was told the truth.
+// Tracks the holder of each claim (unique value) from the committed events. A claim has one holder at a time, and a
+// command may be rejected for a claim only if another aggregate held it.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { claimsOf } from '../../core/claims.ts'
@@ -6,23 +7,23 @@ import { type AggregateHistory, hasEnded } from './canon.ts'
 
 interface Holding {
   readonly by: string
-  /** Commits of claiming aggregates before it began, and before it ended. */
+  /** The interval in which the claim was held, counted in commits of aggregates that have claims. */
   readonly from: number
   to: number
 }
 
 export class ClaimWatch {
-  /** By claim, the last one at the end. */
+  /** The holdings of each claim, oldest first. */
   readonly #holdings = new Map<string, Holding[]>()
   readonly #claims = new Map<string, readonly string[]>()
   #commits = 0
 
-  /** Names a moment. */
+  /** The current logical time: the number of commits so far. */
   get now(): number {
     return this.#commits
   }
 
-  /** What is wrong now, in words; null when nothing is. */
+  /** Records a commit. Returns the violation, or null. */
   committed(definition: AnyAggregate, history: AggregateHistory): string | null {
     const { key, states } = history
     if (definition.claims === undefined) return null
@@ -46,7 +47,7 @@ export class ClaimWatch {
     return null
   }
 
-  /** Whether another aggregate has held it at some time since that moment. */
+  /** Whether another aggregate has held the claim at any logical time after `since`. */
   wasTaken(
     claim: string,
     { aggregate, since }: { readonly aggregate: string; readonly since: number },

@@ -1,5 +1,5 @@
-// Those who use the cluster: they ask any node, lose patience, ask again with the same command id through another one, and
-// remember what they were told.
+// Simulated clients. A client calls a random node, retries with the same command id after a timeout, and records each
+// response in the ledger.
 
 import { orConflict } from '../../aggregates/outcomes.ts'
 import { readForLeader } from '../../api/execute-options.ts'
@@ -26,31 +26,32 @@ import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { About, Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
-/** As those of a node, and when to give up. */
+/** The command options of a node, plus a limit on the number of attempts. */
 export interface SimulatedExecuteOptions extends CommandOptions {
   readonly commandId?: string
   readonly retry?: boolean
   readonly attempts?: number
 }
 
-/** An aggregate as it was read. */
+/** The state of an aggregate, as `load` returned it. */
 export interface SimulatedState<State = unknown> {
   readonly state: State
   readonly sequence: number
   readonly position: Position
 }
 
-/** What a workload has to ask with. */
+/** The client that a workload uses to call the cluster. */
 export interface SimulatedClient {
-  /** 0, 1, 2, … */
+  /** The index of the client, starting at 0. */
   readonly number: number
-  /** Chance of its own, from the seed. */
+  /** The client's own random number generator, derived from the seed. */
   readonly dice: Dice
   /**
-   * Sends a command, again and again with the same id and through other nodes, until there is an answer. With `attempts`
-   * it gives up after so many and throws OUTCOME_UNKNOWN; the simulator finds out what became of it in the end. `retry`: it was
-   * given up before; `expectedSequence`, `unless`: throws SEQUENCE_CONFLICT where something has happened. Throws AGGREGATE_ENDED and
-   * OUTCOME_REMOVED where events are removed. All as in `execute` of a node.
+   * Sends a command, and retries it with the same id through random nodes until it has an outcome. With `attempts`, it
+   * throws OUTCOME_UNKNOWN after that many attempts, and the simulator resolves the outcome at the end of the run.
+   *
+   * The rest works as in a node's `execute`. `retry` marks a command that was abandoned earlier. `expectedSequence` and
+   * `unless` throw SEQUENCE_CONFLICT on a conflict. Removed events cause AGGREGATE_ENDED or OUTCOME_REMOVED.
    */
   execute<Definition extends AnyAggregate>(
     aggregate: Definition,
@@ -58,16 +59,16 @@ export interface SimulatedClient {
     command: CommandOf<Definition>,
     options?: SimulatedExecuteOptions,
   ): Promise<OutcomeOf<Definition>>
-  /** The same, by the name of the aggregate type. */
+  /** Sends a command to an aggregate whose type is given by name. */
   execute(type: string, id: string, command: Command, options?: SimulatedExecuteOptions): Promise<Outcome>
-  /** The state of an aggregate as of now, or later; asked until there is an answer. */
+  /** Reads the state of an aggregate linearizably, and retries until it gets a response. */
   load<Definition extends AnyAggregate>(
     aggregate: Definition,
     id: string,
   ): Promise<SimulatedState<StateOf<Definition>>>
-  /** The same, by the name of the aggregate type. */
+  /** Reads the state of an aggregate whose type is given by name. */
   load(type: string, id: string): Promise<SimulatedState>
-  /** An answer of a query on some node that has seen everything that this client was told of. */
+  /** Asks a query on a random node. The answer reflects all commands that were acknowledged to this client. */
   query(
     query: string | AnyQuery,
     question: string,
@@ -75,9 +76,9 @@ export interface SimulatedClient {
   ): Promise<unknown>
   /** Waits in virtual time. */
   pause(ms: number): Promise<void>
-  /** How many events of the aggregate this client was told of by the answers to its commands. */
+  /** Returns the highest sequence of the aggregate in the outcomes of this client's commands. */
   seen(aggregate: string | AnyAggregate, id: string): number
-  /** A claim of the workload: the run fails with this text when it does not hold. */
+  /** Asserts a condition. If it is false, the run fails with this text. */
   expect(claim: boolean, text: string): void
 }
 
@@ -87,9 +88,9 @@ export interface ClientInit {
   readonly time: VirtualTime
   readonly story: Story
   readonly ledger: Ledger
-  /** Those worth asking. */
+  /** The nodes that can receive requests. */
   readonly nodes: () => readonly SimulatedNode[]
-  /** How late the next request arrives. Its client may have given up by then. */
+  /** The delay of the next request. The client may time out before the request arrives. */
   readonly requestDelayMs: () => number
   readonly violated: (text: string, about: About) => void
 }
@@ -99,36 +100,36 @@ const timeoutMsMax = 4000
 const lostMsMax = 300
 const pauseMsMax = 200
 
-/** The simulator's side of a client. */
+/** A client, with the methods that only the simulator calls. */
 export interface ClientHandle extends SimulatedClient {
-  /** Finds out what became of every command that was given up. */
+  /** Retries every abandoned command until its outcome is known. */
   settle(): Promise<void>
-  /** The workload threw: a violation, unless it is about a command that was given up, or about events that are removed. */
+  /** Reports an error of the workload as a violation, unless it concerns an abandoned command or removed events. */
   complain(error: unknown): void
 }
 
 export function createClient(init: ClientInit): ClientHandle {
   const { dice, time, story, ledger } = init
   const unsettled = new Set<CommandEnvelope>()
-  /** What this client was told of, by partition. */
+  /** The highest index that was acknowledged to this client, by partition. */
   const positions = new Map<number, number>()
   const sequences = new Map<string, number>()
   let commands = 0
 
   const pause = (ms: number): Promise<void> => new Promise(resolve => time.after(ms, resolve))
 
-  /** One question to one node. Nobody waits for ever. */
-  function ask<T>(
+  /** Sends one request to one node, with a timeout. */
+  function request<T>(
     node: SimulatedNode,
     timeoutMs: number,
     action: (running: RunningNode) => Promise<T>,
   ): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const delayMs = init.requestDelayMs()
-      // The connection of a late one is lost: its client learns it soon, and what is on its way arrives all the same.
-      const patienceMs = delayMs === 0 ? timeoutMs * 1.5 : dice.between(1, lostMsMax)
-      const cancel = time.after(patienceMs, () =>
-        reject(new GlynError('OUTCOME_UNKNOWN', `${node.peerId} did not answer in ${patienceMs} ms`)),
+      // A delayed request models a lost connection: the client fails soon, but the request still arrives.
+      const waitMs = delayMs === 0 ? timeoutMs * 1.5 : dice.between(1, lostMsMax)
+      const cancel = time.after(waitMs, () =>
+        reject(new GlynError('OUTCOME_UNKNOWN', `${node.peerId} did not answer in ${waitMs} ms`)),
       )
       time.after(dice.between(0.1, 1) + delayMs, () => {
         node.call(action).then(
@@ -145,8 +146,8 @@ export function createClient(init: ClientInit): ClientHandle {
     })
   }
 
-  /** Throws what no other node and no later time would cure. */
-  async function again<T>(
+  /** Retries transient errors on random nodes, and throws permanent ones. */
+  async function withRetries<T>(
     what: string,
     { attemptsMax, retry = false }: { readonly attemptsMax: number; readonly retry?: boolean },
     attempt: (node: SimulatedNode, timeoutMs: number, isRetry: boolean) => Promise<T>,
@@ -158,8 +159,8 @@ export function createClient(init: ClientInit): ClientHandle {
         try {
           return await attempt(dice.pick(nodes), dice.integer(timeoutMsMin, timeoutMsMax), isRetry)
         } catch (error) {
-          if (isForEver(error)) throw error
-          if (!isPassing(error)) {
+          if (isPermanent(error)) throw error
+          if (!isTransient(error)) {
             init.violated(`${what} failed for good: ${String(error)}`, {})
             throw error
           }
@@ -181,10 +182,10 @@ export function createClient(init: ClientInit): ClientHandle {
     const { aggregate, command, ...options } = envelope
     const send = ({ api }: RunningNode): Promise<Outcome> =>
       api.execute(aggregate.type, aggregate.id, command, { ...options, timeoutMs })
-    const outcome = await ask(node, timeoutMs, send).catch((error: unknown): Outcome => {
-      if (isForEver(error)) ledger.refusedForEver(envelope, error.code)
+    const outcome = await request(node, timeoutMs, send).catch((error: unknown): Outcome => {
+      if (isPermanent(error)) ledger.refusedForEver(envelope, error.code)
       if (!hasCode(error, 'SEQUENCE_CONFLICT')) throw error
-      // An answer as well.
+      // A conflict is an outcome too, so the ledger checks it.
       const { code, message, details } = error
       return { type: 'rejected', commandId: envelope.commandId, code, message, details }
     })
@@ -201,16 +202,16 @@ export function createClient(init: ClientInit): ClientHandle {
     const what = `command ${commandId} (${command.type} of ${name})`
     unsettled.add(envelope)
     try {
-      const outcome = await again(what, options, (node, timeoutMs, isRetry) => {
+      const outcome = await withRetries(what, options, (node, timeoutMs, isRetry) => {
         const sent = asRetry(envelope, isRetry)
         const first = attemptCommand(sent, node, timeoutMs)
-        // Somebody pressed the button twice.
+        // Some requests are sent twice at once, as after a double click.
         if (dice.chance(0.05)) attemptCommand(sent, dice.pick(init.nodes()), timeoutMs).catch(() => {})
         return first
       })
       unsettled.delete(envelope)
       const partition = outcome.type === 'accepted' ? { partition: outcome.position.partition } : {}
-      story.tell(`${what} ${inWords(outcome)}`, { aggregate: name, ...partition })
+      story.tell(`${what} ${describeOutcome(outcome)}`, { aggregate: name, ...partition })
       if (outcome.type === 'accepted') {
         const { partition, index } = outcome.position
         positions.set(partition, Math.max(positions.get(partition) ?? 0, index))
@@ -218,7 +219,7 @@ export function createClient(init: ClientInit): ClientHandle {
       }
       return outcome
     } catch (error) {
-      if (isForEver(error)) unsettled.delete(envelope)
+      if (isPermanent(error)) unsettled.delete(envelope)
       story.tell(`${what} has no answer: ${String(error)}`, { aggregate: name })
       throw error
     }
@@ -236,12 +237,12 @@ export function createClient(init: ClientInit): ClientHandle {
       for (const envelope of unsettled)
         await execute(envelope, { attemptsMax: Number.POSITIVE_INFINITY, retry: true }).catch(
           (error: unknown) => {
-            if (!isForEver(error)) throw error
+            if (!isPermanent(error)) throw error
           },
         )
     },
     complain(error) {
-      if (!hasCode(error, 'OUTCOME_UNKNOWN') && !isForEver(error))
+      if (!hasCode(error, 'OUTCOME_UNKNOWN') && !isPermanent(error))
         init.violated(`the workload failed: ${String(error)}`, {})
     },
     execute: async (
@@ -260,15 +261,15 @@ export function createClient(init: ClientInit): ClientHandle {
         metadata: {},
         ...readForLeader(options, id),
       }
-      // The definition says what it is; nothing at run time tells one from the other.
+      // The outcome's type follows from the definition, and cannot be checked at run time.
       return orConflict(await execute(envelope, { attemptsMax: attempts, retry }), envelope) as never
     },
     load: (named: string | AnyAggregate, id: string): Promise<never> => {
       const aggregate = { type: typeOf(named), id }
       const what = `loading ${aggregateName(aggregate)}`
-      return again(what, { attemptsMax: Number.POSITIVE_INFINITY }, async (node, timeoutMs) => {
+      return withRetries(what, { attemptsMax: Number.POSITIVE_INFINITY }, async (node, timeoutMs) => {
         const asked = ledger.reads(aggregate, node.peerId)
-        const loaded = await ask(node, timeoutMs, ({ api }) =>
+        const loaded = await request(node, timeoutMs, ({ api }) =>
           api.loadAggregate(aggregate.type, id, { timeoutMs }),
         )
         ledger.loaded(asked, loaded)
@@ -277,12 +278,12 @@ export function createClient(init: ClientInit): ClientHandle {
     },
     query: (query, question, parameters = {}) => {
       const name = nameOfQuery(query)
-      return again(
+      return withRetries(
         `question ${question} to query ${name}`,
         { attemptsMax: Number.POSITIVE_INFINITY },
         (node, timeoutMs) => {
           const after = positions.size === 0 ? {} : { after: formatToken(positions) }
-          return ask(node, timeoutMs, ({ api }) =>
+          return request(node, timeoutMs, ({ api }) =>
             api.query(name, question, parameters, { ...after, timeoutMs }),
           )
         },
@@ -291,19 +292,19 @@ export function createClient(init: ClientInit): ClientHandle {
   }
 }
 
-function inWords(outcome: Outcome): string {
+function describeOutcome(outcome: Outcome): string {
   if (outcome.type === 'rejected') return `rejected: ${outcome.code}`
   const { events, sequence, position, replayed } = outcome
   if (events.length === 0) return `accepted without events at sequence ${sequence}`
   return `accepted as sequence ${sequence} in entry ${position.index}${replayed ? ', once more' : ''}`
 }
 
-/** Answers as well, which the ledger judges. */
-const isForEver = (error: unknown): error is GlynError =>
+/** Permanent refusals are outcomes too, which the ledger checks. */
+const isPermanent = (error: unknown): error is GlynError =>
   hasCode(error, 'AGGREGATE_ENDED', 'OUTCOME_REMOVED', 'SUBJECT_FORGOTTEN')
 
-/** Another node, or the same a little later, may say more. What an aggregate or a query throws here, the simulator made it throw. */
-const isPassing = (error: unknown): boolean =>
+/** True if a retry may succeed. Aggregates and queries throw here only because the simulator injects errors. */
+const isTransient = (error: unknown): boolean =>
   isGlynError(error) &&
   (error.retryable ||
     isKeyStoreFailure(error) ||

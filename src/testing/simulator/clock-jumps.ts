@@ -1,14 +1,15 @@
-// Somebody sets the clocks of the nodes wrong, again and again. It has dice of its own: all else is the same run as with right clocks.
+// Makes the wall clocks of the nodes jump repeatedly. It has its own random stream, so it does not change the other
+// choices of a seed.
 import type { Dice } from './seeded-random.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const pauseMsMax = 600
-/** A correction, a wrong zone, a wrong year, and right again. */
+/** The offsets model a small correction, a wrong time zone, a wrong year and the correct time. */
 const offsetsMs = [2000, 3_600_000, 365 * 86_400_000, 0]
 
-/** Returns how to end it: all clocks are set right then. */
+/** Returns a function that stops the jumps and corrects all clocks. */
 export function startClockJumps(init: {
   readonly time: VirtualTime
   readonly dice: Dice

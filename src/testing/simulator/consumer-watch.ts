@@ -13,7 +13,7 @@ export interface ConsumerWatch {
   committed(rows: readonly StoredEvent[]): void
   /** A worker received these events for a request that it sent at `sentMs`. */
   received(pulled: PulledEvents, sentMs: number): void
-  /** A worker is about to tell the cluster that it has handled these events. */
+  /** A worker is about to acknowledge these events. */
   handled(events: readonly EventEnvelope[]): void
   /** The cluster has confirmed the acknowledgement of these events. */
   acknowledged(events: readonly EventEnvelope[], lease: string): void
@@ -42,7 +42,7 @@ export function createConsumerWatch(init: {
   const indexes = new Map<string, number>()
   /** Only the last event of a command moves the stored checkpoint. */
   const lastOfCommand = new Set<string>()
-  /** By event id. */
+  /** The confirmed acknowledgements, by event id. */
   const confirmed = new Map<string, { readonly atMs: number; readonly term: number }>()
 
   function streamOf(aggregate: AggregateKey): Stream {
@@ -66,17 +66,17 @@ export function createConsumerWatch(init: {
       const next = new Map<Stream, number>()
       for (const event of events) {
         const about = { partition: event.position.partition, aggregate: aggregateName(event.aggregate) }
-        const complain = (text: string): void => init.violated(`consumer ${init.name} ${text}`, about)
+        const report = (text: string): void => init.violated(`consumer ${init.name} ${text}`, about)
         const stream = streamOf(event.aggregate)
         const index = indexes.get(event.id) ?? stream.rows.length
         const due = Math.max(stream.handled, next.get(stream) ?? 0)
         const difference = differenceOf(stream.rows[Math.min(index, due)], event)
-        if (difference !== null) complain(difference)
+        if (difference !== null) report(difference)
         next.set(stream, index + 1)
         // A deposed leader may still deliver from its old checkpoint.
         const ack = confirmed.get(event.id)
         if (ack !== undefined && ack.atMs < sentMs && ack.term <= termOf(lease))
-          complain(`got ${event.id} again, although its acknowledgement was confirmed`)
+          report(`got ${event.id} again, although its acknowledgement was confirmed`)
       }
     },
     handled(events) {

@@ -1,4 +1,5 @@
-// What a healed cluster must come to by itself, and what then must be the same everywhere.
+// Checks that a healed cluster converges without intervention, and that all replicas and read models are equal
+// afterwards.
 import { isDeepStrictEqual } from 'node:util'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { controllerPlacement, placementChanges } from '../../cluster/wanted-placement.ts'
@@ -19,9 +20,9 @@ import type { About } from './story.ts'
 export interface ConvergenceInit {
   readonly canon: Canon
   readonly partitions: number
-  /** Those that belong to the cluster. */
+  /** The members of the cluster. */
   readonly nodes: readonly SimulatedNode[]
-  /** Peer ids of those that are gone for ever. */
+  /** The peer ids of the nodes that are permanently gone. */
   readonly gone: readonly string[]
   readonly readers: readonly FeedReader[]
   readonly queries: readonly AnyQuery[]
@@ -31,7 +32,7 @@ export interface ConvergenceInit {
 
 type Nodes = Pick<ConvergenceInit, 'nodes' | 'gone' | 'partitions'>
 
-/** The first replica that is not in its place, or null. Clients may go on meanwhile. */
+/** Describes the first difference from the wanted placement, or returns null. Clients may still be active. */
 export function whatIsOutOfPlace(init: Nodes): { readonly text: string; readonly about: About } | null {
   const { nodes, partitions } = init
   for (const { peerId, state, failure } of nodes) {
@@ -55,22 +56,22 @@ export function whatIsOutOfPlace(init: Nodes): { readonly text: string; readonly
   if (unplanned !== undefined)
     return { text: `partition ${unplanned} is not planned anew`, about: { partition: Number(unplanned) } }
   for (let partition = controllerPartition; partition <= partitions; partition += 1) {
-    const found = whoHolds(nodes, state, partition)
+    const found = inspectReplicas(nodes, state, partition)
     if (typeof found === 'string') return { text: found, about: { partition } }
   }
   return null
 }
 
-/** The first thing that is not as it should be, or null. */
+/** Describes the first thing that has not converged, or returns null. */
 export function whatIsMissing(
   init: ConvergenceInit,
 ): { readonly text: string; readonly about: About } | null {
   const { canon, nodes, partitions } = init
-  const outOfPlace = whatIsOutOfPlace(init)
-  if (outOfPlace !== null) return outOfPlace
+  const misplaced = whatIsOutOfPlace(init)
+  if (misplaced !== null) return misplaced
   const [first] = nodes
   for (let partition = controllerPartition; partition <= partitions; partition += 1) {
-    const text = first?.parts === undefined ? null : whatPartitionMisses(init, first.parts.state(), partition)
+    const text = first?.parts === undefined ? null : findPartitionLag(init, first.parts.state(), partition)
     if (text !== null) return { text, about: { partition } }
   }
   for (const reader of init.readers) {
@@ -97,8 +98,11 @@ export function whatIsMissing(
   return undone === null ? null : { text: undone, about: {} }
 }
 
-/** Who leads a partition that all of its replicas hold, and what they say; or what is not so. */
-function whoHolds(
+/**
+ * Returns the leader and the status of each replica if the partition is placed as wanted. Otherwise returns the
+ * problem.
+ */
+function inspectReplicas(
   nodes: readonly SimulatedNode[],
   state: ClusterState,
   partition: number,
@@ -119,12 +123,12 @@ function whoHolds(
   return { leader, statuses }
 }
 
-function whatPartitionMisses(
+function findPartitionLag(
   { canon, nodes }: ConvergenceInit,
   state: ClusterState,
   partition: number,
 ): string | null {
-  const found = whoHolds(nodes, state, partition)
+  const found = inspectReplicas(nodes, state, partition)
   if (typeof found === 'string') return found
   const { leader, statuses } = found
   const { voters, learners } = leader.configuration
@@ -134,7 +138,7 @@ function whatPartitionMisses(
     if (status === undefined || status.commitIndex !== committed) {
       return `${peerIdOf(id)} is at ${status?.commitIndex ?? 'nothing'} of ${committed}`
     }
-    // A write that began while its disk was slow may still be under way.
+    // A write that started while the disk was slow may still be in progress.
     if (status.durableIndex < committed)
       return `${peerIdOf(id)} has written ${status.durableIndex} of ${committed}`
   }
@@ -164,15 +168,15 @@ const sameMembers = (a: readonly string[], b: readonly string[]): boolean =>
   [...a].sort().join() === [...b].sort().join()
 const names = (ids: readonly string[]): string => ids.map(peerIdOf).join(', ') || 'nobody'
 
-/** What is not the same on every replica and in every read model of a cluster that has converged. */
+/** Describes the first replica or read model of a converged cluster that differs from the oracle, or returns null. */
 export function whatDiffers(init: ConvergenceInit): { readonly text: string; readonly about: About } | null {
   const { canon, nodes, partitions, queries } = init
   for (const node of nodes) {
     for (let partition = controllerPartition; partition <= partitions; partition += 1) {
-      const text = whatLogDiffers(canon, node, partition)
+      const text = findLogDifference(canon, node, partition)
       if (text !== null) return { text, about: { partition } }
     }
-    const snapshot = whatStoreDiffers(init, node)
+    const snapshot = findStoreDifference(init, node)
     if (snapshot !== null) return snapshot
     for (const query of queries) {
       const database = node.database(query.name)
@@ -184,11 +188,11 @@ export function whatDiffers(init: ConvergenceInit): { readonly text: string; rea
         const all = dueTo(query, canon, canon.current(partition))
         const due = all.length
         const counted = handled.get(partition) ?? 0
-        const aside = parked.get(partition) ?? 0
-        const lacking = due - counted - aside
-        // It counts what was removed only when a later event comes.
+        const parkedCount = parked.get(partition) ?? 0
+        const lacking = due - counted - parkedCount
+        // A query counts removed events only when it receives a later event.
         if (lacking === 0 || (lacking > 0 && lacking <= all.filter(canon.mayBeGone).length)) continue
-        const text = `query ${query.name} on ${node.peerId} has handled ${counted} and parked ${aside} events of ${due}`
+        const text = `query ${query.name} on ${node.peerId} has handled ${counted} and parked ${parkedCount} events of ${due}`
         return { text, about: { partition } }
       }
     }
@@ -196,7 +200,7 @@ export function whatDiffers(init: ConvergenceInit): { readonly text: string; rea
   return null
 }
 
-function whatLogDiffers(
+function findLogDifference(
   canon: Canon,
   { peerId, disk, parts }: SimulatedNode,
   partition: number,
@@ -212,8 +216,8 @@ function whatLogDiffers(
   return `the log of ${peerId} differs from the others at ${log.length} or before`
 }
 
-/** The rows and the snapshots of every aggregate that rests on this disk. */
-function whatStoreDiffers(
+/** Compares the events and snapshots of every aggregate on this disk with the oracle. */
+function findStoreDifference(
   { canon, aggregates }: ConvergenceInit,
   { peerId, disk, parts }: SimulatedNode,
 ): { readonly text: string; readonly about: About } | null {
@@ -231,7 +235,9 @@ function whatStoreDiffers(
     if (
       gone + rows.length !== events.length ||
       !events.slice(0, gone).every(canon.mayBeGone) ||
-      rows.some((row, place) => row.sequence !== gone + place + 1 || row.data !== events[gone + place]?.data)
+      rows.some(
+        (row, offset) => row.sequence !== gone + offset + 1 || row.data !== events[gone + offset]?.data,
+      )
     ) {
       return {
         text: `${peerId} holds ${rows.length} events of ${aggregateName(key)}, not the ${events.length} that are committed`,

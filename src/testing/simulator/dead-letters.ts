@@ -1,5 +1,5 @@
-// An operator who retries the dead letters of handlers and processes. Only listed entries are retried, one by one, so an event that is neither
-// handled nor listed keeps the cluster from converging.
+// An operator that retries the dead letters of handlers and process managers. Only listed entries are retried, one by
+// one, so an event that is neither handled nor listed keeps the cluster from converging.
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { isGlynError } from '../../core/errors.ts'
 import { type RefusedCommands, refusedType } from '../../readers/dead-letters/refused-commands.ts'

@@ -1,4 +1,5 @@
-// What a healed cluster goes through where events are removed: all goes that is due, a machine is replaced, and commands of long ago come again.
+// The final phases of a simulation that removes events: wait for all due removals, replace a node, and retry commands
+// whose events were removed.
 import type { Canon } from './canon.ts'
 import type { ClientHandle } from './client.ts'
 import { refusedCommandsOf } from './dead-letters.ts'
@@ -25,23 +26,26 @@ export async function seeEndsThrough(init: {
 }): Promise<void> {
   const { dice, story, fleet, canon, ledger, ends, client, phases, isViolated } = init
 
-  /** As people do: what was put aside is handled by now, and what is still on a list holds up its instance. */
+  /**
+   * Drops the remaining refused commands, as an operator would, because each one blocks the removal of its instance.
+   * Parked events have been handled by now.
+   */
   function clearLists(): void {
     const [node] = fleet.ready()
-    // What fails is tried again at the next poll.
+    // A failed call is repeated at the next poll.
     for (const { process, entry } of refusedCommandsOf(canon))
       node
         ?.call(({ api }) => api.processes.dropRefused(process, { of: entry }, { timeoutMs: dropTimeoutMs }))
         .catch(() => {})
   }
 
-  const allGoes = (what: string, isDone: () => string | null = () => null): Promise<void> =>
+  const awaitRemovals = (what: string, isDone: () => string | null = () => null): Promise<void> =>
     phases.converge(convergenceMsMax, what, () => {
       clearLists()
       return isDone() ?? ends.whatStays()
     })
 
-  await allGoes('what is due is removed')
+  await awaitRemovals('what is due is removed')
   if (isViolated()) return
 
   if (dice.chance(0.5)) {
@@ -49,11 +53,11 @@ export async function seeEndsThrough(init: {
     const next = fleet.addNode('full')
     story.tell(`${next.peerId} takes the place of ${old.peerId}`)
     fleet.start(next)
-    await allGoes('a new machine has what is left')
+    await awaitRemovals('a new machine has what is left')
     if (isViolated()) return
-    // It ends when it has left.
+    // The node exits once it has left, which may fail this call.
     old.call(({ api }) => api.leave()).catch(error => old.isGone || client.complain(error))
-    await allGoes('the old machine leaves', () => (old.isGone ? null : `${old.peerId} is a member`))
+    await awaitRemovals('the old machine leaves', () => (old.isGone ? null : `${old.peerId} is a member`))
     if (isViolated()) return
   }
 
@@ -68,5 +72,5 @@ export async function seeEndsThrough(init: {
       .execute(aggregate.type, aggregate.id, command, { commandId, retry: true })
       .catch(client.complain)
       .finally(() => (open -= 1))
-  await allGoes('late retries are answered', () => (open === 0 ? null : `${open} are not`))
+  await awaitRemovals('late retries are answered', () => (open === 0 ? null : `${open} are not`))
 }

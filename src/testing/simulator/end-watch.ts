@@ -1,4 +1,5 @@
-// Events that go, measured against what is committed: none before its time, none that somebody has not handled, and in the end all that are due.
+// Checks the removal of events: no event is removed before its retention has expired or before every reader has handled
+// it, and all due events are removed eventually.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { durationMs } from '../../core/delay.ts'
@@ -21,22 +22,22 @@ import type { SimulatedConsumers } from './simulated-consumers.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { About } from './story.ts'
 
-/** What is kept longer is not waited for. */
+/** The simulation does not wait for longer retention periods. */
 const keepMsAwaited = 10_000
 
 type Reason = NonNullable<Removed['reason']>
 
 export interface EndWatch {
-  /** Something is meant to go. */
+  /** True if any definition has a finite retention period. */
   readonly hasRules: boolean
   /** Some query needs the events that `ends` or `carry` would remove. */
   readonly isRemovalDisabled: boolean
-  /** The same query, of which it is noted what it has handled on this node. */
+  /** Wraps a query to record the events that it handles on this node. */
   watch(query: AnyQuery, on: string): AnyQuery
   /** The rows of one command were committed. */
   committed(history: AggregateHistory, rows: readonly StoredEvent[]): void
   released(release: Release): void
-  /** The first thing that is due to go and is still there, or null. */
+  /** Describes the first overdue removal, or returns null. */
   whatStays(): string | null
 }
 
@@ -47,12 +48,12 @@ export function createEndWatch(init: {
   readonly processes: readonly AnyProcess[]
   readonly reactions: Pick<ReactionWatch, 'whoLacks'>
   readonly consumers: Pick<SimulatedConsumers, 'whoLacks'>
-  /** Those that belong to the cluster. */
+  /** The members of the cluster. */
   readonly nodes: () => readonly SimulatedNode[]
   readonly now: () => number
-  /** Clocks run so much faster, at most. */
+  /** The maximum rate at which a clock runs fast. */
   readonly clockDriftMax: number
-  /** It was committed in the cluster that this one was restored from, which has answered for it. */
+  /** True if the event was committed before the restore, so the original cluster has checked it. */
   readonly isRestored: (row: StoredEvent) => boolean
   readonly violated: (text: string, about: About) => void
 }): EndWatch {
@@ -66,19 +67,22 @@ export function createEndWatch(init: {
     ...init.processes.map(({ name, keepFor }) => [`ended/${instanceType(name)}`, keepFor] as const),
   ])
   const committedMs = new WeakMap<StoredEvent, number>()
-  /** By node and query: since when it runs, and all that it has ever handled. A crash may take some of that back. */
+  /**
+   * By node and query, the start time and every event that the query has ever handled. A crash may roll some of them
+   * back.
+   */
   const readers = new Map<string, { readonly sinceMs: number; readonly handled: Set<string> }>()
 
   const isNeeded = (type: string): boolean =>
     processOf(type) === undefined &&
     init.queries.some(({ needsEnded = true, filter = {} }) => needsEnded && readsType(filter, { type }))
 
-  /** NaN: for ever. */
+  /** Returns NaN if the events are kept permanently. */
   function keepMsOf(type: string, reason: Reason): number {
     return isNeeded(type) ? Number.NaN : durationMs(keepFor.get(`${reason}/${type}`))
   }
 
-  /** The event with which these have come to an end; undefined where they have not. */
+  /** Returns the event that ended the aggregate within its first `count` events, or undefined. */
   function endOf({ key, events, states }: AggregateHistory, count: number): StoredEvent | undefined {
     const before = events.slice(0, count)
     if (processOf(key.type) !== undefined) {
@@ -99,12 +103,15 @@ export function createEndWatch(init: {
     const keepMs = keepMsOf(since.aggregateType, reason)
     if (Number.isNaN(keepMs)) return 'they are to stay for ever, or a query needs them'
     const keptMs = now() - (committedMs.get(since) ?? 0)
-    // Ages are whole milliseconds.
+    // Ages are rounded to whole milliseconds.
     if (init.isRestored(since) || keptMs * (1 + init.clockDriftMax) + 1 >= keepMs) return null
     return `only ${Math.floor(keptMs)} of ${keepMs} ms have passed`
   }
 
-  /** Queries that have begun after `sinceMs` are built from what is left. */
+  /**
+   * Names a reader that still needs the event. Queries that started after `sinceMs` are exempt, because they are built
+   * from the remaining events.
+   */
   function whoLacks(row: StoredEvent, sinceMs: number): string | null {
     const canon = init.canon()
     const isRemoved = (peerId: string): boolean =>
@@ -119,10 +126,10 @@ export function createEndWatch(init: {
         if (lacked !== undefined && !isRemoved(peerId))
           return `query ${query.name} on ${peerId} has not handled ${eventIdOf(lacked)}`
       }
-    return init.reactions.whoLacks(row) ?? init.consumers.whoLacks(row) ?? whoseTimerNeeds(row)
+    return init.reactions.whoLacks(row) ?? init.consumers.whoLacks(row) ?? findBlockingTimer(row)
   }
 
-  function whoseTimerNeeds({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): string | null {
+  function findBlockingTimer({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): string | null {
     for (const { key, states } of init.canon().aggregates()) {
       if (processOf(key.type) === undefined) continue
       for (const [name, { again }] of Object.entries((states.at(-1) as InstanceState).timers))
@@ -132,11 +139,11 @@ export function createEndWatch(init: {
     return null
   }
 
-  function complain({ key, partition }: AggregateHistory, what: string, why: string | null): void {
+  function report({ key, partition }: AggregateHistory, what: string, why: string | null): void {
     if (why !== null) init.violated(`${what}, though ${why}`, { partition, aggregate: aggregateName(key) })
   }
 
-  function whatStaysOf(history: AggregateHistory): string | null {
+  function findOverdueRemovalOf(history: AggregateHistory): string | null {
     const { key, partition, events } = history
     const isAwaited = (reason: Reason): boolean => keepMsOf(key.type, reason) <= keepMsAwaited
     const through = init.canon().releasedThrough(key)
@@ -146,7 +153,7 @@ export function createEndWatch(init: {
         const reason = reasonOf(row)
         return reason !== undefined && isAwaited(reason)
       })
-    if (isDue && events.every(row => whoseTimerNeeds(row) === null))
+    if (isDue && events.every(row => findBlockingTimer(row) === null))
       return `the time of events of ${aggregateName(key)} is over, and they are not released`
     const range = { partition, fromSequence: 1, throughIndex: init.canon().log(partition).length, limit: 1 }
     const keeping = (through === 0 ? [] : init.nodes()).find(
@@ -184,19 +191,19 @@ export function createEndWatch(init: {
       if (word === undefined || reasonOf(word) !== 'ended' || init.isRestored(word)) return
       const end = endOf(history, word.sequence - 1)
       const why = end === undefined ? 'its last command is no end' : whyTooEarly(end, 'ended')
-      complain(history, `${aggregateName(history.key)} is ended`, why)
+      report(history, `${aggregateName(history.key)} is ended`, why)
     },
     released({ history, by, rows, word }) {
       if (init.isRestored(by)) return
       const what = `events of ${aggregateName(history.key)} are released`
       const reason = word && reasonOf(word)
-      if (word === undefined || reason === undefined) return complain(history, what, 'no word follows them')
-      if (reason === 'carried') complain(history, what, whyTooEarly(word, reason))
-      for (const row of rows) complain(history, what, whoLacks(row, committedMs.get(word) ?? 0))
+      if (word === undefined || reason === undefined) return report(history, what, 'no word follows them')
+      if (reason === 'carried') report(history, what, whyTooEarly(word, reason))
+      for (const row of rows) report(history, what, whoLacks(row, committedMs.get(word) ?? 0))
     },
     whatStays() {
       for (const history of init.canon().aggregates()) {
-        const stays = whatStaysOf(history)
+        const stays = findOverdueRemovalOf(history)
         if (stays !== null) return stays
       }
       return null

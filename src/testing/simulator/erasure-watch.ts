@@ -38,7 +38,7 @@ export interface ErasureWatch {
   read(event: EventEnvelope): void
   /** Forgets one subject after the other until `isOver`. */
   start(isOver: () => boolean): void
-  /** On a healed cluster: completes every `forget` that was begun, then checks the keys of all members. */
+  /** Completes every `forget` that was started, and then checks the keys of all members. The cluster must be healed. */
   finish(): Promise<void>
   forgottenCount(): number
 }
@@ -63,7 +63,7 @@ export function createErasureWatch(
     init.restoredKeys.some(({ forgotten }) => forgotten.includes(referenceOf(init.scope, subject)))
   const requested = new Set(forgettableSubjects.filter(wasForgotten))
   const confirmed = new Set<string>()
-  /** By key id. */
+  /** The aggregate of each key, by key id. */
   const keyOwners = new Map<string, AggregateKey>()
 
   const mayBeForgotten = ({ type, id }: AggregateKey): boolean =>
@@ -79,7 +79,7 @@ export function createErasureWatch(
       violated(`${eventIdOf(row)} is committed, but only ${holders.length} disks have its key`, row)
   }
 
-  /** A node that was removed and does not know it yet is no member. */
+  /** A removed node is not a member, even if it does not know of its removal yet. */
   const isMember = ({ peerId }: SimulatedNode): boolean =>
     init.fleet().nodes.every(({ parts }) => parts?.state().nodes.get(peerId)?.state !== 'removed')
 

@@ -1,4 +1,5 @@
-// Who reads committed events, whether as a feed or as a query, gets each of them once, in the order of its partition.
+// Checks that each feed reader and each query receives every committed event exactly once, in the order of its
+// partition.
 import { createHash } from 'node:crypto'
 import type { Database } from 'better-sqlite3'
 import { aggregateName } from '../../core/aggregate-name.ts'
@@ -15,11 +16,11 @@ import type { About } from './story.ts'
 export interface EventWatchInit {
   readonly canon: Canon
   readonly violated: (text: string, about: About) => void
-  /** Thrown dice: the query's own code throws now and then. */
+  /** Decides at random whether to inject an error into the query's code. */
   readonly mayThrow: () => boolean
 }
 
-/** Null when the event is the one that is due. */
+/** Returns null if the event is the expected one, and otherwise describes the difference. */
 export function differenceOf(due: StoredEvent | undefined, event: EventEnvelope): string | null {
   if (due === undefined) return `got ${event.id}, which is not committed`
   const id = eventIdOf(due)
@@ -35,31 +36,36 @@ export function differenceOf(due: StoredEvent | undefined, event: EventEnvelope)
     : `got ${event.id} of entry ${event.position.index} when ${id} of entry ${due.index} was due`
 }
 
-/** Where the event should be among those that are due: at `from`, or behind some that are removed. */
-function placeAmong(canon: Canon, due: readonly StoredEvent[], from: number, event: EventEnvelope): number {
-  let place = from
+/** Returns the index at which the event is expected in `due`: at `from`, or after a run of removed events. */
+function expectedIndexOf(
+  canon: Canon,
+  due: readonly StoredEvent[],
+  from: number,
+  event: EventEnvelope,
+): number {
+  let index = from
   for (
-    let one = due[place];
+    let one = due[index];
     one !== undefined && canon.mayBeGone(one) && eventIdOf(one) !== event.id;
-    one = due[place]
+    one = due[index]
   )
-    place += 1
-  return place
+    index += 1
+  return index
 }
 
-/** `order`: all events in one order, from the start, or from places that somebody has got elsewhere. */
+/** An `order` reader follows the global order, either from the start or from arbitrary positions. */
 export type ReaderKind = 'feed' | 'order' | 'order from the middle'
 
-/** One reader of the feed: it goes on where it stopped, on whichever node. */
+/** One reader of the feed. It resumes from its checkpoint on any node. */
 export class FeedReader {
   readonly #init: EventWatchInit
   readonly #name: string
-  /** Events read by partition. */
+  /** The number of events read, by partition. */
   readonly #read = new Map<number, number>()
   #all = 0
   #dueInOrder: (() => readonly StoredEvent[]) | undefined
   readonly isInOrder: boolean
-  /** Where it goes on. Null: it has not begun. */
+  /** The position token from which the reader resumes. Null until it has started. */
   place: string | null = null
 
   constructor(name: string, init: EventWatchInit & { readonly kind: ReaderKind }) {
@@ -69,22 +75,22 @@ export class FeedReader {
     if (init.kind !== 'order from the middle') this.begin(new Map())
   }
 
-  /** It wants what is behind these places. */
-  begin(places: Positions): void {
+  /** Starts the reader after these positions. */
+  begin(positions: Positions): void {
     const { canon } = this.#init
-    const isBehind = ({ partition, index }: StoredEvent): boolean => index > (places.get(partition) ?? 0)
-    for (const partition of places.keys())
-      this.#read.set(partition, canon.events(partition).filter(event => !isBehind(event)).length)
-    if (this.isInOrder) this.#dueInOrder = followOrder(canon, events => events.filter(isBehind))
-    this.place = places.size === 0 ? 'start' : formatToken(places)
+    const isAfter = ({ partition, index }: StoredEvent): boolean => index > (positions.get(partition) ?? 0)
+    for (const partition of positions.keys())
+      this.#read.set(partition, canon.events(partition).filter(event => !isAfter(event)).length)
+    if (this.isInOrder) this.#dueInOrder = followOrder(canon, events => events.filter(isAfter))
+    this.place = positions.size === 0 ? 'start' : formatToken(positions)
   }
 
   reads(event: EventEnvelope): void {
     const { partition } = event.position
     const { canon } = this.#init
-    const ofPartition = placeAmong(canon, canon.events(partition), this.#read.get(partition) ?? 0, event)
+    const ofPartition = expectedIndexOf(canon, canon.events(partition), this.#read.get(partition) ?? 0, event)
     const inOrder = this.#dueInOrder?.()
-    const ofAll = placeAmong(canon, inOrder ?? [], this.#all, event)
+    const ofAll = expectedIndexOf(canon, inOrder ?? [], this.#all, event)
     const due = inOrder === undefined ? canon.events(partition)[ofPartition] : inOrder[ofAll]
     const difference = differenceOf(due, event)
     if (difference !== null) this.#init.violated(`${this.#name} ${difference}`, { partition })
@@ -92,7 +98,7 @@ export class FeedReader {
     this.#all = ofAll + 1
   }
 
-  /** How many events it has not seen yet. */
+  /** Returns the number of events that the reader has not received yet. */
   lag(partitions: number): number {
     let lag = 0
     for (let partition = 1; partition <= partitions && this.place !== null; partition += 1) {
@@ -103,13 +109,15 @@ export class FeedReader {
 }
 
 /**
- * The same query, which counts in its own database, and so in the same transaction, the events that it has handled. What
- * a crash takes back is counted back. One that parks has its order within aggregates, or, where it does not hold later
- * events back, none at all.
+ * Wraps a query so that it counts the handled events in its own database. The count shares the query's transaction, so
+ * a crash rolls both back.
+ *
+ * A query that parks events is ordered only within each aggregate, and not at all if it does not hold back later
+ * events.
  */
 export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on: string }): AnyQuery {
   const { canon, on } = init
-  const dueIn = followLines(query, canon)
+  const dueIn = followOrderingKeys(query, canon)
   const dueInOrder = hasOneOrder(query)
     ? followOrder(canon, events => dueTo(query, canon, events.flatMap(canon.toCurrent)))
     : undefined
@@ -140,8 +148,8 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
             partition: event.position.partition,
           })
         const { partition } = event.position
-        const line = lineOf(query, event)
-        const handled = placeAmong(
+        const line = orderingKeyOf(query, event)
+        const handled = expectedIndexOf(
           canon,
           dueIn(partition, line),
           Number(read.get(partition, line) ?? 0),
@@ -157,32 +165,35 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
   }
 }
 
-/** What is parked comes late, and on each node at another time. */
+/** A query that parks events has no fixed order, because each node retries them at a different time. */
 export const hasOneOrder = ({ order, onError }: AnyQuery): boolean =>
   order === 'cluster' && onError !== 'park'
 
-/** Of every byte that a watched query with one order has handled, in that order; but for types whose events may be removed. */
+/**
+ * Returns the digest of all events that a watched query has handled in global order. Types whose events may be removed
+ * are excluded.
+ */
 export const digestOf = (database: Database): string =>
   String(database.prepare('select digest from simulated_digest').pluck().get() ?? 'nothing')
 
-/** Null when it is the one that is due. */
+/** Adds the event to the digest. Returns null if it is the expected event. */
 function takeInOrder(
   database: Database,
   event: EventEnvelope,
   { canon, due }: { readonly canon: Canon; readonly due: readonly StoredEvent[] },
 ): string | null {
   const handled = Number(database.prepare('select handled from simulated_digest').pluck().get() ?? 0)
-  const place = placeAmong(canon, due, handled, event)
+  const index = expectedIndexOf(canon, due, handled, event)
   const before = digestOf(database)
   const digest = canon.staysForEver(event.aggregate.type)
     ? createHash('sha256').update(before).update(JSON.stringify(event)).digest('hex')
     : before
-  database.prepare('insert or replace into simulated_digest values (1, ?, ?)').run(digest, place + 1)
-  return differenceOf(due[place], event)
+  database.prepare('insert or replace into simulated_digest values (1, ?, ?)').run(digest, index + 1)
+  return differenceOf(due[index], event)
 }
 
-/** The committed events that are due to a query, by what keeps its order. Each of them is looked at once. */
-function followLines(
+/** Groups the committed events that a query must receive by their ordering key. Each event is examined only once. */
+function followOrderingKeys(
   query: AnyQuery,
   canon: Canon,
 ): (partition: number, line: string) => readonly StoredEvent[] {
@@ -193,7 +204,7 @@ function followLines(
     const events = canon.current(partition)
     for (const event of dueTo(query, canon, events.slice(known.seen))) {
       const { aggregateType: type, aggregateId: id } = event
-      const line = lineOf(query, { aggregate: { type, id }, id: eventIdOf(event) })
+      const line = orderingKeyOf(query, { aggregate: { type, id }, id: eventIdOf(event) })
       const due = known.lines.get(line) ?? []
       due.push(event)
       known.lines.set(line, due)
@@ -203,8 +214,8 @@ function followLines(
   }
 }
 
-/** What keeps its order: the events of a partition, those of an aggregate, or each event is on its own. */
-function lineOf(
+/** Returns the ordering key of an event: its partition, its aggregate or, if there is no order, the event itself. */
+function orderingKeyOf(
   { onError, afterParked = 'hold' }: AnyQuery,
   event: Pick<EventEnvelope, 'id' | 'aggregate'>,
 ): string {
@@ -212,14 +223,16 @@ function lineOf(
   return afterParked === 'hold' ? aggregateName(event.aggregate) : event.id
 }
 
-/** Of these events, those that the query asks for. */
+/** Returns the events that pass the query's filter. */
 export const dueTo = (
   { filter = {} }: AnyQuery,
   { renamed }: Canon,
   events: readonly StoredEvent[],
 ): readonly StoredEvent[] => events.filter(event => passesSinceRenamed(filter, event, renamed))
 
-/** Events handled by partition, or passed over because they were removed, as the database of a watched query says. */
+/**
+ * Returns the number of events per partition that a watched query has handled, or skipped because they were removed.
+ */
 export const handledBy = (database: Database): ReadonlyMap<number, number> =>
   new Map(
     database.prepare('select partition, sum(handled) from simulated group by partition').raw().all() as [
@@ -228,7 +241,7 @@ export const handledBy = (database: Database): ReadonlyMap<number, number> =>
     ][],
   )
 
-/** Events that are parked or held back, by partition. */
+/** Returns the number of parked and held-back events per partition. */
 export const parkedBy = (database: Database): ReadonlyMap<number, number> =>
   new Map(
     database

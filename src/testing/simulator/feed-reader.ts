@@ -1,4 +1,5 @@
-// Readers of the feed: they follow it on one node, move to another one now and then, and go on where they stopped.
+// Runs the readers of the feed. Each follows the feed on one node, switches to another node at random, and resumes from
+// its checkpoint.
 import { invariant } from '../../core/assert.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import type { Positions } from '../../core/position.ts'
@@ -7,7 +8,7 @@ import type { Dice } from './seeded-random.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
-/** Of each partition, before somebody begins in the middle. */
+/** The number of entries that each partition needs before a reader starts in the middle. */
 const entriesMin = 5
 
 export interface FeedReaderInit {
@@ -21,7 +22,7 @@ export interface FeedReaderInit {
 /** Reads until the simulation ends. */
 export function startFeedReader(init: FeedReaderInit): void {
   const { reader, time, dice } = init
-  /** Only the newest connection is listened to: what an old one still says was not asked for. */
+  /** Only the newest connection counts. Events that an older one still delivers are ignored. */
   let connection = 0
 
   function connect(): void {
@@ -29,35 +30,35 @@ export function startFeedReader(init: FeedReaderInit): void {
     connection += 1
     const own = connection
     const leaving = new AbortController()
-    const moveOn = (): void => {
+    const switchNode = (): void => {
       if (own !== connection) return
       leaving.abort()
       connect()
     }
-    time.after(dice.between(500, 6000), moveOn)
+    time.after(dice.between(500, 6000), switchNode)
     if (nodes.length === 0) return
     const node = dice.pick(nodes)
     node
       .call(running => follow(running, leaving.signal, () => own === connection))
-      .then(isCut => {
-        if (isCut) time.after(1, moveOn)
+      .then(isInterrupted => {
+        if (isInterrupted) time.after(1, switchNode)
       })
       .catch(() => {
-        // The node does not serve, or died: another one is tried when it is time.
+        // The node is not serving or has died. The timer above switches to another one.
       })
   }
 
-  /** True when it was cut, and shall go on elsewhere at once. */
+  /** Returns true if the reader was interrupted and must resume on another node at once. */
   async function follow(
     running: RunningNode,
     signal: AbortSignal,
     isCurrent: () => boolean,
   ): Promise<boolean> {
     const { api, parts } = running
-    const place = reader.place ?? beginIn(parts.feed.heads())
-    if (place === null) return false
-    // Sometimes it only knows what it has read, and not of which order that is.
-    const from = dice.chance(0.5) ? place : place.replace(/@\w+/, '')
+    const checkpoint = reader.place ?? beginIn(parts.feed.heads())
+    if (checkpoint === null) return false
+    // Sometimes the reader keeps only its positions, without the id of the order that they belong to.
+    const from = dice.chance(0.5) ? checkpoint : checkpoint.replace(/@\w+/, '')
     const order = reader.isInOrder ? ({ order: 'cluster' } as const) : {}
     const batches = api.subscribe({ ...order, from, signal }).batches?.()
     invariant(batches !== undefined, 'a subscription on a node can be read in batches')
@@ -70,13 +71,15 @@ export function startFeedReader(init: FeedReaderInit): void {
       }
       if (!isCurrent()) return false
       reader.place = batch.end
-      // It is cut wherever it is, and not only where it waits.
+      // A reader can be interrupted after any batch, not only while it waits.
       if (dice.chance(0.1)) return true
     }
     return false
   }
 
-  /** Places as people put them together: some partitions far behind others. Null while there is little. */
+  /**
+   * Chooses start positions at which some partitions lag far behind others. Returns null while the logs are too short.
+   */
   function beginIn(heads: Positions): string | null {
     if ([...heads.values()].some(head => head < entriesMin)) return null
     reader.begin(

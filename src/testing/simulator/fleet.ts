@@ -1,4 +1,4 @@
-// The nodes of a simulated cluster, and who looks after them: a supervisor starts what has ended, and somebody removes what is lost.
+// The nodes of a simulated cluster. A supervisor restarts nodes that have exited, and an operator removes lost ones.
 import { isStaleDirectory } from '../../replication/stale-directory.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { NemesisInit } from './nemesis.ts'
@@ -10,22 +10,22 @@ import {
   type SimulatedWorld,
 } from './simulated-node.ts'
 
-const lookAfterMs = 20_000
+const operatorDelayMs = 20_000
 const removeAgainMs = 500
 const olderCopyStarts = 3
 const olderCopyAgainMs = 500
 
 export interface Fleet extends Pick<NemesisInit, 'addNode' | 'start' | 'lose' | 'putBack'> {
-  /** All that there ever were, but for copies. */
+  /** Every node that has ever existed, except for `copies`. */
   readonly nodes: readonly SimulatedNode[]
-  /** Nodes that run on older copies of the disks of others. */
+  /** The nodes that run on a stale copy of another node's disk. */
   readonly copies: readonly SimulatedNode[]
-  /** Those that belong to the cluster, or will. */
+  /** The current and joining members. */
   present(): readonly SimulatedNode[]
   ready(): readonly SimulatedNode[]
-  /** Peer ids of those that are gone for ever. */
+  /** The peer ids of the nodes that are permanently gone. */
   gone(): readonly string[]
-  /** It expects so many with which it forms the cluster: see `--expect`. */
+  /** Makes the node start with `--expect <count>`. */
   expectOthers(node: SimulatedNode, count: number): void
   restartFailed(): void
 }
@@ -33,7 +33,7 @@ export interface Fleet extends Pick<NemesisInit, 'addNode' | 'start' | 'lose' | 
 export function createFleet(init: {
   readonly world: SimulatedWorld
   readonly dice: Dice
-  /** Names of nodes begin so. */
+  /** The prefix of all node names. */
   readonly prefix: string
 }): Fleet {
   const { world, dice } = init
@@ -55,27 +55,27 @@ export function createFleet(init: {
     else node.start(node === nodes[0] ? [] : addresses)
   }
 
-  /** As a person does who looks at the members now and then: what is lost and still listed is removed. */
+  /** Polls the member list as an operator would, and removes the lost node whenever it is listed. */
   function removeLost(node: SimulatedNode): void {
     const { peerId } = node
-    const again = (): void => void time.after(removeAgainMs, () => removeLost(node))
+    const pollLater = (): void => void time.after(removeAgainMs, () => removeLost(node))
     const lists = (running: RunningNode): boolean => {
       const known = running.parts.state().nodes.get(peerId)
       return known !== undefined && known.state !== 'removed'
     }
     const by = ready().find(({ running }) => running !== undefined && lists(running))
     if (by === undefined) {
-      again()
+      pollLater()
       return
     }
     by.call(({ api }) => api.removeMember(peerId)).then(
       () => {
         story.tell(`${peerId} is removed from the cluster`)
-        again()
+        pollLater()
       },
       (error: unknown) => {
         story.tell(`${peerId} cannot be removed yet: ${String(error)}`)
-        again()
+        pollLater()
       },
     )
   }
@@ -100,12 +100,13 @@ export function createFleet(init: {
     lose(node) {
       node.crash()
       lost.add(node)
-      // Another one may take its place before somebody looks.
-      time.after(dice.apart('operator').pick([0, lookAfterMs]), () => removeLost(node))
+      // With the delay, another node may replace the lost one before the operator notices.
+      time.after(dice.apart('operator').pick([0, operatorDelayMs]), () => removeLost(node))
     },
     /**
-     * The node comes back with an older copy of its disk, again and again as a supervisor starts it, and must be refused. Not
-     * before everyone has heard of its disk what the copy lacks: what nobody else knows, nobody can tell.
+     * Restarts the node several times on a stale copy of its disk, as a supervisor would. The cluster must refuse it.
+     * Returns false until every other member knows of progress that the copy lacks, because staleness cannot be
+     * detected before that.
      */
     putBack(node: SimulatedNode, copy: LocalStore): boolean {
       const { peerId, role } = node

@@ -1,24 +1,25 @@
-// A cluster grows and shrinks, nothing breaks, and clients go on: each time all replicas must get to their places.
+// Grows and shrinks a cluster under load, without faults. After each step, all replicas must reach their wanted
+// placement.
 import { placeableNodes } from '../../cluster/cluster-state.ts'
 import type { Dice } from './seeded-random.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
-/** What the cluster becomes. */
+/** The size of the cluster after one step of growing or shrinking. */
 export interface GrowthStep {
-  /** So many nodes that hold replicas. */
+  /** The number of nodes that hold replicas. */
   readonly nodes: number
-  /** So many voters per partition; as before when left out. */
+  /** The number of voters per partition. If omitted, it stays unchanged. */
   readonly replicas?: number
 }
 
 const startMsMax = 3000
 
 export interface Growth {
-  /** Begins to make the cluster what the step says. */
+  /** Starts to change the cluster to the size of this step. */
   begin(step: GrowthStep): void
-  /** What the members have not heard of yet; null when all know who belongs to the cluster. */
+  /** Describes a change that some member does not know yet. Returns null when all members know the new size. */
   whatIsUnknown(): string | null
 }
 
@@ -26,7 +27,7 @@ export function createGrowth(init: {
   readonly time: VirtualTime
   readonly dice: Dice
   readonly story: Story
-  /** Those that belong to the cluster, or will. */
+  /** The current and joining members. */
   readonly nodes: () => readonly SimulatedNode[]
   readonly addNode: (role: 'full') => SimulatedNode
   readonly start: (node: SimulatedNode) => void
@@ -35,23 +36,23 @@ export function createGrowth(init: {
   const { time, dice, story } = init
   const holders = (): readonly SimulatedNode[] => init.nodes().filter(({ role }) => role === 'full')
   let wanted: GrowthStep = { nodes: 0 }
-  /** Calls that are not answered yet. */
-  let underWay = 0
+  /** The number of pending calls. */
+  let pendingCalls = 0
 
   function call(node: SimulatedNode, what: string, action: (running: RunningNode) => Promise<unknown>): void {
-    underWay += 1
+    pendingCalls += 1
     node.call(action).then(
-      () => (underWay -= 1),
+      () => (pendingCalls -= 1),
       (error: unknown) => {
-        underWay -= 1
-        // It ends when it has left.
+        pendingCalls -= 1
+        // A node exits once it has left, which may fail the call.
         if (!node.isGone) init.violated(`${node.peerId}: ${what}: ${String(error)}`)
       },
     )
   }
 
   function grow(count: number): void {
-    // At the same moment, or one while another one copies.
+    // The nodes start either together, or staggered so that one joins while another is copying.
     const withinMs = dice.pick([0, startMsMax])
     for (const node of Array.from({ length: count }, () => init.addNode('full')))
       time.after(dice.between(0, withinMs), () => init.start(node))
@@ -83,7 +84,7 @@ export function createGrowth(init: {
       else shrink(-more)
     },
     whatIsUnknown() {
-      if (underWay > 0) return `${underWay} calls are not answered`
+      if (pendingCalls > 0) return `${pendingCalls} calls are not answered`
       for (const { peerId, parts } of init.nodes()) {
         const state = parts?.state()
         const known = state === undefined ? 0 : placeableNodes(state).length

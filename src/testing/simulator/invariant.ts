@@ -1,22 +1,22 @@
-// What users claim of their aggregates, and what they see of the world to check it.
+// The invariants that users define for their aggregates, and the view of the committed state on which they are checked.
 import type { Canon } from './canon.ts'
 
-/** Something that has to hold at every moment. */
+/** A condition that must hold after every committed command. */
 export interface Invariant {
   readonly name: string
-  /** Null when it holds, else what is wrong, in words. */
+  /** Returns null if the invariant holds, and otherwise describes the violation. */
   readonly check: (view: InvariantView) => string | null
 }
 
-/** What is committed, as the invariants of a user see it. */
+/** The committed state, as an invariant sees it. */
 export interface InvariantView {
-  /** The state of every aggregate of a type that has an event, by id. */
+  /** Returns the state of every aggregate of this type that has events, by id. */
   states<State = unknown>(type: string): ReadonlyMap<string, State>
-  /** True when the workload is over, and everyone was answered. */
+  /** True when the workload has finished and every command has an outcome. */
   readonly isOver: boolean
 }
 
-/** The caller says what the states are: it made them. */
+/** The caller defines the aggregate, so it chooses the `State` type. */
 export function statesOf<State>(canon: Canon, type: string): ReadonlyMap<string, State> {
   const states = new Map<string, State>()
   for (const { key, states: all } of canon.aggregates()) {

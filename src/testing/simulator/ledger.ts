@@ -1,5 +1,7 @@
-// What clients were told, measured against what is committed: acknowledged is durable on a majority and stays, one outcome
-// per command id, and every answer fits the order in which people could see things happen (linearizability).
+// Checks the responses that clients receive against the committed log:
+// - An acknowledged command is durable on a majority, and is never lost.
+// - Each command id has one outcome.
+// - All responses are linearizable.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { LoadedState } from '../../aggregates/aggregate-host.ts'
@@ -25,11 +27,17 @@ import type { About } from './story.ts'
 export interface LedgerInit {
   readonly canon: Canon
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
-  /** What is durable on a disk, by storage id; of a disk that was lost, what was: it counted when it was asked. */
+  /**
+   * Returns the durable content of a disk by storage id. Lost disks are included, because they counted when they
+   * acknowledged.
+   */
   readonly disk: (storageId: string) => LocalStore | undefined
-  /** What is durable on every disk there is, or was. */
+  /** Returns the durable content of every disk, including lost ones. */
   readonly disks: () => readonly LocalStore[]
-  /** Configurations from this index on, committed or not: each counts from when it is appended. */
+  /**
+   * Returns the configurations from this index on. Uncommitted ones are included, because each takes effect when it is
+   * appended.
+   */
   readonly configurationsFrom: (partition: number, index: number) => readonly Configuration[]
   readonly violated: (text: string, about: About) => void
 }
@@ -37,19 +45,19 @@ export interface LedgerInit {
 /** What was known when a request was sent. */
 export interface Asked {
   readonly aggregate: AggregateKey
-  /** Peer id of the node that was asked. */
+  /** The peer id of the node that received the request. */
   readonly of: string
-  /** Events of the aggregate that somebody had seen before: the answer must be younger. */
+  /** The highest sequence of the aggregate that any client had observed. The response must not be older. */
   readonly seen: number
-  /** Whether the command was committed before. */
+  /** Whether the command was already committed. */
   readonly wasCommitted: boolean
-  /** As {@link ClaimWatch} names it. */
+  /** The logical time of {@link ClaimWatch}. */
   readonly moment: number
 }
 
 interface Sent {
   attempts: number
-  /** What is decided on, as text: people may use one id for commands that differ. */
+  /** The commands as JSON. There can be several, because a client may reuse an id for a different command. */
   readonly commands: Set<string>
   readonly after: string | undefined
 }
@@ -57,20 +65,25 @@ interface Sent {
 export class Ledger {
   readonly #init: LedgerInit
   readonly #seen = new Map<string, number>()
-  /** By aggregate and command id. */
+  /** The commands that were sent, by aggregate and command id. */
   readonly #sent = new Map<string, Sent>()
-  /** Groups and ids of the commands that were sent to them. */
+  /** The group and the id of each command that was sent to a grouped aggregate. */
   readonly #groups = new Set<string>()
-  /** By the name of where it is kept what became of their retries. */
+  /** The target aggregates, by the name of the system aggregate that stores the outcomes of their retries. */
   readonly #retried = new Map<string, AggregateKey>()
-  /** Answers without events after which no attempt that was sent before may take effect, by aggregate and command id. */
+  /**
+   * Final outcomes without events, by aggregate and command id. No earlier attempt may take effect after such an
+   * outcome.
+   */
   readonly #final = new Map<string, { readonly how: string; readonly ofRetry: boolean }>()
-  /** Accepted outcomes with events, by aggregate and command id. */
+  /** The accepted outcomes with events, by aggregate and command id. */
   readonly #accepted = new Map<string, Accepted>()
 
   readonly #claims = new ClaimWatch()
 
-  /** What `handle` was told with each attempt, by aggregate and command id: a decision may depend on the time. */
+  /**
+   * The context that `handle` received in each attempt, by aggregate and command id. A decision may depend on the time.
+   */
   readonly #contexts = new Map<string, CommandContext[]>()
 
   constructor(init: LedgerInit) {
@@ -81,12 +94,12 @@ export class Ledger {
     return this.#accepted.size
   }
 
-  /** Commands that were answered with events. */
+  /** Returns the outcomes of the commands that were accepted with events. */
   accepted(): Iterable<Accepted> {
     return this.#accepted.values()
   }
 
-  /** Or another one of its group was, which may have asked it. */
+  /** True if the command was sent to this aggregate, or to another one in its group, which may have forwarded it. */
   wasAsked = (aggregate: AggregateKey, commandId: string): boolean =>
     this.#sent.has(keyOf(aggregate, commandId)) ||
     (this.#isGrouped(aggregate) && this.#groups.has(`${groupOf(aggregate.id)} ${commandId}`))
@@ -102,14 +115,14 @@ export class Ledger {
     if (this.#isGrouped(aggregate)) this.#groups.add(`${groupOf(aggregate.id)} ${commandId}`)
     sent.attempts += 1
     sent.commands.add(JSON.stringify(toDecide(envelope)))
-    // Who sends it once more, and does not say so, wants it decided afresh.
+    // A client that resends a command without `retry` asks for a new decision.
     if (this.#final.get(key)?.ofRetry === false) this.#final.delete(key)
     this.#retried.set(aggregateName(retriesKey(aggregate)), aggregate)
     const wasCommitted = this.#historyOf(aggregate)?.commands.has(commandId) === true
     return { aggregate, of, seen: this.seenOf(aggregate), wasCommitted, moment: this.#claims.now }
   }
 
-  /** A node asks the code of an aggregate. */
+  /** Records that a node calls the aggregate's `handle`. */
   decides(type: string, { id, sequence, time, commandId, metadata }: CommandContext): void {
     const key = keyOf({ type, id }, commandId)
     const contexts = this.#contexts.get(key) ?? []
@@ -121,7 +134,7 @@ export class Ledger {
     return { aggregate, of, seen: this.seenOf(aggregate), wasCommitted: false, moment: this.#claims.now }
   }
 
-  /** Somebody has seen this event: nobody may be shown less from now on, who asks for the truth. */
+  /** Records that a client has observed this event. No later consistent read may return an older state. */
   saw(aggregate: AggregateKey, sequence: number): void {
     if (sequence > this.seenOf(aggregate)) this.#seen.set(aggregateName(aggregate), sequence)
   }
@@ -130,7 +143,7 @@ export class Ledger {
     return this.#seen.get(aggregateName(aggregate)) ?? 0
   }
 
-  /** A command has been committed: its events, or that a retry of it led to none. */
+  /** Checks a committed command. The rows are its events, or the stored outcome of a retry that produced none. */
   committed(history: AggregateHistory, [row]: readonly StoredEvent[]): void {
     if (row === undefined) return
     const { key } = history
@@ -153,7 +166,10 @@ export class Ledger {
     else this.#acceptedWithEvents(envelope, asked, outcome)
   }
 
-  /** A command was told that the aggregate has ended, or that what it once led to is removed. */
+  /**
+   * Checks a permanent refusal: the aggregate has ended, the command's outcome was removed, or the subject was
+   * forgotten.
+   */
   refusedForEver({ aggregate, commandId }: CommandEnvelope, code: string): void {
     const history = this.#historyOf(aggregate)
     if (code === 'SUBJECT_FORGOTTEN' && this.#init.canon.mayBeForgotten(aggregate)) return
@@ -174,7 +190,7 @@ export class Ledger {
     )
   }
 
-  /** As a client has sent it; undefined where none has. */
+  /** Returns the command as a client sent it, or undefined if no client did. */
   sentAs(
     aggregate: AggregateKey,
     commandId: string,
@@ -215,23 +231,23 @@ export class Ledger {
   #acceptedWithEvents(envelope: CommandEnvelope, asked: Asked, outcome: Accepted): void {
     const { aggregate, commandId } = envelope
     const { partition, index } = outcome.position
-    const told = `command ${commandId} of ${aggregateName(aggregate)}`
-    const complain = (text: string): void =>
+    const subject = `command ${commandId} of ${aggregateName(aggregate)}`
+    const report = (text: string): void =>
       this.#init.violated(text, { partition, aggregate: aggregateName(aggregate) })
     const canonical = this.#init.canon.log(partition)[index - 1]
     if (canonical === undefined || canonical.record?.commandId !== commandId) {
-      complain(`${told} was acknowledged at entry ${index}, where it is not committed`)
+      report(`${subject} was acknowledged at entry ${index}, where it is not committed`)
       return
     }
     const history = this.#historyOf(aggregate)
     const first = canonical.record.firstSequence
     const all = history?.events.slice(first - 1, first - 1 + canonical.record.events.length) ?? []
-    // That the books are closed is none of the events that `handle` has yielded.
+    // The tombstone of a carry-forward is not one of the events that `handle` returned.
     const rows = all.filter(({ type }) => type !== removedEventType)
     const isSame =
       rows.length === outcome.events.length &&
-      rows.every((row, place) => {
-        const event = outcome.events[place]
+      rows.every((row, offset) => {
+        const event = outcome.events[offset]
         if (event?.type === forgottenEventType) return this.#init.canon.mayBeForgotten(aggregate)
         return (
           event?.sequence === row.sequence &&
@@ -239,14 +255,14 @@ export class Ledger {
           isDeepStrictEqual(event.data, JSON.parse(row.data))
         )
       })
-    if (!isSame) complain(`${told} was acknowledged with events that are not those of entry ${index}`)
+    if (!isSame) report(`${subject} was acknowledged with events that are not those of entry ${index}`)
     if (first - 1 !== (envelope.expectedSequence ?? first - 1)) {
-      complain(`${told} took sequence ${first}, though it expected ${envelope.expectedSequence}`)
+      report(`${subject} took sequence ${first}, though it expected ${envelope.expectedSequence}`)
     }
     if (!asked.wasCommitted && !outcome.replayed && first <= asked.seen) {
-      complain(`${told} took sequence ${first}, though ${asked.seen} had been seen before it was sent`)
+      report(`${subject} took sequence ${first}, though ${asked.seen} had been seen before it was sent`)
     }
-    this.#checkDurable(outcome, told)
+    this.#checkDurable(outcome, subject)
     this.#accepted.set(keyOf(aggregate, commandId), outcome)
     this.saw(aggregate, outcome.sequence)
   }
@@ -292,7 +308,7 @@ export class Ledger {
   #makeFinal({ aggregate, commandId, retry }: CommandEnvelope, how: string): void {
     const key = keyOf(aggregate, commandId)
     const ofRetry = retry === true
-    // A node may have sent it several times.
+    // A first attempt is final only if the command was sent exactly once.
     if (!ofRetry && this.#sent.get(key)?.attempts !== 1) return
     this.#final.set(key, { how, ofRetry })
     const entry = this.#historyOf(aggregate)?.commands.get(commandId)
@@ -301,7 +317,7 @@ export class Ledger {
     this.#violated(aggregate, text)
   }
 
-  /** The decision that is kept was made on all that is before it in the log. */
+  /** Checks that a stored outcome was decided on the state that precedes it in the log. */
   #checkKept(aggregate: AggregateKey, kept: StoredEvent): void {
     const { commandId, index } = kept
     const definition = this.#init.aggregates.get(aggregate.type)
@@ -309,7 +325,7 @@ export class Ledger {
     const key = keyOf(aggregate, commandId)
     const history = this.#historyOf(aggregate)
     const state = history?.states.at(-1) ?? definition.emptyState
-    // Whoever was told before that it is taken, is not asked again when.
+    // Any claim may have been taken at that time, so the timing of claims is not checked here.
     const at = { definition, key, state, sequence: history?.events.length ?? 0, isTaken: () => true }
     const sent = [...(this.#sent.get(key)?.commands ?? [])].map(text => JSON.parse(text) as ToDecide)
     if (sent.some(command => this.#decidesSo(at, command, decided => isKeptAs(kept, decided)))) return
@@ -317,7 +333,10 @@ export class Ledger {
     this.#violated(aggregate, text)
   }
 
-  /** One of the states that were true between question and answer must decide so, or the one before what is kept of it. */
+  /**
+   * Checks that the outcome matches the stored outcome, or follows from a state that was current between request and
+   * response.
+   */
   #checkDecision(
     envelope: CommandEnvelope,
     asked: Asked,
@@ -343,7 +362,7 @@ export class Ledger {
     this.#violated(aggregate, text)
   }
 
-  /** Whether the state decides so, at one of the times at which a node asked. */
+  /** Whether this state produces a matching decision, in any of the contexts in which a node called `handle`. */
   #decidesSo(
     at: {
       readonly definition: AnyAggregate
@@ -352,15 +371,15 @@ export class Ledger {
       readonly sequence: number
       readonly isTaken: (claim: string) => boolean
     },
-    given: ToDecide,
+    sent: ToDecide,
     fits: (decided: ReturnType<typeof decide>) => boolean,
   ): boolean {
     const { definition, key, state, sequence, isTaken } = at
-    // What it has seen of others in its group is not known here.
+    // The states that the command read from the rest of its group are unknown here.
     if (definition.grouped === true) return true
-    const refused = refuseOtherSequence(sequence, given)
+    const refused = refuseOtherSequence(sequence, sent)
     if (refused !== undefined) return fits(refused)
-    const { aggregate, command } = given
+    const { aggregate, command } = sent
     const fitsIfFree = (decided: ReturnType<typeof decide>): boolean => {
       if (fits(decided)) return true
       if (decided.type === 'rejected') return false
@@ -376,23 +395,26 @@ export class Ledger {
     return contexts.some(context => fitsIfFree(decide(definition, state, command, { ...context, sequence })))
   }
 
-  /** G1: on the disks of a majority, under a configuration that may count. */
-  #checkDurable({ position: { partition, index }, replicas }: Accepted, told: string): void {
+  /** Checks guarantee G1: the entry is durable on a majority of a configuration that may be in effect. */
+  #checkDurable({ position: { partition, index }, replicas }: Accepted, subject: string): void {
     const entry = this.#init.canon.log(partition)[index - 1]?.entry
     const configurations = this.#init.canon.configurations(partition)
     if (entry === undefined) return
     const isOn = (disk: LocalStore | undefined): boolean => {
       const log = disk?.log(partition)
       const hash = log?.hash(index)
-      // Of an entry that was removed since, the place and the term are left.
+      // If the entry has been removed since, only its index and term remain.
       return hash === undefined ? log?.term(index) === entry.term : sameBytes(hash, entry.hash)
     }
     const holds = (id: string): boolean => isOn(this.#init.disk(storageIdOf(id)))
     const held = this.#init.disks().filter(isOn).length
     if (held < replicas) {
-      this.#init.violated(`${told} was acknowledged with ${replicas} replicas, but ${held} disks hold it`, {
-        partition,
-      })
+      this.#init.violated(
+        `${subject} was acknowledged with ${replicas} replicas, but ${held} disks hold it`,
+        {
+          partition,
+        },
+      )
     }
     const inEffect = configurations.findLast(known => known.index <= index)
     const candidates = this.#init
@@ -400,7 +422,7 @@ export class Ledger {
       .map(({ voters }) => voters)
     if (candidates.some(voters => voters.filter(holds).length >= majorityOf(voters.length))) return
     const holders = [...new Set(candidates.flat())].filter(holds).map(peerIdOf)
-    const text = `${told} was acknowledged at entry ${index} with ${replicas} replicas, but it is durable only on ${holders.join(', ') || 'no disk'}`
+    const text = `${subject} was acknowledged at entry ${index} with ${replicas} replicas, but it is durable only on ${holders.join(', ') || 'no disk'}`
     this.#init.violated(text, { partition })
   }
 
@@ -429,7 +451,7 @@ const toDecide = ({ aggregate, command, expectedSequence }: CommandEnvelope): To
   ...(expectedSequence === undefined ? {} : { expectedSequence }),
 })
 
-/** What is kept of a retry, as it was decided. */
+/** Converts the stored outcome of a retry back to a decision. */
 const keptDecision = ({ type, data }: StoredEvent): ReturnType<typeof decide> =>
   type === 'Rejected'
     ? { type: 'rejected', rejection: JSON.parse(data) as Rejection }

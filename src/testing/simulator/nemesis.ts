@@ -1,4 +1,4 @@
-// Breaks things, as the seed says, and heals them: one kind of fault after another, each seed with its own mix.
+// Injects faults one after another, and heals them. Each seed has its own mix of faults.
 import type { LocalStore } from '../../store/store.ts'
 import type { Dice } from './seeded-random.ts'
 import { healthyDisk } from './simulated-disk.ts'
@@ -7,41 +7,41 @@ import type { SimulatedNode } from './simulated-node.ts'
 import type { Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
-/** The kinds of faults there are. */
+/** All kinds of faults that the simulator can inject. */
 export const faultKinds = [
   'crash',
-  /** Of all nodes at once. */
+  /** All nodes crash at once. */
   'power-failure',
-  /** As by SIGTERM. */
+  /** A node stops gracefully, as on SIGTERM, and starts again. */
   'restart',
-  /** A process freezes, and later goes on in the belief that it leads. */
+  /** A process freezes, and may still believe that it is the leader when it resumes. */
   'pause',
   'partition',
   'one-way',
   'flapping',
-  /** A follower that missed something comes back when the leader goes. */
+  /** A lagging follower reconnects just before the leader crashes. */
   'left-behind',
   'slow-link',
-  /** Of clients that have lost their connection. */
+  /** Requests arrive after their clients have lost the connection. */
   'late-requests',
-  /** Messages of the topic are lost, late, repeated or out of order. */
+  /** Gossip messages are lost, delayed, duplicated or reordered. */
   'gossip',
   'slow-disk',
   'failing-disk',
   'full-disk',
-  /** The code of an aggregate, a query, a handler or a process throws. */
+  /** The code of an aggregate, a query, a handler or a process manager throws. */
   'plugin',
   'join',
   'leave',
-  /** Another machine replaces the node. */
+  /** A node is lost with its disk, and another machine replaces it. */
   'lost-disk',
-  /** A node comes back with an older copy of its disk, and must be refused. */
+  /** A node restarts on a stale copy of its disk, and must be refused. */
   'older-copy',
-  /** Between two nodes that all others reach. */
+  /** The link between two nodes fails, while all other nodes still reach both. */
   'lost-link',
 ] as const
 
-/** What may break: one of `faultKinds`. */
+/** A kind of fault: one of `faultKinds`. */
 export type FaultKind = (typeof faultKinds)[number]
 
 export interface NemesisInit {
@@ -49,35 +49,35 @@ export interface NemesisInit {
   readonly dice: Dice
   readonly story: Story
   readonly network: SimulatedNetwork
-  /** Those that belong to the cluster, or will. */
+  /** The current and joining members. */
   readonly nodes: () => readonly SimulatedNode[]
-  /** `name`: of another node, whose place it takes; one of its own when left out. */
+  /** Pass the `name` of another node to replace that node. If omitted, the node gets a new name. */
   readonly addNode: (role: 'full' | 'query', name?: string) => SimulatedNode
   readonly start: (node: SimulatedNode) => void
-  /** The machine is gone for ever: it is removed from the cluster as soon as that is possible. */
+  /** Destroys the machine permanently. The node is removed from the cluster as soon as possible. */
   readonly lose: (node: SimulatedNode) => void
-  /** Puts back a copy of its disk that was made before, once the others can know better. False: not yet. */
+  /** Restarts the node on a stale copy of its disk. Returns false if the other nodes could not detect that yet. */
   readonly putBack: (node: SimulatedNode, copy: LocalStore) => boolean
   readonly nodesMax: number
   readonly setPluginsThrow: (chance: number) => void
   readonly kinds: readonly FaultKind[]
-  /** How often a node crashes right after it was elected, 0 to 1: half of what it began may be done. */
+  /** The probability that a node crashes right after its election, which interrupts its first work as leader. */
   readonly crashElected: number
-  /** Milliseconds between two faults, on average. */
+  /** The average time between two faults. */
   readonly paceMs: number
 }
 
 export interface Nemesis {
   start(): void
-  /** This node has just been elected somewhere. */
+  /** Reports that this node has just been elected in some partition. */
   elected(peerId: string): void
-  /** Ends every fault; the machines that are lost stay lost. */
+  /** Ends every fault. Lost machines stay lost. */
   heal(): void
 }
 
 export function createNemesis(init: NemesisInit): Nemesis {
   const { time, dice, story, network } = init
-  /** Also before it begins. */
+  /** This is also true before `start`. */
   let isOver = true
   let isLinkLost = false
   let hasDeparted = false
@@ -89,7 +89,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     up().filter(({ parts }) =>
       parts?.dataPartitions().some(partition => parts.engine.status(partition)?.role === 'leader'),
     )
-  /** Leaders are where it hurts. */
+  /** Prefers leaders, because their failures exercise the most code. */
   const victim = (): SimulatedNode => {
     const leading = leaders()
     return dice.pick(leading.length > 0 && dice.chance(0.6) ? leading : init.nodes())
@@ -121,7 +121,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     later(dice.between(200, 5000), () => repair(node))
   }
 
-  /** One, two or all links of a node, or a line between two halves. */
+  /** Chooses either some links of one node, or all links between two sets of nodes. */
   function sides(): readonly (readonly [SimulatedNode, SimulatedNode])[] {
     const nodes = init.nodes()
     if (dice.chance(0.6)) {
@@ -166,7 +166,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
       }
       const isSilent = dice.chance(0.5)
       if (isSilent) {
-        // Packets vanish, and only after a while both notice that the link is dead.
+        // Packets are dropped silently, and both ends notice the dead link only later.
         for (const [a, b] of links) {
           network.swallow(a.peerId, b.peerId)
           network.swallow(b.peerId, a.peerId)
@@ -204,7 +204,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
       for (const [a, b] of links) network.cut(a.peerId, b.peerId)
       later(dice.between(300, 3000), () => {
         healLinks(links)
-        // Who leads is gone before the one that comes back has caught up: somebody else has to know better.
+        // The leader crashes before the follower has caught up, so another replica has to supply the missing entries.
         later(dice.between(0, 200), () => {
           for (const leader of leaders()) if (leader !== node && dice.chance(0.7)) crash(leader)
         })
@@ -280,7 +280,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
         .catch((error: unknown) => story.tell(`${node.peerId} leaves later or never: ${String(error)}`))
     },
     'lost-disk'() {
-      // What one disk alone holds is lost with it: at most one goes, of all the machines of a seed.
+      // Data that only one disk holds is lost with that disk, so at most one machine departs per seed.
       if (hasDeparted) return
       hasDeparted = true
       const node = victim()
@@ -303,7 +303,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     'lost-link': loseLink,
   }
 
-  /** Two of them have no contact, while all others reach both: one at a time. */
+  /** Disconnects two nodes that all others still reach. Only one such link is lost at a time. */
   function loseLink(): void {
     const [a, b] = [victim(), dice.pick(init.nodes())]
     if (isLinkLost || a === b || init.nodes().length < 3) return
@@ -311,7 +311,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     const link = [[a, b]] as const
     const isSilent = dice.chance(0.5)
     story.tell(`the link ${pairs(link, isSilent ? '>' : '|')} is lost`)
-    // One direction is blocked. Soon both notice that nothing comes back, and no new connection is made.
+    // One direction is blocked first. Both ends then notice the silence, and cannot reconnect.
     if (isSilent) network.swallow(a.peerId, b.peerId)
     later(isSilent ? dice.between(500, 7000) : 0, () => network.cut(a.peerId, b.peerId))
     later(dice.between(8000, 20_000), () => {
@@ -325,17 +325,17 @@ export function createNemesis(init: NemesisInit): Nemesis {
     for (const [a, b] of links) network.heal(a.peerId, b.peerId)
   }
 
-  function strike(): void {
+  function injectFault(): void {
     if (isOver || init.kinds.length === 0) return
     faults[dice.pick(init.kinds)]()
-    // Troubles come in crowds.
-    time.after(dice.chance(0.25) ? dice.between(0, 60) : dice.between(0, 2 * init.paceMs), strike)
+    // Faults sometimes come in bursts.
+    time.after(dice.chance(0.25) ? dice.between(0, 60) : dice.between(0, 2 * init.paceMs), injectFault)
   }
 
   return {
     start() {
       isOver = false
-      strike()
+      injectFault()
     },
     elected(peerId) {
       const node = init.nodes().find(one => one.peerId === peerId)

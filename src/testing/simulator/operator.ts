@@ -1,4 +1,4 @@
-// A caller outside the cluster who uses the API of any node that is ready.
+// A caller outside the cluster that uses the API of any ready node.
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { convergenceMsMax, type Phases } from './phases.ts'

@@ -1,5 +1,5 @@
-// What a cluster goes through for the one order of all events: an upgrade that brings the order to a history, a partition that stands still,
-// and, when all is over, a rebuild.
+// The phases that test the global order: an upgrade that orders an existing history, a stalled partition, and a final
+// rebuild.
 import type { Database } from 'better-sqlite3'
 import { hasCode } from '../../core/errors.ts'
 import { cutsPartition } from '../../core/event-order.ts'
@@ -22,26 +22,29 @@ import type { About, Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const noticedMsMax = 2000
-/** Commands to the other partitions are committed by then. */
+/** Commands to the other partitions are committed within this time. */
 const visitMs = 100
-/** Cuts come once a second at least. */
+/** A cut is written at least once per second. */
 const cutMsMax = 1500
-/** A replica that is behind is waited for half a second, and then another one is asked. */
+/** A reader waits half a second for a lagging replica, and then asks another one. */
 const readMsMax = 2000
-/** Handlers wait two seconds for a cut. */
-const goOnMsMax = 2700
+/** Handlers wait up to two seconds for a cut. */
+const handlerWaitMsMax = 2700
 
 export interface OrderPhases {
-  /** The nodes, which ran the release before, are replaced one by one, while clients use them. */
+  /** Upgrades the nodes from the previous release one by one, under load. */
   upgrade(): Promise<void>
-  /** The replicas of one partition do not hear each other for a while: the others go on. `visit`: more clients come. */
+  /**
+   * Disconnects the replicas of one partition for a while, and checks that the others make progress. `visit` starts
+   * extra clients.
+   */
   standStill(visit: () => void): Promise<void>
-  /** Each node has handled the same bytes in the same order, and so does a read model that is built now. */
+  /** Checks that every node, and a newly built read model, has handled the same events in the same order. */
   rebuild(): Promise<void>
-  /** A read model of these queries that is built now has the rows that those of the nodes have, in the table of its name. */
+  /** Rebuilds these queries, and checks that the table named after each query has the same rows as on the nodes. */
   rebuildRows(names: readonly string[]): Promise<void>
-  /** This place is of the order of another cluster. */
-  refusePlace(place: string): Promise<void>
+  /** Checks that a position token from the global order of another cluster is refused. */
+  refusePlace(index: string): Promise<void>
 }
 
 export function createOrderPhases(init: {
@@ -55,14 +58,14 @@ export function createOrderPhases(init: {
   readonly cuts: CutWatch
   readonly reactions: ReactionWatch
   readonly phases: Pick<Phases, 'converge' | 'runUntil'>
-  /** Watched, as they run in this place. */
+  /** Returns the watched queries. `on` names their host in violations. */
   readonly queriesOf: (on: string) => readonly AnyQuery[]
   readonly violated: (text: string, about?: About) => void
   readonly isViolated: () => boolean
 }): OrderPhases {
   const { plan, dice, time, story, fleet, canon, cuts, reactions, phases, violated, isViolated } = init
-  const partitions = Array.from({ length: plan.partitions }, (_, place) => place + 1)
-  const comesTo = (what: string, whatIsMissing: () => string | null): Promise<void> =>
+  const partitions = Array.from({ length: plan.partitions }, (_, index) => index + 1)
+  const waitUntil = (what: string, whatIsMissing: () => string | null): Promise<void> =>
     phases.converge(convergenceMsMax, what, whatIsMissing, () => null)
 
   const isLed = (partition: number): boolean =>
@@ -73,7 +76,7 @@ export function createOrderPhases(init: {
     await phases.runUntil(() => time.now() >= untilMs)
   }
 
-  /** On any node, while time runs. */
+  /** Runs the action on a random node while virtual time advances. */
   async function perform(what: string, action: (running: RunningNode) => Promise<void>): Promise<void> {
     let isDone = false
     dice
@@ -85,26 +88,26 @@ export function createOrderPhases(init: {
         },
         (error: unknown) => violated(`${what} failed: ${String(error)}`),
       )
-    await comesTo(what, () => (isDone ? null : 'it has not ended'))
+    await waitUntil(what, () => (isDone ? null : 'it has not ended'))
   }
 
-  async function cutsGoOn(still: number): Promise<void> {
-    const ends = partitions.filter(one => one !== still).map(one => [one, canon.log(one).length] as const)
+  async function checkCutsProgress(stalled: number): Promise<void> {
+    const ends = partitions.filter(one => one !== stalled).map(one => [one, canon.log(one).length] as const)
     await pass(cutMsMax)
     for (const [partition, index] of ends)
       if ((cuts.reachOf(partition) ?? 0) < index)
-        violated(`no cut reaches ${partition}:${index} while partition ${still} stands still`)
+        violated(`no cut reaches ${partition}:${index} while partition ${stalled} stands still`)
     await pass(readMsMax)
     const ordered = init.queriesOf('').filter(hasOneOrder)
     for (const { peerId, running } of fleet.ready())
       for (const { name, state, positions } of running?.queries.status() ?? []) {
-        const isHeldUp = ends.some(([partition, index]) => (positions[partition] ?? 0) < index)
-        if (isHeldUp && state === 'running' && ordered.some(query => query.name === name))
-          violated(`query ${name} on ${peerId} waits for partition ${still}, which stands still`)
+        const isBlocked = ends.some(([partition, index]) => (positions[partition] ?? 0) < index)
+        if (isBlocked && state === 'running' && ordered.some(query => query.name === name))
+          violated(`query ${name} on ${peerId} waits for partition ${stalled}, which stands still`)
       }
   }
 
-  async function handlersGoOn(): Promise<void> {
+  async function checkHandlersProgress(): Promise<void> {
     const termOf = (partition: number): number | undefined => canon.log(partition).at(-1)?.entry.term
     const others = partitions.filter(one => one !== cutsPartition)
     const before = others.map(partition => ({
@@ -112,23 +115,23 @@ export function createOrderPhases(init: {
       term: termOf(partition),
       due: reactions.dueCounts(partition),
     }))
-    await pass(goOnMsMax)
+    await pass(handlerWaitMsMax)
     const handled = reactions.handledCounts()
-    // A new leader waits anew.
+    // A new leader restarts the wait.
     for (const { due } of before.filter(({ partition, term }) => termOf(partition) === term))
       for (const [key, count] of due)
         if ((handled.get(key) ?? count) < count)
-          violated(`handler ${key} waits for a cut for more than ${goOnMsMax} ms`)
+          violated(`handler ${key} waits for a cut for more than ${handlerWaitMsMax} ms`)
   }
 
   async function rebuild(
-    isMeant: (query: AnyQuery) => boolean,
+    isSelected: (query: AnyQuery) => boolean,
     contentOf: (database: Database, name: string) => string,
   ): Promise<void> {
     const built = new Map<string, Database>()
     const queries = init
       .queriesOf('a rebuild')
-      .filter(isMeant)
+      .filter(isSelected)
       .map(query => ({
         ...query,
         init(database: Database) {
@@ -143,12 +146,14 @@ export function createOrderPhases(init: {
       host = createQueryHost({ queries, dataDirectory: null, source, clock, log: silentLog })
       await host.start()
     })
-    await comesTo('the nodes and a rebuild agree', () => {
+    await waitUntil('the nodes and a rebuild agree', () => {
       for (const { name } of queries)
         for (const node of fleet.present()) {
-          const [live, again] = [node.database(name), built.get(name)].map(one => one && contentOf(one, name))
-          if (live !== again)
-            return `query ${name} has ${live} on ${node.peerId}, and ${again} in the rebuild`
+          const [live, rebuilt] = [node.database(name), built.get(name)].map(
+            one => one && contentOf(one, name),
+          )
+          if (live !== rebuilt)
+            return `query ${name} has ${live} on ${node.peerId}, and ${rebuilt} in the rebuild`
         }
       return null
     })
@@ -164,31 +169,33 @@ export function createOrderPhases(init: {
         node.upgrade()
         if (dice.chance(0.5)) node.stop()
         else node.crash()
-        await comesTo(`${node.peerId} is upgraded`, () =>
+        await waitUntil(`${node.peerId} is upgraded`, () =>
           node.isOlder || node.state !== 'ready' ? `it is ${node.state}` : null,
         )
       }
-      await comesTo('the level rises', () =>
+      await waitUntil('the level rises', () =>
         fleet.ready().some(({ parts }) => parts?.state().level === thisRelease.needed) ? null : 'it has not',
       )
     },
 
     async standStill(visit) {
-      await comesTo('the order begins', () => (cuts.reachOf(cutsPartition) === undefined ? 'no cut' : null))
-      // A partition that has no leader anyway would be a second one.
-      await comesTo('all partitions are led', () => (partitions.every(isLed) ? null : 'one is not'))
+      await waitUntil('the order begins', () => (cuts.reachOf(cutsPartition) === undefined ? 'no cut' : null))
+      // If another partition had no leader, two partitions would be stalled.
+      await waitUntil('all partitions are led', () => (partitions.every(isLed) ? null : 'one is not'))
       if (isViolated()) return
-      const still = dice.pick(partitions)
-      story.tell('its replicas do not hear each other', { partition: still })
-      init.network.silent.add(still)
-      // A leader that has nothing to do does not notice.
+      const stalled = dice.pick(partitions)
+      story.tell('its replicas do not hear each other', { partition: stalled })
+      init.network.silent.add(stalled)
+      // An idle leader does not notice the fault, hence the deadline.
       const untilMs = time.now() + noticedMsMax
-      await comesTo('its leader gives up', () => (isLed(still) && time.now() < untilMs ? 'not yet' : null))
+      await waitUntil('its leader gives up', () =>
+        isLed(stalled) && time.now() < untilMs ? 'not yet' : null,
+      )
       visit()
       await pass(visitMs)
-      await (still === cutsPartition ? handlersGoOn() : cutsGoOn(still))
-      init.network.silent.delete(still)
-      story.tell('its replicas hear each other again', { partition: still })
+      await (stalled === cutsPartition ? checkHandlersProgress() : checkCutsProgress(stalled))
+      init.network.silent.delete(stalled)
+      story.tell('its replicas hear each other again', { partition: stalled })
     },
 
     rebuild: () => rebuild(hasOneOrder, digestOf),

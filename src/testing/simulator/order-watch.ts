@@ -1,16 +1,19 @@
-// The one order of all events, as the simulator knows it from the committed logs: every query that asks for it must see this one, on each node,
-// however often it is built again.
+// Derives the global order from the committed logs. Every ordered query must see this order, on each node and in every
+// rebuild.
 import { createHash } from 'node:crypto'
 import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import type { Canon } from './canon.ts'
 
-/** What is due to a query, in order: longer with each cut. `wanted`: of these events, those that it asks for. */
+/**
+ * Returns a function that lists the expected events in global order. The list grows with each cut. `wanted` filters the
+ * events.
+ */
 export function followOrder(
   canon: Canon,
   wanted: (events: readonly StoredEvent[]) => readonly StoredEvent[],
 ): () => readonly StoredEvent[] {
-  let looked = 0
+  let scanned = 0
   let list: string | undefined
   let due: StoredEvent[] = []
   let taken = new Map<number, number>()
@@ -26,16 +29,16 @@ export function followOrder(
 
   return () => {
     const log = canon.log(cutsPartition)
-    for (; looked < log.length; looked += 1) {
-      const record = log[looked]?.record
+    for (; scanned < log.length; scanned += 1) {
+      const record = log[scanned]?.record
       if (record?.aggregate.type !== cutsAggregate.type) continue
-      // Before a restore there was another list.
+      // A restore can start a new list of cuts.
       if (record.aggregate.id !== list) {
         list = record.aggregate.id
         due = []
         taken = new Map()
       }
-      const index = looked + 1
+      const index = scanned + 1
       for (const { data } of record.events) {
         for (const reach of toCut({ index, data }).reaches) take(reach)
         take([cutsPartition, index])
@@ -45,7 +48,7 @@ export function followOrder(
   }
 }
 
-/** Of which event comes where. */
+/** Hashes the event ids in global order. */
 export const hashOrder = (canon: Canon): string =>
   createHash('sha256')
     .update(JSON.stringify(followOrder(canon, events => events)().map(eventIdOf)))

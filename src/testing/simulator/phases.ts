@@ -1,5 +1,4 @@
-// What a cluster goes through before things break, and when they are healed. Each phase comes to its end within a stated time, or that is a
-// violation.
+// The phases of a simulation before the faults and after healing. A phase that misses its deadline is a violation.
 
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
@@ -19,43 +18,46 @@ import { chooseSlowDisk, leadsAgainMsMax, othersLeadMsMax, placedMsMax, staysMs 
 import type { About, Story } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
-/** Without faults, a few nodes that come or go are in their places by then. */
+/** Without faults, placement settles within this time after a few nodes join or leave. */
 const growthMsMax = 60_000
-/** More than the clocks of two nodes are ever apart. */
+/** This exceeds the largest difference between the clocks of two nodes. */
 export const clocksApartMs = 300_000
-/** A process may set a new timer with each that fires, for ever. */
+/** A limit is needed because each timer that fires may set a new one. */
 const calendarTurnsMax = 20
-/** What may happen while nodes form a cluster together. None of them loses its disk: as many new disks could form a second one. */
+/**
+ * The faults that are injected while nodes form a cluster. No disk is lost, because enough new disks could form a
+ * second cluster.
+ */
 const formingKinds: readonly FaultKind[] = [
   ...(['crash', 'power-failure', 'pause', 'partition', 'one-way', 'flapping', 'slow-link'] as const),
   'slow-disk',
 ]
-/** Within so much virtual time after healing everything must be whole: two of the longest backoffs there are. */
+/** The cluster must recover within this much virtual time after healing. It covers two of the longest backoffs. */
 export const convergenceMsMax = 150_000
-const lookMs = 100
-/** More events at one instant than any work makes. */
+const pollIntervalMs = 100
+/** More events than this at one instant indicate a livelock. */
 const eventsAtOnceMax = 100_000
 
-/** Null when all is as it should be. */
-type WhatIsNotSo = (init: ConvergenceInit) => ReturnType<typeof whatIsMissing>
+/** Returns null if there is no problem. */
+type ProblemFinder = (init: ConvergenceInit) => ReturnType<typeof whatIsMissing>
 
 export interface Phases {
-  /** Lets time run until then, or something is wrong. */
+  /** Runs virtual time until the condition holds or a violation occurs. */
   runUntil(isReached: () => boolean): Promise<void>
-  /** The same until nothing is missing; a violation when that takes too long. */
+  /** Runs virtual time until both checks return null. Missing the deadline is a violation. */
   converge(
     withinMs: number,
     what: string,
     isDone: () => string | null,
-    whatIsNotSo?: WhatIsNotSo,
+    findProblem?: ProblemFinder,
   ): Promise<void>
-  /** Nodes that were told how many they are start in any order, while the network, the disks and they themselves fail. */
+  /** Starts the nodes with `--expect` in random order, while network, disk and process faults are injected. */
   formTogether(expect: number): Promise<void>
   changeSize(): Promise<void>
   slowDown(): Promise<void>
-  /** Those that are due in days: the calendar is turned from one to the next. */
+  /** Fires the timers that are due much later, by moving the wall clocks from one due date to the next. */
   fireLateTimers(): Promise<void>
-  /** Before and after it, each event is handled or parked; after it, nothing is parked any more. */
+  /** Checks that each event is handled or parked, retries the parked ones, and checks that none remains parked. */
   handleParked(): Promise<void>
 }
 
@@ -72,7 +74,7 @@ export function createPhases(init: {
   readonly promises: Pick<PromiseWatch, 'whatIsToldWrong' | 'reports'>
   readonly victims: Omit<NemesisInit, 'dice' | 'kinds' | 'paceMs' | 'crashElected'>
   readonly converging: () => ConvergenceInit
-  /** The code of people throws now and then. */
+  /** True while errors are injected into application code. */
   readonly isCodeBroken: () => boolean
   readonly violated: (text: string, about?: About) => void
   readonly isViolated: () => boolean
@@ -81,27 +83,28 @@ export function createPhases(init: {
 
   async function runUntil(isReached: () => boolean): Promise<void> {
     let atMs = time.now()
-    let here = 0
+    let eventsAtInstant = 0
     await time.run(() => {
-      here = time.now() === atMs ? here + 1 : 0
+      eventsAtInstant = time.now() === atMs ? eventsAtInstant + 1 : 0
       atMs = time.now()
-      if (here > eventsAtOnceMax) violated(`time stands still: ${here} events and no end`)
+      if (eventsAtInstant > eventsAtOnceMax)
+        violated(`time stands still: ${eventsAtInstant} events and no end`)
       return isViolated() || isReached()
     })
   }
 
   const retryDeadLetters = createDeadLetterRetries(init)
 
-  const converge: Phases['converge'] = async (withinMs, what, isDone, whatIsNotSo = whatIsMissing) => {
+  const converge: Phases['converge'] = async (withinMs, what, isDone, findProblem = whatIsMissing) => {
     const untilMs = time.now() + withinMs
-    let nextLookMs = 0
+    let nextPollMs = 0
     await runUntil(() => {
-      if (time.now() < nextLookMs) return false
-      nextLookMs = time.now() + lookMs
+      if (time.now() < nextPollMs) return false
+      nextPollMs = time.now() + pollIntervalMs
       fleet.restartFailed()
       if (!init.isCodeBroken()) retryDeadLetters()
       const undone = isDone()
-      const missing = undone === null ? whatIsNotSo(converging()) : { text: undone, about: {} }
+      const missing = undone === null ? findProblem(converging()) : { text: undone, about: {} }
       if (missing === null) return true
       if (time.now() > untilMs)
         violated(`${what}, not within ${withinMs / 1000} s: ${missing.text}`, missing.about)
@@ -157,22 +160,22 @@ export function createPhases(init: {
         nodes: fleet.ready(),
         dice: dice.apart('slow disk'),
         reports: promises.reports,
-        partitions: Array.from({ length: plan.partitions }, (_, place) => place + 1),
+        partitions: Array.from({ length: plan.partitions }, (_, index) => index + 1),
       })
       if (slow === undefined) return
-      const comesTo = (withinMs: number, what: string, isDone: () => string | null): Promise<void> =>
+      const waitUntil = (withinMs: number, what: string, isDone: () => string | null): Promise<void> =>
         converge(withinMs, what, isDone, () => null)
-      await comesTo(placedMsMax, 'leaderships get to their places', slow.whatItLacks)
+      await waitUntil(placedMsMax, 'leaderships get to their places', slow.whatItLacks)
       slow.slowDown()
-      await comesTo(othersLeadMsMax, 'others lead while a disk is slow', slow.whatIsWrong)
+      await waitUntil(othersLeadMsMax, 'others lead while a disk is slow', slow.whatIsWrong)
       for (const untilMs = time.now() + staysMs; time.now() < untilMs && !isViolated(); ) {
-        const nextLookMs = time.now() + lookMs
-        await runUntil(() => time.now() >= nextLookMs)
+        const nextPollMs = time.now() + pollIntervalMs
+        await runUntil(() => time.now() >= nextPollMs)
         const wrong = slow.whatIsWrong()
         if (wrong !== null) violated(`${wrong}, though that is still so`)
       }
       slow.repair()
-      await comesTo(leadsAgainMsMax, 'a node whose disk is good again leads again', slow.whatItLacks)
+      await waitUntil(leadsAgainMsMax, 'a node whose disk is good again leads again', slow.whatItLacks)
     },
 
     async fireLateTimers() {

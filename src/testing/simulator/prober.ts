@@ -1,5 +1,5 @@
-// Somebody who asks for the truth all the time, of whomever, and most of all of those who may not know it any more. Clients
-// wait for an answer before they ask again, and so are seldom there when a former leader wakes up.
+// Issues consistent reads continuously, preferably to paused nodes, whose state may be stale. Clients wait for each
+// response before their next request, so they rarely reach a deposed leader at the moment when it resumes.
 
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'

@@ -6,12 +6,18 @@ import type { SimulatedNetwork } from './simulated-network.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
-const lookMs = 500
-/** Simulated links break at once, and nodes are asked what they see now: only what is under way on both sides takes a while. */
-const toldMsMax = 1500
-/** Without a fault between them two nodes have found each other by then: the longest backoff, and a slow link. */
+const pollIntervalMs = 500
+/**
+ * A node must report a failure within this time. Simulated links break at once, so only messages in flight cause a
+ * delay.
+ */
+const reportMsMax = 1500
+/**
+ * Two nodes reconnect within this time if there is no fault between them. It covers the longest backoff and a slow
+ * link.
+ */
 const quietMsMax = 30_000
-/** Who has a default number of copies. */
+/** The default of the `replicas` setting. */
 const replicasDefault = 3
 
 type Problems = NonNullable<NodeStatus['problemDetails']>
@@ -21,8 +27,8 @@ export interface PromiseWatch {
   /** Whether the latest status of the node reports a problem with this health check. */
   reports(node: SimulatedNode, check: string): boolean
   /**
-   * What a node cries, or does not say, when everything is as it should be; null when each says what is true. `mayBeParked`: nobody has
-   * handled again yet what queries had put aside.
+   * Describes a false or missing problem report in a healthy cluster, or returns null. `mayBeParked` is true until the
+   * parked events of queries have been retried.
    */
   whatIsToldWrong(options: { readonly mayBeParked: boolean }): string | null
 }
@@ -30,38 +36,38 @@ export interface PromiseWatch {
 export function createPromiseWatch(init: {
   readonly time: VirtualTime
   readonly network: Pick<SimulatedNetwork, 'isWhole'>
-  /** All there ever were. */
+  /** Every node that has ever existed. */
   readonly nodes: () => readonly SimulatedNode[]
-  /** Those that belong to the cluster. */
+  /** The members of the cluster. */
   readonly present: () => readonly SimulatedNode[]
-  /** Some process has refused commands that wait for an operator. */
+  /** True if a process manager has refused commands that wait for an operator. */
   readonly hasRefusedCommands: () => boolean
   /** Some query needs the events that `ends` or `carry` would remove. */
   readonly isRemovalDisabled: boolean
   /** Further health checks that have to fail in the healed cluster. */
   readonly failedChecks: () => readonly string[]
-  /** Wanted copies. */
+  /** The wanted number of replicas. */
   readonly replicas: () => number
   readonly violated: (text: string) => void
 }): PromiseWatch {
   const { time, network, violated } = init
-  /** Since when a node serves, or is down. */
+  /** The state of each node, and the time at which it entered that state. */
   const since = new Map<
     SimulatedNode,
     { readonly state: 'serves' | 'down' | 'else'; readonly atMs: number }
   >()
-  /** Since when two have been able to reach each other. */
+  /** By pair of nodes, the time since which they can reach each other. */
   const linked = new Map<string, number>()
 
   /** The latest answers of each process: about itself, and about the whole cluster. */
   const answers = { own: new Map<RunningNode, Problems>(), cluster: new Map<RunningNode, Problems>() }
-  const underWay = { own: new Set<RunningNode>(), cluster: new Set<RunningNode>() }
+  const inFlight = { own: new Set<RunningNode>(), cluster: new Set<RunningNode>() }
 
   /** Each process has at most one request of each kind under way. */
   function askStatus(node: SimulatedNode, scope: 'own' | 'cluster'): void {
     const { running } = node
-    if (running === undefined || node.state !== 'ready' || underWay[scope].has(running)) return
-    underWay[scope].add(running)
+    if (running === undefined || node.state !== 'ready' || inFlight[scope].has(running)) return
+    inFlight[scope].add(running)
     node
       .call(({ api }) => api.status({ own: scope === 'own', brief: true }))
       .then(
@@ -74,7 +80,7 @@ export function createPromiseWatch(init: {
             violated(`status fails on ${node.peerId}: ${String(error)}`)
         },
       )
-      .finally(() => underWay[scope].delete(running))
+      .finally(() => inFlight[scope].delete(running))
   }
 
   const stateOf = ({ state }: SimulatedNode): 'serves' | 'down' | 'else' =>
@@ -102,31 +108,36 @@ export function createPromiseWatch(init: {
 
   function checkMembers(node: SimulatedNode, problems: Problems): void {
     note()
-    if (lasts(node, 'serves') < toldMsMax) return
+    if (lasts(node, 'serves') < reportMsMax) return
     for (const other of init.nodes()) {
       const known = node.parts?.state().nodes.get(other.peerId)
       if (other === node || known === undefined || known.state === 'removed') continue
       // While another member still vouches for it, the problem is reported as a missing link.
-      const isTold = tells(problems, ['members', 'commands', 'links'], known.name)
-      // An older copy of its disk may run under its name.
-      const isDown = init.nodes().every(one => one.peerId !== other.peerId || lasts(one, 'down') > toldMsMax)
-      if (isDown && !isTold)
+      const isReported = mentions(problems, ['members', 'commands', 'links'], known.name)
+      // A stale copy of the node may be running under the same peer id.
+      const isDown = init
+        .nodes()
+        .every(one => one.peerId !== other.peerId || lasts(one, 'down') > reportMsMax)
+      if (isDown && !isReported)
         violated(
           `${node.peerId} does not say that ${other.peerId} is down, but: ${problems.map(({ what }) => what).join('; ')}`,
         )
       const linkedMs = time.now() - (linked.get(`${node.peerId} ${other.peerId}`) ?? time.now())
-      if (linkedMs > quietMsMax && tells(problems, ['members'], other.peerId))
+      if (linkedMs > quietMsMax && mentions(problems, ['members'], other.peerId))
         violated(`${node.peerId} reports that ${other.peerId} is gone, although it is reachable`)
     }
   }
 
-  function look(): void {
+  function poll(): void {
     note()
     for (const node of init.present()) askStatus(node, 'own')
-    time.after(lookMs, look)
+    time.after(pollIntervalMs, poll)
   }
 
-  /** Its clock against the others', and the copies that the cluster can have. */
+  /**
+   * Returns the health checks that must fail even in a healed cluster, for example because of clock skew or too few
+   * nodes.
+   */
   function expected(): ReadonlySet<string> {
     const present = init.present()
     const clocks = present.flatMap(({ running }) => (running === undefined ? [] : [running.clock.wallTime()]))
@@ -143,7 +154,7 @@ export function createPromiseWatch(init: {
   }
 
   return {
-    start: look,
+    start: poll,
     reports: ({ running }, check) =>
       running !== undefined && answers.own.get(running)?.some(({ promise }) => promise === check) === true,
     whatIsToldWrong({ mayBeParked }) {
@@ -174,8 +185,8 @@ function whatIsWrong(problems: Problems, wanted: ReadonlySet<string>, mayBeParke
   return missing === undefined ? null : `does not report that the health check ${missing} fails`
 }
 
-const tells = (problems: Problems, promises: readonly string[], name: string): boolean =>
+const mentions = (problems: Problems, checks: readonly string[], name: string): boolean =>
   problems.some(
     ({ promise, isPassing, what }) =>
-      !isPassing && promises.includes(promise) && new RegExp(`\\b${name}\\b`).test(what),
+      !isPassing && checks.includes(promise) && new RegExp(`\\b${name}\\b`).test(what),
   )

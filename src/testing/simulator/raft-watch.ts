@@ -1,4 +1,5 @@
-// What must hold of consensus whatever happens (Raft, figure 3), checked at each write, promise and commit of each replica.
+// Checks Raft's safety properties (figure 3 of the paper) at each write, vote, acknowledgement and commit of each
+// replica.
 import { peerIdOf, type ReplicaId, replicaId } from '../../core/replica-id.ts'
 import { type Configuration, type ConfigurationEntry, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
@@ -13,12 +14,12 @@ import type { LocalStore, PartitionWrite, StoreBatch } from '../../store/store.t
 import { type Canon, sameBytes } from './canon.ts'
 import type { Story } from './story.ts'
 
-/** One disk under one name: a replica of every partition it holds. */
+/** One disk with its peer id. It is a replica of every partition that it holds. */
 export interface WatchedReplica {
   readonly peerId: string
   readonly storageId: string
   readonly durable: LocalStore
-  /** It is an older copy of what it was, and these peers can know. */
+  /** If the disk is a stale copy, these are the peers that can detect it. */
   readonly isOldFor?: ReadonlySet<string> | undefined
 }
 
@@ -26,7 +27,7 @@ export interface RaftWatchInit {
   readonly canon: Canon
   readonly story: Story
   readonly violated: (text: string, about: { readonly partition: number }) => void
-  /** A replica on this node leads from now on. */
+  /** Called when a replica on this node becomes leader. */
   readonly elected: (peerId: string) => void
 }
 
@@ -34,34 +35,39 @@ export class RaftWatch {
   readonly #init: RaftWatchInit
   readonly #leaders = new Map<string, ReplicaId>()
   readonly #votes = new Map<string, ReplicaId>()
-  /** By `partition/index/term`. The hash covers everything before: this is the log matching property. */
+  /**
+   * The hashes by `partition/index/term`. A hash covers all earlier entries, so comparing them checks the log matching
+   * property.
+   */
   readonly #hashes = new Map<string, Uint8Array>()
-  /** Who granted a pre-vote, by partition, candidate and term. */
+  /** The replicas that granted a pre-vote, by partition, candidate and term. */
   readonly #preVotes = new Map<string, Set<ReplicaId>>()
-  /** Partition, replica and term in which its leader asked it to stand. */
+  /** The candidacies that a leader requested for a transfer, as partition, replica and term. */
   readonly #asked = new Set<string>()
-  /** The end of the log of whoever asked for votes, by partition, candidate and term. */
+  /** The last log entry of each candidate, by partition, candidate and term. */
   readonly #requests = new Map<string, { readonly lastIndex: number; readonly lastTerm: number }>()
-  /** What a leader knew to be committed when it was elected, by partition, replica and term. */
+  /** The commit index of each leader at its election, by partition, replica and term. */
   readonly #knownCommits = new Map<string, number>()
   readonly #hardStates = new Map<string, HardState>()
   readonly #lastIndexes = new Map<string, number>()
-  /** Where logs ended that were deleted after their replica had moved away: its votes still speak of them. */
+  /**
+   * The ends of logs that were deleted after their replica had moved away. The replica's votes must still respect them.
+   */
   readonly #formerEnds = new Map<string, LogEnd>()
-  /** By partition, then index and term. */
+  /** The known configurations by partition, and then by index and term. */
   readonly #configurations = new Map<number, Map<string, ConfigurationEntry>>()
 
   constructor(init: RaftWatchInit) {
     this.#init = init
   }
 
-  /** Configurations that some disk holds or held, or a leader counted by, from this index on, committed or not. */
+  /** Returns the configurations from this index on that any disk has held or any leader has used, committed or not. */
   configurationsFrom(partition: number, index: number): readonly Configuration[] {
     const known = [...(this.#configurations.get(partition)?.values() ?? [])]
     return known.filter(one => one.index >= index).map(({ configuration }) => configuration)
   }
 
-  /** Before a batch becomes durable: what is committed everywhere is not to be cut off anywhere. */
+  /** Checks a batch before it becomes durable: no replica may truncate a committed entry. */
   hardening(replica: WatchedReplica, batch: StoreBatch): void {
     const { peerId, durable } = replica
     for (const { partition, truncateFrom, isGivenUp } of batch.partitions) {
@@ -78,7 +84,10 @@ export class RaftWatch {
     }
   }
 
-  /** Its log may go only when no vote depends on it. One that becomes a learner again meanwhile begins with what is left. */
+  /**
+   * A replica may delete its log only if it is not a voter. If it becomes a learner again meanwhile, it starts from
+   * what is left.
+   */
   #givesUp({ peerId, storageId, durable }: WatchedReplica, partition: number): void {
     const { voters = [] } = this.#init.canon.configurations(partition).at(-1)?.configuration ?? {}
     if (voters.includes(replicaId({ peerId, storageId }))) {
@@ -92,7 +101,7 @@ export class RaftWatch {
     this.#formerEnds.set(key, end)
   }
 
-  /** As votes have to know it. */
+  /** Returns the end of the log for voting purposes, which includes a deleted log. */
   #endOf(key: string, log: LogReader): LogEnd {
     const index = this.#lastIndexes.get(key) ?? 0
     const own = { index, term: log.term(index) ?? 0 }
@@ -111,12 +120,12 @@ export class RaftWatch {
     const about = { partition }
     const key = `${partition}/${storageId}`
     for (const entry of entries) {
-      // Of removed entries nobody may know any more what they were.
+      // The hash of a removed entry may be unknown.
       if (!isKnownHash(entry.hash)) continue
-      const place = `${partition}/${entry.index}/${entry.term}`
-      const known = this.#hashes.get(place)
+      const entryKey = `${partition}/${entry.index}/${entry.term}`
+      const known = this.#hashes.get(entryKey)
       if (known === undefined) {
-        this.#hashes.set(place, entry.hash)
+        this.#hashes.set(entryKey, entry.hash)
         if (entry.kind === 'config') this.#rememberConfiguration(partition, entry)
       } else if (!sameBytes(known, entry.hash)) {
         this.#init.violated(
@@ -155,7 +164,7 @@ export class RaftWatch {
     })
   }
 
-  /** A leader counts by the configuration that it has appended last, even before that is durable anywhere. */
+  /** A leader uses the last configuration that it has appended, even before that entry is durable anywhere. */
   #rememberCounting(partition: number, raft: Raft | undefined): void {
     const status = raft?.status()
     if (status?.role !== 'leader') return
@@ -169,10 +178,10 @@ export class RaftWatch {
     if (!known.has(key)) known.set(key, entry)
   }
 
-  /** A vote or an acknowledgement must speak of what is durable already (rule R1). */
+  /** Checks an outgoing frame. A vote or an acknowledgement may only refer to durable state (rule R1). */
   sent({ peerId, storageId, durable, isOldFor }: WatchedReplica, to: string, frame: Uint8Array): void {
     for (const { partition, message } of decodeRaftFrame(frame, { fromPeer: peerId, toPeer: to }).messages) {
-      if (isOldFor?.has(to) && isPromise(message)) {
+      if (isOldFor?.has(to) && isVoteOrAck(message)) {
         const text = `${peerId} promises ${to} something (${message.type}), on an older copy of its disk`
         this.#init.violated(text, { partition })
       }
@@ -189,7 +198,7 @@ export class RaftWatch {
           })
         const request = this.#requests.get(`${partition}/${message.to}/${term}`)
         const { index: last, term: lastTerm } = this.#endOf(key, durable.log(partition))
-        // Entries of this term are the candidate's own: it won without this vote, which leaves late.
+        // Entries of this term came from the candidate, which has won without this delayed vote.
         if (
           request !== undefined &&
           lastTerm < term &&
@@ -222,8 +231,8 @@ export class RaftWatch {
   }
 
   /**
-   * A leader moves the commit index to entries of its own term only (rule R5): its first append says where it began. And
-   * it changes the configuration only after it has done so (rule R8).
+   * A leader advances the commit index only to entries of its own term (rule R5), and changes the configuration only
+   * after it has done so (rule R8). Its first append reveals the commit index that it started with.
    */
   #checkCommit(
     peerId: string,
@@ -251,7 +260,10 @@ export class RaftWatch {
     }
   }
 
-  /** Sees what the parts of a node are told before they are. `raft` is asked for anew, because it opens after this. */
+  /**
+   * Wraps a listener to check each notification before the node receives it. `raft` is a function because the group
+   * opens later.
+   */
   listener(
     replica: WatchedReplica,
     partition: number,
@@ -326,7 +338,9 @@ export class RaftWatch {
     }
   }
 
-  /** Nobody disturbs the others in a new term who could not win (rule R11), unless the leader asked for it. */
+  /**
+   * A replica may start an election only after winning the pre-vote (rule R11), unless the leader requested a transfer.
+   */
   #stands(replica: WatchedReplica, partition: number, { term }: RoleChange, raft: Raft | undefined): void {
     const id = replicaId(replica)
     const candidacy = `${partition}/${id}/${term}`
@@ -352,6 +366,6 @@ export class RaftWatch {
   }
 }
 
-const isPromise = (message: RaftMessage): boolean =>
+const isVoteOrAck = (message: RaftMessage): boolean =>
   (message.type === 'vote-response' && message.granted) ||
   (message.type === 'append-response' && message.accepted)

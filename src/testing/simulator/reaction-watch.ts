@@ -1,5 +1,5 @@
-// What handlers and processes did, measured against what is committed: a handler missed no event and took them in order;
-// a process was told of each of its events once, and every command that it decided took effect once, or was refused once.
+// Checks handlers and process managers against the committed log. A handler receives all events in order. A process
+// manager receives each of its events once, and each of its commands is executed or rejected exactly once.
 
 import { keptOutcomeType } from '../../aggregates/outcomes.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
@@ -28,7 +28,7 @@ import { type Canon, hasEnded } from './canon.ts'
 import type { About } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
 
-/** Timers with a longer delay are not waited for: the calendar is turned to them. */
+/** The simulation does not wait for timers with a longer delay. It moves the wall clocks forward instead. */
 const delayMsAwaited = 10_000
 
 export interface ReactionWatchInit {
@@ -37,11 +37,11 @@ export interface ReactionWatchInit {
   readonly processes: readonly AnyProcess[]
   readonly isGrouped: (type: string) => boolean
   readonly violated: (text: string, about: About) => void
-  /** Thrown dice: the user's own code throws now and then. */
+  /** Decides at random whether to inject an error into application code. */
   readonly mayThrow: () => boolean
-  /** No clock that is right shows a later date. */
+  /** The latest time that a correct clock can show. */
   readonly latestDateMs: () => number
-  /** What the cluster was restored from. */
+  /** The backup that the cluster was restored from. */
   readonly restored?: Pick<TakenBackup, 'handled' | 'positions' | 'timeMs'> | undefined
 }
 
@@ -49,58 +49,58 @@ interface DecidedCommand {
   readonly aggregate: AggregateKey
   readonly process: string
   readonly instance: string
-  /** The step that decided it. */
+  /** The step that produced the command. */
   readonly sequence: number
   outcome: 'none' | 'executed' | 'rejected' | 'nothing'
   isRejectionTold: boolean
   isListed: boolean
-  /** Of a rejected one: the last event that the aggregate had. */
+  /** For a rejected command, the last event of the target aggregate. */
   basis?: string | undefined
-  /** It follows from the rejection of another one: the `basis` of that. */
+  /** If the command reacts to the rejection of another one, the `basis` of that command. */
   readonly because: string | undefined
 }
 
 interface OpenTimer {
   readonly setBy: number
   readonly delayMs: number
-  /** By the calendar of who set it. */
+  /** The due time, by the wall clock of the node that set the timer. */
   readonly dueMs: number
-  /** It is set again when it fires: there is always one. */
+  /** A recurring timer is set again when it fires, so it is always open. */
   readonly isRepeated: boolean
 }
 
-/** One handler in one partition. */
+/** The progress of one handler in one partition. */
 interface Handled {
-  /** Events that it wants, by id: their places in the order of the partition. */
+  /** The index of each matching event in partition order, by event id. */
   readonly due: Map<string, number>
-  /** So many of them, from the first, were handled. Null: none, and it begins at any of them. */
+  /** The length of the handled prefix. Null if the handler has handled nothing and may start at any event. */
   count: number | null
 }
 
 export class ReactionWatch {
   readonly #init: ReactionWatchInit
   readonly #committed = new Set<string>()
-  /** By process and event: those that it was not told of yet, with their instances. */
+  /** The events that a process manager has not received yet, with their instances, by process and event. */
   readonly #untold = new Map<string, { readonly process: string; readonly instance: string }>()
   readonly #told = new Set<string>()
   readonly #decided = new Map<string, DecidedCommand>()
   readonly #timers = new Map<string, OpenTimer>()
   readonly #handled = new Map<string, Handled>()
-  /** By instance: the first event that it has put aside, or one that waits behind that. */
+  /** By instance, the first parked event, or an event that waits behind it. */
   readonly #waiting = new Map<string, ParkedInput & { readonly event: Extract<Waiting, { type: 'event' }> }>()
-  /** Entries of lists that are events, and no commands. */
+  /** The dead-letter entries that are parked events rather than refused commands. */
   readonly #asides = new Set<string>()
-  /** For reports: so many commands of processes have an outcome, and timers have fired. */
+  /** The numbers of finished process commands and of fired timers, for the report. */
   commands = 0
   fired = 0
-  /** Timers that are due by then have to fire. */
+  /** Timers that are due by this time must fire. */
   #calendarMs = 0
 
   constructor(init: ReactionWatchInit) {
     this.#init = init
   }
 
-  /** The handlers as they run on one node. */
+  /** Returns the handlers for one node, wrapped with checks and injected errors. */
   handlers(on: string): readonly AnyHandler[] {
     return this.#init.handlers.map(handler => ({
       ...handler,
@@ -113,7 +113,7 @@ export class ReactionWatch {
     }))
   }
 
-  /** The processes as they run: their code throws when the dice say so. */
+  /** Returns the process managers, wrapped with injected errors. */
   processes(): readonly AnyProcess[] {
     const { mayThrow } = this.#init
     return this.#init.processes.map(process => ({
@@ -125,7 +125,10 @@ export class ReactionWatch {
     }))
   }
 
-  /** True for a command that a step of a process has decided, to this aggregate, or to another one of its group, which may have asked it. */
+  /**
+   * True if a process manager sent this command to this aggregate, or to another one in its group, which may have
+   * forwarded it.
+   */
   wasDecided = (aggregate: AggregateKey, commandId: string): boolean => {
     const target = this.#decided.get(commandId)?.aggregate
     if (target === undefined) return false
@@ -136,7 +139,7 @@ export class ReactionWatch {
       : aggregateName(target) === aggregateName(aggregate)
   }
 
-  /** The event that made another command be refused, because of which this one was sent. */
+  /** If this command reacts to a rejection, returns the event that caused the rejection. */
   refusedBecauseOf = (commandId: string): string | undefined => this.#decided.get(commandId)?.because
 
   /** The rows of one command were committed. */
@@ -146,7 +149,7 @@ export class ReactionWatch {
       if (process !== undefined && (row.type === unlistedType || row.type === removedEventType)) continue
       if (process !== undefined) this.#step(process, row)
       else if (row.aggregateType === keptOutcomeType) {
-        // Others are those of retries by clients.
+        // The other stored outcomes belong to retries by clients.
         if (row.aggregateId === row.commandId) this.#kept(row)
       } else if (row.aggregateType === refusedType) this.#listed(row)
       else if (!isSystemType(row.aggregateType))
@@ -155,33 +158,35 @@ export class ReactionWatch {
     const [first] = rows
     if (first === undefined || isSystemType(first.aggregateType)) return
     const decided = this.#decided.get(first.commandId)
-    // Of one command to a group, several aggregates have events. That none of them has it twice is seen where entries are.
+    // One command to a group can produce events in several aggregates. The oracle checks each of them for duplicates.
     if (decided !== undefined && decided.outcome !== 'executed') this.#ends(decided, 'executed', first)
   }
 
-  /** Events that handlers have handled, by handler and partition. */
+  /** Returns the number of handled events, by handler and partition. */
   handledCounts(): ReadonlyMap<string, number> {
     return new Map([...this.#handled].flatMap(([key, { count }]) => (count === null ? [] : [[key, count]])))
   }
 
-  /** Events that are due to handlers which go through this partition in order, as `handledCounts` names them. */
+  /** Returns the number of events that each handler must handle in this partition, with the keys of `handledCounts`. */
   dueCounts(partition: number): ReadonlyMap<string, number> {
-    const isMeant = (key: string): boolean => key.endsWith(` of partition ${partition}`)
-    return new Map([...this.#handled].flatMap(([key, { due }]) => (isMeant(key) ? [[key, due.size]] : [])))
+    const isInPartition = (key: string): boolean => key.endsWith(` of partition ${partition}`)
+    return new Map(
+      [...this.#handled].flatMap(([key, { due }]) => (isInPartition(key) ? [[key, due.size]] : [])),
+    )
   }
 
-  /** The date of the next timer that is not waited for yet; null when there is none. */
+  /** Returns the earliest due time of the open timers, or null if there is none. */
   nextDate(): number | null {
     const dates = [...this.#timers.values()].map(({ dueMs }) => dueMs)
     return dates.length === 0 ? null : Math.min(...dates)
   }
 
-  /** It is this date now, at least, on every node. */
+  /** Records that the wall clock of every node has reached this time. */
   turnedTo(dateMs: number): void {
     this.#calendarMs = dateMs
   }
 
-  /** Who still needs this event, or this step of an instance, in words; null when nobody does. */
+  /** Describes a reaction that still needs this event or process step, or returns null. */
   whoLacks(stored: StoredEvent): string | null {
     const { aggregateType: type, aggregateId: id, partition } = stored
     if (processOf(type) !== undefined) {
@@ -203,15 +208,15 @@ export class ReactionWatch {
           return `handler ${handler.name} has not handled ${event}`
       }
       for (const { name } of this.#init.processes) {
-        const untold = this.#untold.get(`${name} ${event}`)
-        if (untold !== undefined && !this.#hasEnded(name, untold.instance))
+        const undelivered = this.#untold.get(`${name} ${event}`)
+        if (undelivered !== undefined && !this.#hasEnded(name, undelivered.instance))
           return `process ${name} was not told of ${event}`
       }
     }
     return null
   }
 
-  /** The first thing that is not done yet, or null. */
+  /** Describes the first unfinished reaction, or returns null. */
   missing(): string | null {
     for (const [key, { process, instance }] of this.#untold) {
       if (!this.#hasEnded(process, instance)) return `process ${process} was not told of an event: ${key}`
@@ -228,7 +233,7 @@ export class ReactionWatch {
         return `command ${id} of process ${process} is rejected, and not on its list`
     }
     for (const [key, { delayMs, dueMs, isRepeated }] of this.#timers) {
-      // A clock that was far ahead has set it for a later day.
+      // A clock that was far ahead may have set the timer for a much later date.
       const isSoon = delayMs <= delayMsAwaited && dueMs <= this.#init.latestDateMs()
       if ((isSoon && !isRepeated) || dueMs <= this.#calendarMs) return `timer ${key} has not fired`
     }
@@ -239,7 +244,7 @@ export class ReactionWatch {
     return null
   }
 
-  /** A user's event. */
+  /** Records an application event. */
   #happened(row: StoredEvent): void {
     const event = toEventEnvelope(row)
     this.#committed.add(event.id)
@@ -260,7 +265,7 @@ export class ReactionWatch {
     return passesSinceRenamed(filter, row, this.#init.canon().renamed)
   }
 
-  /** What comes in order: the events of a partition, or, where some may be put aside, those of an aggregate. */
+  /** Progress is tracked per partition, or per aggregate if the handler may park events. */
   #handledBy(handler: AnyHandler, partition: number, { type, id }: AggregateKey): Handled {
     const of = handler.onError === 'park' ? aggregateName({ type, id }) : `partition ${partition}`
     const key = `${handler.name} of ${of}`
@@ -278,15 +283,15 @@ export class ReactionWatch {
     const { restored } = this.#init
     const isNew = restored !== undefined && index > (restored.positions.get(partition) ?? 0)
     const handled = this.#handledBy(handler, partition, event.aggregate)
-    const place = handled.due.get(event.id)
-    const complain = (what: string): void =>
+    const ordinal = handled.due.get(event.id)
+    const report = (what: string): void =>
       this.#init.violated(`handler ${handler.name} on ${on} ${what}`, { partition })
-    if (place === undefined) complain(`got ${event.id}, which it does not want or which is not committed`)
-    else if (handled.count !== null && place > handled.count)
-      complain(`got ${event.id}, its event number ${place + 1}, after ${handled.count} of them`)
-    else handled.count = Math.max(handled.count ?? 0, place + 1)
+    if (ordinal === undefined) report(`got ${event.id}, which it does not want or which is not committed`)
+    else if (handled.count !== null && ordinal > handled.count)
+      report(`got ${event.id}, its event number ${ordinal + 1}, after ${handled.count} of them`)
+    else handled.count = Math.max(handled.count ?? 0, ordinal + 1)
     if (key !== idempotencyKeyOf(`${handler.name}`, event.id, isNew ? restored.timeMs : undefined))
-      complain(`got the key ${key} with ${event.id}`)
+      report(`got the key ${key} with ${event.id}`)
   }
 
   #step(process: string, row: StoredEvent): void {
@@ -294,7 +299,7 @@ export class ReactionWatch {
     const reacted = JSON.parse(row.data) as Reacted
     const { input, waits, next } = reacted
     const about = { partition: row.partition, aggregate: `${row.aggregateType}/${instance}` }
-    const complain = (text: string): void => this.#init.violated(`process ${process}: ${text}`, about)
+    const report = (text: string): void => this.#init.violated(`process ${process}: ${text}`, about)
     const key = `${process}/${instance}`
     const first = this.#waiting.get(key)
     if (waits !== undefined) {
@@ -304,26 +309,26 @@ export class ReactionWatch {
       return
     }
     if (first !== undefined && next === undefined)
-      complain(`${instance} was told of a ${input.type}, though one that was put aside comes first`)
+      report(`${instance} was told of a ${input.type}, though one that was put aside comes first`)
     if (next === null || next === undefined) this.#waiting.delete(key)
     else if (next.type === 'event')
       this.#waiting.set(key, { process, instance, step: next.step, event: next })
     if (input.type === 'none') return
     if (input.type === 'event') {
-      const toldKey = `${process} ${input.id}`
-      if (this.#told.has(toldKey)) complain(`it was told twice of ${input.id}`)
-      if (!this.#committed.has(input.id)) complain(`it was told of ${input.id}, which is not committed`)
-      this.#told.add(toldKey)
-      this.#untold.delete(toldKey)
+      const deliveryKey = `${process} ${input.id}`
+      if (this.#told.has(deliveryKey)) report(`it was told twice of ${input.id}`)
+      if (!this.#committed.has(input.id)) report(`it was told of ${input.id}, which is not committed`)
+      this.#told.add(deliveryKey)
+      this.#untold.delete(deliveryKey)
     } else if (input.type === 'rejection') {
       const decided = this.#decided.get(input.commandId)
       if (decided === undefined || !this.#isRejected(decided))
-        complain(`it was told that ${input.commandId} is rejected, which is ${decided?.outcome}`)
-      else if (decided.isRejectionTold) complain(`it was told twice that ${input.commandId} is rejected`)
+        report(`it was told that ${input.commandId} is rejected, which is ${decided?.outcome}`)
+      else if (decided.isRejectionTold) report(`it was told twice that ${input.commandId} is rejected`)
       else decided.isRejectionTold = true
     } else {
       const open = this.#timers.get(timerOf(process, instance, input.name))
-      if (open?.setBy !== input.setBy) complain(`timer ${input.name} of ${instance} fired, which was not set`)
+      if (open?.setBy !== input.setBy) report(`timer ${input.name} of ${instance} fired, which was not set`)
       this.fired += 1
       this.#timers.delete(timerOf(process, instance, input.name))
     }
@@ -354,7 +359,7 @@ export class ReactionWatch {
     this.#ends(decided, row.type === 'Rejected' ? 'rejected' : 'nothing', row)
   }
 
-  /** A command that was refused waits for people. */
+  /** Records that a refused command was listed for an operator. */
   #listed(row: StoredEvent): void {
     const { entry } = JSON.parse(row.data) as RefusedCommand
     if (this.#asides.has(`${row.aggregateId} ${entry}`)) return
@@ -376,7 +381,7 @@ export class ReactionWatch {
     this.commands += 1
   }
 
-  /** Of a command to an aggregate that has ended no outcome is kept. */
+  /** No outcome is stored for a command to an aggregate that has ended. */
   #isRefusedForEver({ outcome, aggregate }: DecidedCommand): boolean {
     return outcome === 'none' && hasEnded(this.#init.canon().aggregate(aggregate))
   }
@@ -385,7 +390,7 @@ export class ReactionWatch {
     return decided.outcome === 'rejected' || this.#isRefusedForEver(decided)
   }
 
-  /** It has, or has started again after the step `sequence`. */
+  /** True if the instance has ended, or has restarted after the step `sequence`. */
   #hasEnded(process: string, id: string, sequence = Number.POSITIVE_INFINITY): boolean {
     const history = this.#init.canon().aggregate({ type: instanceType(process), id })
     const state = history?.states.at(-1) as InstanceState | undefined

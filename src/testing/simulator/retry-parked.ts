@@ -1,4 +1,4 @@
-// When all is healed, people have what is parked handled again, on every node: nothing may be left then.
+// Retries the parked events of queries on every node after healing. No event may remain parked.
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { parkedBy } from './event-watch.ts'
 import type { SimulatedNode } from './simulated-node.ts'
@@ -6,7 +6,7 @@ import type { SimulatedNode } from './simulated-node.ts'
 const retryTimeoutMs = 30_000
 const listedMax = 10_000
 
-/** Resolves when all nodes have answered. `violated` hears of everything that is not well. */
+/** Resolves when all nodes have responded. Each problem is reported through `violated`. */
 export async function retryParked(init: {
   readonly nodes: readonly SimulatedNode[]
   readonly queries: readonly AnyQuery[]

@@ -1,7 +1,8 @@
-// Chance from a seed: the same seed, the same run. Streams of one seed are independent of each other's use.
+// Seeded random numbers, which make a run reproducible. The streams that are derived from one seed do not affect each
+// other.
 import type { Random } from '../../core/clock.ts'
 
-/** mulberry32 (T. Ettinger): 32 bits of state, good enough to choose faults. */
+/** The mulberry32 generator by T. Ettinger. Its 32 bits of state are enough to choose faults. */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0
   return () => {
@@ -12,18 +13,18 @@ export function seededRandom(seed: number): Random {
   }
 }
 
-/** Questions to chance, in words. */
+/** A seeded random number generator with convenience methods. */
 export interface Dice {
   readonly random: Random
-  /** True this often, 0 to 1. */
+  /** Returns true with this probability, from 0 to 1. */
   chance(probability: number): boolean
-  /** From `from` up to `to`. */
+  /** Returns a number from `from` up to, but not including, `to`. */
   between(from: number, to: number): number
-  /** A whole number from `from` to `to`, both included. */
+  /** Returns an integer from `from` to `to`, inclusive. */
   integer(from: number, to: number): number
-  /** One of them. Throws for none. */
+  /** Returns a random element. Throws if the list is empty. */
   pick<T>(from: readonly T[]): T
-  /** Dice of their own for one purpose: throwing them does not change what others throw. */
+  /** Derives an independent generator for one purpose. Using it does not change the numbers of any other generator. */
   apart(purpose: string): Dice
 }
 
@@ -44,11 +45,11 @@ export function createDice(seed: number): Dice {
   return dice
 }
 
-/** FNV-1a over the purpose, from the seed. */
+/** Hashes the purpose with FNV-1a, starting from the seed. */
 function mix(seed: number, purpose: string): number {
   let hash = (0x811c9dc5 ^ seed) >>> 0
-  for (let place = 0; place < purpose.length; place += 1) {
-    hash = Math.imul(hash ^ purpose.charCodeAt(place), 0x01000193) >>> 0
+  for (let index = 0; index < purpose.length; index += 1) {
+    hash = Math.imul(hash ^ purpose.charCodeAt(index), 0x01000193) >>> 0
   }
   return Math.imul(hash ^ (hash >>> 15), 0x85ebca6b) >>> 0
 }

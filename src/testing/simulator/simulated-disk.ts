@@ -1,5 +1,5 @@
-// A disk on virtual time: what is written becomes durable after a while, in order, several batches with one fsync. A crash
-// loses what was not durable; a disk can be slow, full, or fail for good.
+// A disk on virtual time. Writes become durable in order after a delay, and several batches share one fsync. A crash
+// loses writes that were not durable. The disk can be slow, full or broken.
 
 import type { PaceLimits } from '../../cluster/disk-pace.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -15,16 +15,19 @@ import type { Dice } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
-/** How the disk does from now on. */
+/** The current behavior of a disk. */
 export interface DiskHealth {
-  /** Of one fsync. */
+  /** The minimum duration of one fsync. */
   readonly syncMsMin: number
   readonly syncMsMax: number
-  /** What the next fsync ends with. */
+  /** The result of the next fsync. */
   readonly failure: 'none' | 'fails' | 'full'
 }
 
-/** A disk counts as slow after three seconds of the last ten, and as good after as many: nobody simulates minutes for that. */
+/**
+ * Shorter limits than in production, to save simulated time. A disk is slow after three slow seconds out of ten, and
+ * healthy again after ten good seconds.
+ */
 export const simulatedPace: PaceLimits = {
   samplesMax: 40,
   slowSamplesMax: 12,
@@ -33,25 +36,25 @@ export const simulatedPace: PaceLimits = {
   forgivenMs: 60_000,
 }
 
-/** Some entries fill a block. */
+/** Blocks are small, so that a few entries fill one. */
 const blockCharacters = 1000
 
 export const healthyDisk: DiskHealth = { syncMsMin: 0.2, syncMsMax: 2, failure: 'none' }
 
 export interface SimulatedDisk {
   readonly storageId: string
-  /** What a crash would leave. */
+  /** The content that would survive a crash. */
   readonly durable: LocalStore
-  /** The encryption keys that a crash would leave. */
+  /** The encryption keys that would survive a crash. */
   readonly keys: KeyStore
   health: DiskHealth
-  /** For one process: what others opened before is dead. */
+  /** Opens the store for one process, and invalidates the stores that earlier processes opened. */
   open(process: SimulatedProcess): LocalStore
   /** A write of keys takes one fsync, and is lost if the process dies before that. */
   openKeys(process: SimulatedProcess): KeyStore
-  /** The power goes: of what was under way a part may be durable, in order. */
+  /** Simulates a power failure. A prefix of the writes in progress may become durable. */
   crash(): void
-  /** What a snapshot of the volume holds, made at this moment. */
+  /** Returns a snapshot of the volume. */
   copy(): LocalStore
 }
 
@@ -59,12 +62,15 @@ export interface SimulatedDiskInit {
   readonly time: VirtualTime
   readonly dice: Dice
   readonly storageId: string
-  /** What is on it; nothing when left out. */
+  /** The initial content. Defaults to an empty disk. */
   readonly content?: LocalStore | undefined
-  /** Told of each batch right before it becomes durable, and when it has, before the process hears of it. */
+  /**
+   * Called right before each batch becomes durable. `onDurable` is called right afterwards, before the process is
+   * notified.
+   */
   readonly onHardening: (batch: StoreBatch) => void
   readonly onDurable: (batch: StoreBatch) => void
-  /** A batch that no store may take. */
+  /** Called when the store rejects an invalid batch. */
   readonly onRefused: (error: unknown) => void
 }
 
@@ -80,11 +86,11 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
   const keys = createMemoryKeyStore()
   const keyDice = dice.apart('keys')
   let health = healthyDisk
-  /** The group whose fsync is under way, of the process that is. Empty again as soon as the disk is done with it. */
+  /** The batches of the current process whose fsync is in progress. */
   let syncing: readonly Waiting[] = []
   let generation = 0
 
-  /** Takes effect at once. Rejects when the store refuses what no store may take. */
+  /** Makes the batch durable at once. Rejects if the batch is invalid. */
   async function harden(batch: StoreBatch): Promise<void> {
     init.onHardening(batch)
     await durable.write(batch)
@@ -97,7 +103,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
     let waiting: Waiting[] = []
     let failure: unknown
     let isClosed = false
-    /** Until the process has heard how the fsync ended. */
+    /** True until the process has received the result of the fsync. */
     let isBusy = false
     const syncs = createSyncCounter()
     let beganMs = 0
@@ -120,7 +126,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
       syncs.took(time.now() - beganMs)
       if (health.failure !== 'none') {
         const error = failureOf(health.failure)
-        // After a failed fsync nobody knows what the disk holds.
+        // After a failed fsync, the content of the disk is unknown.
         if (health.failure === 'fails') hardenSome(group)
         process.take(() => fail(group, error))
         return
@@ -212,7 +218,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
   }
 }
 
-/** As `cp -a` of a data directory. */
+/** Copies a store, as `cp -a` copies a data directory. */
 export function copyOf(store: LocalStore): LocalStore {
   const copy = createMemoryStore({ storageId: store.storageId, blockCharacters })
   const partitions = store.recover().map(({ partition, hardState, lastIndex }) => ({
@@ -222,7 +228,7 @@ export function copyOf(store: LocalStore): LocalStore {
     entries: store.log(partition).entries(1, lastIndex, Number.MAX_SAFE_INTEGER),
   }))
   const snapshots = store.snapshots({ limit: Number.MAX_SAFE_INTEGER })
-  // In memory it is there at once.
+  // The memory store applies the write synchronously.
   void copy.write({ partitions, snapshots, settings: Object.fromEntries(store.settings()) })
   const range = { afterIndex: 0, throughIndex: Number.MAX_SAFE_INTEGER, limit: Number.MAX_SAFE_INTEGER }
   for (const { partition } of partitions) {

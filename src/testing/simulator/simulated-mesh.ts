@@ -1,5 +1,5 @@
-// A mesh as one process sees it: what arrives waits while the process is paused, and nothing arrives when it is dead.
-// Gossip comes late, twice and out of order, as the seed wants it.
+// The mesh as one process sees it. Incoming messages wait while the process is paused, and are dropped once it is dead.
+// Gossip can be delayed, duplicated and reordered.
 import type { Mesh } from '../../mesh/mesh.ts'
 import { decodeRaftFrame, encodeRaftFrame } from '../../replication/raft-frame.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
@@ -7,19 +7,21 @@ import type { SimulatedProcess } from './simulated-process.ts'
 export interface SimulatedMeshInit {
   readonly mesh: Mesh
   readonly process: SimulatedProcess
-  /** The delays after which a message of the topic is handled: one of 0 for once and at once, none for a loss. */
+  /**
+   * Returns the delay of each delivery of a gossip message. `[0]` delivers it once and immediately, and `[]` drops it.
+   */
   readonly gossipDelaysMs: () => readonly number[]
-  /** Partitions whose messages are lost. */
+  /** The partitions whose messages are dropped. */
   readonly silent: ReadonlySet<number>
-  /** Told of every frame before it leaves. */
+  /** Called with every frame before it is sent. */
   readonly onSend: (to: string, channel: 'raft' | 'bulk' | 'rpc', frame: Uint8Array) => void
   readonly after: (delayMs: number, action: () => void) => void
 }
 
 export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
   const { mesh, process } = init
-  /** What is answered while the process stands still is answered when it goes on. */
-  const taken = <T>(promise: Promise<T>): Promise<T> =>
+  /** Delays the settlement of a promise while the process is paused. */
+  const whenRunning = <T>(promise: Promise<T>): Promise<T> =>
     new Promise<T>((resolve, reject) => {
       promise.then(
         value => process.take(() => resolve(value)),
@@ -36,8 +38,8 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
 
   return {
     ...mesh,
-    connect: (address, options) => taken(mesh.connect(address, options)),
-    resolve: address => taken(mesh.resolve(address)),
+    connect: (address, options) => whenRunning(mesh.connect(address, options)),
+    resolve: address => whenRunning(mesh.resolve(address)),
     onPeerChange: listener =>
       mesh.onPeerChange((peerId, connected) => process.take(() => listener(peerId, connected))),
     send(to, channel, frame) {
@@ -67,7 +69,7 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
             process.take(() => void rules.validate(key, value).then(resolve, reject))
           }),
       }),
-    putRecord: (key, value, options) => taken(mesh.putRecord(key, value, options)),
-    getRecord: (key, options) => taken(mesh.getRecord(key, options)),
+    putRecord: (key, value, options) => whenRunning(mesh.putRecord(key, value, options)),
+    getRecord: (key, options) => whenRunning(mesh.getRecord(key, options)),
   }
 }

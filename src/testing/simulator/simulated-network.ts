@@ -1,5 +1,5 @@
-// The network between the nodes: every transfer takes a while that the seed chooses, links slow down, stall one way or both,
-// break and come back. Streams keep their order while they live; what is on a link that breaks is lost.
+// The network between the nodes. Each transfer has a random delay, and links can slow down, stall in one or both
+// directions, break and recover. A stream preserves order while it is open. Data in flight on a broken link is lost.
 import type { Clock } from '../../core/clock.ts'
 import { createMemoryNetwork, type MemoryNetwork, type Transfer } from '../../mesh/memory/memory-mesh.ts'
 import type { Dice } from './seeded-random.ts'
@@ -7,24 +7,24 @@ import type { VirtualTime } from './virtual-time.ts'
 
 export interface SimulatedNetwork {
   readonly mesh: MemoryNetwork
-  /** What gossip and records suffer, 0 to 1. */
+  /** The probability that a gossip message or a record is lost. */
   gossipLoss: number
   gossipDelayMsMax: number
-  /** Some of what clients send comes up to so much later. */
+  /** The maximum delay of the client requests that arrive late. */
   requestDelayMsMax: number
-  /** Partitions whose replicas do not hear each other. */
+  /** The partitions whose replicas cannot reach each other. */
   readonly silent: Set<number>
-  /** Every transfer from one to the other takes so much longer; 0 ends it. */
+  /** Adds a delay to every transfer in this direction. A delay of 0 ends the fault. */
   slow(from: string, to: string, extraMs: number): void
-  /** What `from` sends waits until the time is over: nobody notices, nothing is lost. One way only. */
+  /** Holds back transfers in this direction until `untilMs`. Nothing is lost, and neither end notices. */
   stall(from: string, to: string, untilMs: number): void
-  /** What `from` sends vanishes, nobody notices; when it heals the link is made anew. One way only. */
+  /** Silently drops transfers in this direction. Healing resets the connection. */
   swallow(from: string, to: string): void
-  /** Both notice that the link is broken, and none can be made until it heals. */
+  /** Breaks the link so that both ends notice. They cannot reconnect until it is healed. */
   cut(a: string, b: string): void
-  /** The link breaks, and can be made again at once. */
+  /** Breaks the connection, and allows an immediate reconnect. */
   reset(a: string, b: string): void
-  /** Ends everything between the two. */
+  /** Ends all faults between the two nodes. */
   heal(a: string, b: string): void
   isWhole(a: string, b: string): boolean
   gossipDelaysMs(): readonly number[]
@@ -51,7 +51,7 @@ export function createSimulatedNetwork(init: {
     const { kind } = transfer
     if ((kind === 'gossip' || kind === 'record') && dice.chance(network.gossipLoss)) return 'lost'
     const waitMs = Math.max(0, (stalled.get(way) ?? 0) - time.now())
-    // Nobody waits so long for an answer to a dial.
+    // A dial would time out on a stalled link.
     if (kind === 'dial' && (waitMs > 0 || stalled.has(`${transfer.to}>${transfer.from}`))) {
       if (waitMs > 0 || (stalled.get(`${transfer.to}>${transfer.from}`) ?? 0) > time.now()) return 'lost'
     }
@@ -84,7 +84,7 @@ export function createSimulatedNetwork(init: {
       if (cuts.has(pairOf(a, b))) return
       mesh.cut(a, b)
       mesh.heal(a, b)
-      // `heal` ends what swallows too.
+      // `mesh.heal` also unmutes the link, so it has to be muted again.
       for (const [from, to] of [
         [a, b],
         [b, a],
@@ -99,7 +99,7 @@ export function createSimulatedNetwork(init: {
         slowed.delete(way)
         stalled.delete(way)
       }
-      // A stream with a hole in it does not live on.
+      // A stream that has lost data cannot continue.
       if (isMute) mesh.cut(a, b)
       mesh.heal(a, b)
     },

@@ -40,7 +40,7 @@ export interface RunningNode extends NodeInternals {
   readonly clock: Clock
 }
 
-/** What a node shares with the others of its simulation. */
+/** The environment that all nodes of a simulation share. */
 export interface SimulatedWorld {
   readonly time: VirtualTime
   readonly dice: Dice
@@ -54,20 +54,20 @@ export interface SimulatedWorld {
   readonly processes: readonly AnyProcess[]
   readonly settings: Omit<ClusterSettings, 'clusterId'>
   readonly timing: RaftTiming
-  /** Clocks run so much faster or slower, at most. */
+  /** The maximum rate at which a clock runs fast or slow. */
   readonly clockDriftMax: number
-  /** Few, so that states are thrown away and loaded again. */
+  /** A low limit forces aggregate states to be evicted and reloaded. */
   readonly actorsMax: number
   readonly copyLimits: CopyLimits
   readonly caughtUpEntriesMax: number
   readonly gossipDelaysMs: () => readonly number[]
-  /** Partitions whose replicas do not hear each other. */
+  /** The partitions whose replicas cannot reach each other. */
   readonly silent: ReadonlySet<number>
-  /** A node belongs to this cluster, by what is on its disk. */
+  /** Called when the disk of a node shows that it belongs to this cluster. */
   readonly entered: (peerId: string, cluster: ClusterSettings) => void
   /** A batch has become durable on the disk of a node. */
   readonly stored: (peerId: string, batch: StoreBatch) => void
-  /** A process ends, whyever. */
+  /** Called when a process exits, for any reason. */
   readonly ends: (parts: NodeParts) => void
   /** Additional options of a node. Called at each of its starts. */
   readonly optionsOf?: (peerId: string) => Partial<NodeOptions>
@@ -84,45 +84,51 @@ export interface SimulatedWorld {
 export interface SimulatedNode {
   readonly peerId: string
   readonly role: 'full' | 'query'
-  /** It is no member any more: it left, or was removed. For ever. */
+  /** True once the node has left or was removed. This is permanent. */
   readonly isGone: boolean
-  /** It runs, or ran last, a release that knows no order of all events. */
+  /** True if the node runs, or last ran, a release without global order. */
   readonly isOlder: boolean
   readonly disk: SimulatedDisk
-  /** `failed`: it ended by itself, `failure` says why. */
+  /** `failed` means that the process exited on its own, and `failure` has the reason. */
   readonly state: 'down' | 'starting' | 'ready' | 'paused' | 'stopping' | 'failed'
   readonly failure: string | undefined
-  /** Also while it starts. */
+  /** The parts are already available while the node starts. */
   readonly parts: NodeParts | undefined
   readonly running: RunningNode | undefined
-  /** The read model of a query that runs here. */
+  /** Returns the read model of a query that runs on this node. */
   database(query: string): Database | undefined
-  /** As `glyn-node start`; without a cluster on its disk it forms one, alone or as one of `expect`, or joins through these. */
+  /**
+   * Works like `glyn-node start`. A node with an empty disk joins through `bootstrap`, or forms a cluster alone or with
+   * `expect` nodes.
+   */
   start(bootstrap: readonly string[], expect?: number): void
-  /** Starts the release before from now on, until it is upgraded. Only before its first start. */
+  /** Installs the previous release until `upgrade` is called. Call it only before the first start. */
   installOlder(): void
-  /** Counts from its next start on. */
+  /** Installs the current release, which takes effect at the next start. */
   upgrade(): void
-  /** Its wall clock jumps. */
+  /** Sets the offset of the wall clock. */
   setClockOff(ms: number): void
   crash(): void
   pause(): void
   resume(): void
-  /** As SIGTERM: hands leaderships over, finishes, closes. */
+  /** Stops the node as SIGTERM does: it transfers its leaderships, finishes its work and closes. */
   stop(): void
-  /** Asks the process for something, as a client does. Throws UNAVAILABLE when it does not serve, and OUTCOME_UNKNOWN when it dies before it answers. */
+  /**
+   * Calls the process as a client does. Throws UNAVAILABLE if it is not serving, and OUTCOME_UNKNOWN if it dies before
+   * it responds.
+   */
   call<T>(action: (running: RunningNode) => Promise<T>): Promise<T>
 }
 
-/** Short, so that a fault of some seconds is long enough. */
+/** These delays are short, so that a fault of a few seconds triggers a replacement. */
 const replacing = { byNameMs: 1500, backMs: 500 }
-/** Few: a seed has no time for many. */
+/** The limit is low because a short run produces few checkpoints. */
 const checkpointsPerPartMax = 3
-/** The code of today at a lower level, and without queries that ask for the order. */
+/** The previous release is simulated by the current code at a lower level, without ordered queries. */
 const olderRelease: ReleaseLevels = { understood: levelForCuts - 1, needed: levelForCuts - 1, wayBackMs: 0 }
-/** Nobody goes back. */
+/** The simulation never downgrades, so it needs no downgrade period. */
 const newRelease: ReleaseLevels = { ...thisRelease, wayBackMs: 0 }
-/** When a simulation begins. The clocks of its nodes are up to a minute off. */
+/** The wall time at which a simulation starts. The clocks of its nodes are off by up to a minute. */
 export const firstWallTimeMs = Date.UTC(2026, 0, 1)
 
 export function createSimulatedNode(
@@ -136,7 +142,7 @@ export function createSimulatedNode(
     readonly peerId: string
     readonly role: 'full' | 'query'
     readonly name?: string
-    /** What is on its disk, an older copy of what this node had before, and who can know. */
+    /** A stale copy of this node's disk to start from, and the peers that can detect it. */
     readonly olderCopy?: { readonly content: LocalStore; readonly knownTo: ReadonlySet<string> }
   },
 ): SimulatedNode {
@@ -176,7 +182,7 @@ export function createSimulatedNode(
   let state: SimulatedNode['state'] = 'down'
   let failure: string | undefined
   let isGone = false
-  /** By query. */
+  /** The open read models, by query name. */
   const databases = new Map<string, Database>()
 
   function reportCluster(): void {
@@ -198,8 +204,8 @@ export function createSimulatedNode(
     state = next
   }
 
-  /** A query that runs here: its database is closed, as it is, when the process dies. */
-  const held = (query: AnyQuery): AnyQuery => ({
+  /** Wraps a query to record its database for the checks. */
+  const withRecordedDatabase = (query: AnyQuery): AnyQuery => ({
     ...query,
     init(database: Database) {
       databases.set(query.name, database)
@@ -292,7 +298,7 @@ export function createSimulatedNode(
       dataDirectory: `/${storageId}`,
       timing: world.timing,
       aggregates: world.aggregates,
-      queries: world.queriesOf(peerId).filter(isSupported).map(held),
+      queries: world.queriesOf(peerId).filter(isSupported).map(withRecordedDatabase),
       handlers: world.handlersOf(peerId),
       processes: world.processes,
       onFatal: () => end(own, 'failed'),

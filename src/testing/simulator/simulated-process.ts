@@ -1,27 +1,29 @@
-// One process on virtual time: it has a clock of its own, stands still while it is paused, and is over when it was killed.
+// One OS process on virtual time. It has its own clock, and can be paused and killed.
 import type { Cancel, Clock } from '../../core/clock.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 export interface SimulatedProcess {
   readonly clock: Clock
   readonly state: 'running' | 'paused' | 'dead'
-  /** Takes in what comes from outside: at once, when it wakes up, or never. */
+  /**
+   * Delivers an external input: at once if the process is running, on resume if it is paused, and never if it is dead.
+   */
   take(action: () => void): void
-  /** As by SIGSTOP: what comes waits. */
+  /** Works like SIGSTOP. Inputs are queued until `resume`. */
   pause(): void
   resume(): void
-  /** As by SIGKILL. */
+  /** Works like SIGKILL. */
   kill(): void
   onKill(listener: () => void): void
 }
 
 export interface SimulatedProcessInit {
   readonly time: VirtualTime
-  /** How fast its clock runs: 1.01 gains ten milliseconds in a second. */
+  /** The speed of the clock. At 1.01, it gains ten milliseconds per second. */
   readonly rate: number
-  /** Its wall clock at the beginning of the simulation, as it is set now. */
+  /** The wall time at the start of the simulation, including the current clock offset. */
   readonly wallTimeMs: () => number
-  /** Something was thrown that nobody caught: a real process would end by it. */
+  /** Called with an uncaught error, which would terminate a real process. */
   readonly onUncaught: (error: unknown) => void
 }
 
@@ -62,7 +64,7 @@ export function createSimulatedProcess(init: SimulatedProcessInit): SimulatedPro
     clock: {
       now: () => (time.now() - bornMs) * rate,
       wallTime: () => Math.floor(init.wallTimeMs() + time.turnedMs() + time.now() * rate),
-      // As the timers of Node: a millisecond at least.
+      // As in Node.js, a timer waits at least one millisecond.
       after: (delayMs, action) => schedule(Math.max(1, delayMs), action),
       soon: action => schedule(0, action),
     },

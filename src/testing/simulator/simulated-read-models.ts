@@ -1,22 +1,22 @@
-// The databases of queries on one simulated disk: real SQLite, in memory. A crash leaves them as some commit left them: not
-// always the last one, because the newest transactions of a read model are not fsynced.
+// The query databases on one simulated disk, in real in-memory SQLite. A crash may roll a database back to an earlier
+// commit, because the newest transactions of a read model are not fsynced.
 import Sqlite, { type Database } from 'better-sqlite3'
 import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
 import type { Dice } from './seeded-random.ts'
 
 export interface SimulatedReadModels {
   readonly connect: ConnectReadModel
-  /** The process is gone, and every transaction that was open with it. */
+  /** Simulates the death of the process, which rolls back all open transactions. */
   crash(): void
 }
 
-/** How often what a statement left outside of a transaction is kept, in case the power fails next. */
-const keptOften = 0.15
+/** The probability that a commit is saved as the state to which a crash may roll back. */
+const saveProbability = 0.15
 
 export function createSimulatedReadModels(dice: Dice): SimulatedReadModels {
-  /** By path: as they were closed. */
+  /** The content of each closed database, by path. */
   const saved = new Map<string, Buffer>()
-  /** By open database: as an earlier commit left it. */
+  /** The content of each open database at an earlier commit. */
   const earlier = new Map<Database, Buffer>()
   const paths = new Map<Database, string>()
 
@@ -41,7 +41,7 @@ export function createSimulatedReadModels(dice: Dice): SimulatedReadModels {
       const database = new Sqlite(saved.get(path) ?? ':memory:')
       const close = database.close.bind(database)
       watchStatements(database, () => {
-        if (dice.chance(keptOften)) earlier.set(database, database.serialize())
+        if (dice.chance(saveProbability)) earlier.set(database, database.serialize())
       })
       database.close = () => {
         if (database.open) {

@@ -1,4 +1,4 @@
-// What a simulation is asked for, and what it tells.
+// The input and the report of a simulation.
 import type { CopyLimits } from '../../cluster/copying.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
@@ -14,60 +14,62 @@ import type { FaultKind } from './nemesis.ts'
 import type { Dice } from './seeded-random.ts'
 import type { TakenBackup } from './taken-backup.ts'
 
-/** What the seed and the options came to. */
+/** The parameters of a run, derived from the seed and the options. */
 export interface SimulationPlan {
   readonly seed: number
   readonly nodes: number
-  /** Of them, hold no replicas. */
+  /** How many of the nodes hold no replicas. */
   readonly queryNodes: number
   readonly nodesMax: number
   readonly partitions: number
   readonly replicas: number
   readonly clients: number
   readonly readers: number
-  /** Virtual time in which things break. */
+  /** The duration of the fault phase, in virtual time. */
   readonly faultsMs: number
-  /** Virtual time between two faults, on average. */
+  /** The average virtual time between two faults. */
   readonly paceMs: number
   readonly kinds: readonly FaultKind[]
-  /** How often a node crashes right after it was elected, 0 to 1. */
+  /** The probability that a node crashes right after its election. */
   readonly crashElected: number
   readonly timing: RaftTiming
   readonly clockDriftMax: number
   readonly actorsMax: number
-  /** The handler and the process that the simulator brings along run too. */
+  /** Whether the built-in event handlers and process manager run. */
   readonly reacts: boolean
-  /** So many of the first nodes form the cluster together; null: the first one does, alone. */
+  /** The number of initial nodes that form the cluster together. Null if the first node forms it alone. */
   readonly expect: number | null
-  /** The members that the simulator brings along have names that are unique in the cluster. */
+  /** Whether the built-in members claim names that are unique in the cluster. */
   readonly claims: boolean
-  /** What the cluster becomes before things break, one after the other. */
+  /** The sizes that the cluster takes in turn before the fault phase. */
   readonly growth: readonly GrowthStep[]
-  /** How much one node may copy at the same time. */
+  /** The limits on concurrent replica copies per node. */
   readonly copyLimits: CopyLimits
-  /** Before things break, one disk is slow for a minute. */
+  /** Whether one disk is slow for a minute before the fault phase. */
   readonly slowDisk: boolean
-  /** A replica that lacks more than this is copied to in pieces, and gets no vote. */
+  /** A replica that lags by more entries is copied in chunks, and does not become a voter. */
   readonly caughtUpEntriesMax: number
-  /** The query that the simulator brings along for the order of all events runs too. */
+  /** Whether the built-in query with global order runs. */
   readonly ordered: boolean
-  /** The aggregates and the process that the simulator brings along for ends run too. */
+  /** Whether the built-in aggregates and process manager with event removal run. */
   readonly ends: boolean
-  /** Workers of named consumers read all events. */
+  /** Whether workers of named consumers read all events. */
   readonly consumers: boolean
-  /** Clients also write personal data, and subjects are forgotten during the faults. */
+  /** Whether clients write personal data, and subjects are forgotten during the faults. */
   readonly forgets: boolean
-  /** Wall clocks jump by seconds, hours and years, while clients work. */
+  /** Whether wall clocks jump by seconds, hours and years under load. */
   readonly clockJumps: boolean
-  /** The nodes begin with a release that knows no order of all events, and are upgraded before things break. */
+  /** Whether the nodes start on a release without global order, and are upgraded before the fault phase. */
   readonly upgrades: boolean
-  /** Before things break, one partition stands still for some seconds. */
+  /** Whether one partition stalls for some seconds before the fault phase. */
   readonly standstill: boolean
-  /** Backups end at restore points. Without them, the order of all events begins anew after a restore. */
+  /** Whether backups end at restore points. Without them, the global order starts over after a restore. */
   readonly restorePoints: boolean
-  /** Null: the nodes run without an archive. */
+  /** The archive plan, or null if the nodes run without an archive. */
   readonly archive: ArchivePlan | null
-  /** Backups are made meanwhile. The last good one becomes another cluster, in which everything has to hold on. */
+  /**
+   * Whether backups are taken. The last usable one is restored into a new cluster, in which all checks must still hold.
+   */
   readonly restores: boolean
 }
 
@@ -76,45 +78,45 @@ export interface SimulationInit {
   readonly dice: Dice
   readonly aggregates: readonly AnyAggregate[]
   readonly queries: readonly AnyQuery[]
-  /** Names of queries whose rows are the same after a rebuild, whatever was removed. */
+  /** The names of the queries whose rows must be the same after a rebuild, even if events were removed. */
   readonly agreeing: readonly string[]
   readonly handlers: readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
-  /** Called by every client again and again while things break. */
+  /** Each client calls this function repeatedly while faults are injected. */
   readonly workload: (client: SimulatedClient) => Promise<void>
-  /** Asked after every commit of a command, and when all is over. Throws, or says, what is wrong. */
+  /** The invariants are checked after every committed command, and at the end of the run. */
   readonly invariants: readonly Invariant[]
   readonly onLine?: ((line: string) => void) | undefined
-  /** What the cluster begins with. Nothing when left out. */
+  /** The backup that the cluster starts from. If omitted, the cluster starts empty. */
   readonly restored?: TakenBackup | undefined
 }
 
-/** What was found. */
+/** The findings and statistics of a run. */
 export interface SimulationReport {
   readonly ok: boolean
-  /** What went wrong, in one line. */
+  /** The first violation in one line, or null. */
   readonly violation: string | null
-  /** How it came to it; empty when nothing went wrong. */
+  /** The lines of the trace that led to the violation. Empty if there was none. */
   readonly story: readonly string[]
-  /** The same for the same run. */
+  /** A hash of the trace. Identical runs have the same hash. */
   readonly traceHash: string
-  /** The same for the same events in the same order of the cluster, whatever their times are; before a restore. */
+  /** A hash of the event ids in global order, before any restore. It does not depend on timestamps. */
   readonly orderHash: string
   readonly virtualMs: number
   readonly events: number
   readonly committed: number
   readonly accepted: number
-  /** Commands of processes that had their outcome. */
+  /** The number of commands from process managers that got an outcome. */
   readonly reacted: number
   readonly timersFired: number
-  /** Events that were removed because of `ends`, `carry` and `keepFor`. */
+  /** The number of events that were removed because of `ends`, `carry` and `keepFor`. */
   readonly removed: number
-  /** Events that named consumers handled. */
+  /** The number of events that named consumers handled. */
   readonly consumed: number
-  /** Subjects that were forgotten. */
+  /** The number of subjects that were forgotten. */
   readonly forgotten: number
-  /** What was checked of the archive. Null without one. */
+  /** The counts of the archive checks, or null without an archive. */
   readonly archive: ArchiveCounts | null
-  /** Commands that were restored from a backup into another cluster; 0 without one. */
+  /** The number of log entries that were restored into a new cluster, or 0 without a restore. */
   readonly restored: number
 }

@@ -1,5 +1,5 @@
-// One seed: a cluster is formed, then anything may break while clients use it and everything is checked; then all is healed,
-// and within a stated time the cluster must be whole again and everyone answered.
+// Runs one seed. It forms a cluster, injects faults under load while checking all invariants, and then heals the
+// faults. The cluster must recover and answer every client within a deadline.
 
 import { claimAggregate } from '../../aggregates/claims.ts'
 import { keptOutcomeAggregate } from '../../aggregates/outcomes.ts'
@@ -54,7 +54,10 @@ import { createVirtualTime } from './virtual-time.ts'
 
 const scope = 'simulation'
 const formingMsMax = 60_000
-/** Clients that come for one round of the workload while a partition stands still: the others soon wait for that one. */
+/**
+ * The number of extra clients that run one round of the workload while a partition is stalled. The regular clients are
+ * soon blocked on that partition.
+ */
 const visitors = 4
 
 export async function runSimulation(
@@ -248,7 +251,7 @@ export async function runSimulation(
     }
   }
 
-  const readers = Array.from({ length: plan.readers }, (_, place) => `reader ${place + 1} of the feed`).map(
+  const readers = Array.from({ length: plan.readers }, (_, index) => `reader ${index + 1} of the feed`).map(
     name => new FeedReader(name, { canon, violated, mayThrow, kind: 'feed' }),
   )
   if (plan.ordered)
@@ -265,7 +268,7 @@ export async function runSimulation(
     reactions,
   })
 
-  const promises = createPromiseWatch({
+  const health = createPromiseWatch({
     time,
     network,
     present,
@@ -276,10 +279,10 @@ export async function runSimulation(
     failedChecks: () => archive?.failedChecks() ?? [],
     replicas: () => ready()[0]?.running?.parts.state().settings?.replicas ?? plan.replicas,
   })
-  /** All is whole, and so the nodes say. */
+  /** Checks that the cluster has converged, and that `status` reports its health correctly. */
   const whatIsNotWhole = (init: ConvergenceInit): ReturnType<typeof whatIsMissing> => {
     const missing = whatIsMissing(init)
-    const wrong = missing === null ? promises.whatIsToldWrong({ mayBeParked: true }) : null
+    const wrong = missing === null ? health.whatIsToldWrong({ mayBeParked: true }) : null
     return wrong === null ? missing : { text: wrong, about: {} }
   }
 
@@ -307,7 +310,7 @@ export async function runSimulation(
     story,
     fleet,
     reactions,
-    promises,
+    promises: health,
     victims,
     converging,
     violated,
@@ -334,7 +337,7 @@ export async function runSimulation(
     queriesOf: world.queriesOf,
   })
 
-  // Those of a restored cluster send commands of their own.
+  // The clients of a restored cluster get new numbers, so that their command ids are new.
   const firstClient = restored === undefined ? 0 : plan.clients
   const clientOf = (number: number): ClientHandle =>
     createClient({
@@ -347,12 +350,12 @@ export async function runSimulation(
       requestDelayMs: network.requestDelayMs,
       violated,
     })
-  const clients = Array.from({ length: plan.clients }, (_, place) => clientOf(firstClient + place))
+  const clients = Array.from({ length: plan.clients }, (_, index) => clientOf(firstClient + index))
   let working = clients.length
   let isEnding = false
   let backups: Backups | undefined
   async function work(client: ClientHandle, roundsMax = Number.POSITIVE_INFINITY): Promise<void> {
-    const maybeComplain = async (action: () => Promise<void>): Promise<void> => {
+    const reportingErrors = async (action: () => Promise<void>): Promise<void> => {
       try {
         await action()
       } catch (error) {
@@ -360,16 +363,16 @@ export async function runSimulation(
       }
     }
     for (let round = 0; round < roundsMax && !isEnding; round += 1) {
-      await maybeComplain(() => init.workload(client))
+      await reportingErrors(() => init.workload(client))
       await client.pause(client.dice.between(1, 60))
     }
-    await maybeComplain(() => client.settle())
+    await reportingErrors(() => client.settle())
     working -= 1
   }
 
   try {
-    for (let place = 0; place < plan.nodes; place += 1)
-      addNode(place < plan.nodes - plan.queryNodes ? 'full' : 'query')
+    for (let index = 0; index < plan.nodes; index += 1)
+      addNode(index < plan.nodes - plan.queryNodes ? 'full' : 'query')
     if (plan.upgrades) for (const node of fleet.nodes) node.installOlder()
     const [first] = fleet.nodes
     if (restored !== undefined && first !== undefined) {
@@ -381,12 +384,12 @@ export async function runSimulation(
     cuts.begin()
     if (plan.expect === null) for (const node of fleet.nodes) start(node)
     else await phases.formTogether(plan.expect)
-    // What was restored is read from its beginning.
-    for (const [place, reader] of readers.entries()) {
+    // The readers also read the restored events from the start.
+    for (const [index, reader] of readers.entries()) {
       startFeedReader({
         reader,
         time,
-        dice: dice.apart(`reader ${place}`),
+        dice: dice.apart(`reader ${index}`),
         nodes: ready,
         onEvent: erasure.read,
       })
@@ -408,12 +411,12 @@ export async function runSimulation(
       violated,
       isOver: () => isEnding,
     })
-    promises.start()
+    health.start()
     if (plan.upgrades && !isViolated()) await orderPhases.upgrade()
     if (plan.standstill && isOrdered && !isViolated())
       await orderPhases.standStill(() => {
         working += visitors
-        for (let place = 0; place < visitors; place += 1) void work(clientOf(2 * plan.clients + place), 1)
+        for (let index = 0; index < visitors; index += 1) void work(clientOf(2 * plan.clients + index), 1)
       })
     await phases.changeSize()
     if (plan.slowDisk && !isViolated()) await phases.slowDown()
@@ -429,7 +432,7 @@ export async function runSimulation(
         dice: dice.apart('backups'),
         isWithoutPoint: !plan.restorePoints,
         placeInOrder: () =>
-          readers.map(({ place }) => place).find(place => orderOf(place ?? '') !== '') ?? null,
+          readers.map(({ place: index }) => index).find(index => orderOf(index ?? '') !== '') ?? null,
         nodes: ready,
         disks: () => fleet.nodes.map(({ disk }) => disk),
         isOver: () => isEnding,
@@ -492,7 +495,7 @@ export async function runSimulation(
     orderHash: hashOrder(canon),
     virtualMs: Math.round(time.now()),
     events: time.count(),
-    committed: Array.from({ length: plan.partitions }, (_, place) => canon.log(place + 1).length).reduce(
+    committed: Array.from({ length: plan.partitions }, (_, index) => canon.log(index + 1).length).reduce(
       (a, b) => a + b,
       0,
     ),
@@ -507,7 +510,7 @@ export async function runSimulation(
   }
 }
 
-/** What the nodes host for the processes. */
+/** The system aggregates that the nodes host, including those of the process managers. */
 const ownAggregates = (processes: readonly AnyProcess[]): readonly AnyAggregate[] => [
   checkpointAggregate,
   consumersAggregate,
@@ -528,7 +531,7 @@ interface Violation {
   readonly story: readonly string[]
 }
 
-/** The same aggregate, whose code throws when the dice say so. */
+/** Wraps an aggregate so that its `handle` throws whenever `mayThrow` returns true. */
 const flaky = (definition: AnyAggregate, mayThrow: (context: CommandContext) => boolean): AnyAggregate => ({
   ...definition,
   handle(state, command, context) {

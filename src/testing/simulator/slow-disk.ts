@@ -1,30 +1,31 @@
-// One disk is slow for long, as before it dies, and nothing else is wrong: others must lead instead of its node, for as long as that lasts.
+// Makes one disk slow for a long time, like a dying disk, without other faults. Other nodes must hold its node's
+// leaderships until it recovers.
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { Dice } from './seeded-random.ts'
 import { healthyDisk, simulatedPace } from './simulated-disk.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { Story } from './story.ts'
 
-/** Without faults, each partition is led by the node that is preferred. */
+/** Without faults, each partition is led by its preferred node within this time. */
 export const placedMsMax = 60_000
-/** From the first slow sync: until it is enough of them, with some seconds to tell and to hand over. */
+/** The time from the first slow fsync until the node has detected it, reported it and transferred its leaderships. */
 export const othersLeadMsMax = 20_000
-/** They do for so long at least. */
+/** The other nodes must keep the leaderships at least this long. */
 export const staysMs = 10_000
-/** Failed offers of leadership are repeated within a minute. */
+/** A failed leadership transfer is retried within a minute. */
 export const leadsAgainMsMax = simulatedPace.goodMsMin + 70_000
 
 export interface SlowDiskPhase {
-  /** The node does not lead what it should, as all is well; null: it does. */
+  /** Names the partitions that the healthy node should lead but does not. Returns null if there are none. */
   whatItLacks(): string | null
   slowDown(): void
-  /** What the node leads though others could, or that it says nothing of its disk; null: neither. */
+  /** Returns a problem if the slow node still leads a partition or does not report its disk, and otherwise null. */
   whatIsWrong(): string | null
-  /** The disk is as good as new. */
+  /** Restores the normal speed of the disk. */
   repair(): void
 }
 
-/** Undefined: no partition has a second replica, and so no other leader. */
+/** Returns undefined if no partition has a second voter that could take over. */
 export function chooseSlowDisk(init: {
   readonly dice: Dice
   readonly story: Story
@@ -61,8 +62,8 @@ export function chooseSlowDisk(init: {
     whatIsWrong() {
       const led = partitions.filter(leads)
       if (led.length > 0) return `${peerId} leads partition ${led.join(', ')}`
-      const isTold = init.reports(node, 'disk-speed')
-      return isTold ? null : `${peerId} does not say that its disk is slow`
+      const isReported = init.reports(node, 'disk-speed')
+      return isReported ? null : `${peerId} does not say that its disk is slow`
     },
     repair() {
       story.tell(`the disk of ${peerId} is good again`)

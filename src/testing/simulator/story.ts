@@ -1,19 +1,20 @@
-// What happened, in words and in virtual time: told in full only for what went wrong.
+// The trace of a simulation: what happened at which virtual time. A report includes only the lines that relate to the
+// violation.
 
-/** Whom a line is about. A line about nobody in particular is about everyone. */
+/** The subject of a line. A line without a subject is relevant to every violation. */
 export interface About {
   readonly partition?: number
-  /** `<type>/<id>`. */
+  /** The aggregate, as `<type>/<id>`. */
   readonly aggregate?: string
 }
 
 export interface Story {
   tell(text: string, about?: About): void
-  /** The last lines that matter for this, oldest first. */
+  /** Returns the last lines that are relevant to this subject, oldest first. */
   linesAbout(about: About): readonly string[]
-  /** Of everything that happened; the same for the same run. */
+  /** Returns a hash of the whole trace. Identical runs have the same hash. */
   hash(): string
-  /** Adds to the hash what is not worth a line. */
+  /** Adds a number to the hash without recording a line. */
   note(number: number): void
 }
 
@@ -22,7 +23,7 @@ interface Line extends About {
   readonly text: string
 }
 
-/** A story is read by people: what broke and who led, and less of what was asked meanwhile. */
+/** A report favors faults and elections over individual commands, to stay readable. */
 const eventLinesMax = 24
 const commandLinesMax = 8
 const keptMax = 20_000
@@ -47,19 +48,19 @@ export function createStory(init: {
       lines.push(line)
       if (lines.length > keptMax) lines = lines.slice(keptMax / 2)
       note(Math.round(line.atMs * 1000))
-      for (let place = 0; place < text.length; place += 1) note(text.charCodeAt(place))
+      for (let index = 0; index < text.length; index += 1) note(text.charCodeAt(index))
       init.onLine?.(format(line))
     },
     linesAbout({ partition, aggregate }) {
       const matters = (line: Line): boolean =>
         (line.partition === undefined || partition === undefined || line.partition === partition) &&
-        // What happened to single aggregates explains nothing else.
+        // Lines about other aggregates are irrelevant.
         (line.aggregate === undefined || line.aggregate === aggregate)
-      const told = lines.filter(matters)
-      const events = told.filter(line => line.aggregate === undefined).slice(-eventLinesMax)
-      const commands = told.filter(line => line.aggregate !== undefined).slice(-commandLinesMax)
+      const relevant = lines.filter(matters)
+      const events = relevant.filter(line => line.aggregate === undefined).slice(-eventLinesMax)
+      const commands = relevant.filter(line => line.aggregate !== undefined).slice(-commandLinesMax)
       const chosen = new Set([...events, ...commands])
-      return told.filter(line => chosen.has(line)).map(format)
+      return relevant.filter(line => chosen.has(line)).map(format)
     },
     hash: () => (high >>> 0).toString(16).padStart(8, '0') + (low >>> 0).toString(16).padStart(8, '0'),
   }

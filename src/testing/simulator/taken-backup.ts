@@ -1,24 +1,24 @@
-// What is known of a backup that the simulator has made: enough to judge the cluster that begins with it.
+// What the simulator remembers about a backup, in order to check the cluster that is restored from it.
 import type { AggregateKey } from '../../core/command.ts'
 import type { Positions } from '../../core/position.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
 import type { CommittedEntry } from './canon.ts'
 
-/** A backup, and what the simulation knew of its cluster. */
+/** A backup, and what the simulation knew about its cluster. */
 export interface TakenBackup {
   readonly bytes: readonly Buffer[]
   /** The encryption keys that are restored with it. */
   readonly keys?: readonly KnownKeys[]
   readonly positions: Positions
-  /** What is in it, in the order in which it was committed. */
+  /** The entries of the backup, in commit order. */
   readonly entries: readonly CommittedEntry[]
-  /** By aggregate: it may lack the events through this sequence. */
+  /** The last released sequence of each aggregate. The backup may lack the events up to it. */
   readonly released: ReadonlyMap<string, number>
   readonly wasAsked: (aggregate: AggregateKey, commandId: string) => boolean
-  /** Events that each handler had handled, by handler and partition. */
+  /** The number of handled events, by handler and partition. */
   readonly handled: ReadonlyMap<string, number>
-  /** Of a reader of all events in one order; null without one. */
+  /** The position token of a reader in global order, or null if there is no such reader. */
   readonly placeInOrder: string | null
-  /** By everybody's clock, it is later than any time in it. */
+  /** A time that is later than every timestamp in the backup, by any node's clock. */
   readonly timeMs: number
 }

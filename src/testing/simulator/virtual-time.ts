@@ -1,33 +1,40 @@
-// Time that passes only when nothing is left to do: events in the order of their times, and of their making.
+// Virtual time, which advances only when no work is left. Events run in order of their due time, and then in order of
+// creation.
 import type { Cancel } from '../../core/clock.ts'
 import { createPriorityQueue } from '../../core/priority-queue.ts'
 import { nativeImmediate } from '../../time/native-timers.ts'
 
 export interface VirtualTime {
-  /** Milliseconds since the simulation began. */
+  /** Returns the milliseconds since the start of the simulation. */
   now(): number
   after(delayMs: number, action: () => void): Cancel
-  /** The calendar of everyone is turned on by so much, while `now` stays: what waits for a date need not be simulated. */
+  /**
+   * Moves all wall clocks forward without changing `now`, so that a distant date is reached without simulating the
+   * wait.
+   */
   turnCalendar(ms: number): void
-  /** By how much it was turned so far. */
+  /** Returns the total by which the wall clocks were moved. */
   turnedMs(): number
   /**
-   * Runs events until `isOver` says so, asked before each one, or none is left, or one throws. Between two events every
-   * promise that can go on has gone on. Resolves with whether it was over.
+   * Runs events until `isOver` returns true, no event is left, or one throws. `isOver` is called before each event, and
+   * all microtasks run between two events. Resolves with true if `isOver` ended the run.
    */
   run(isOver: () => boolean): Promise<boolean>
-  /** Events run so far. */
+  /** Returns the number of events that have run. */
   count(): number
 }
 
 interface Timed {
   readonly atMs: number
   readonly order: number
-  /** Null: cancelled. */
+  /** Null if the event was cancelled. */
   action: (() => void) | null
 }
 
-/** Macrotasks that wait at a time: Node runs them in one turn of its loop, and drains the promises after each. */
+/**
+ * The number of macrotasks that are queued at once. Node.js runs them in one loop iteration, and drains the microtasks
+ * after each.
+ */
 const stepsAhead = 64
 
 export function createVirtualTime(): VirtualTime {
@@ -37,7 +44,7 @@ export function createVirtualTime(): VirtualTime {
   let done = 0
   let turnedMs = 0
 
-  /** False when there is none. */
+  /** Returns false if no event is left. */
   function runNext(): boolean {
     let next = queue.pop()
     while (next !== undefined && next.action === null) next = queue.pop()

@@ -33,7 +33,7 @@ export interface ArchivePhasesInit {
   readonly offloading: OffloadWatchInit
   readonly violated: (text: string) => void
   readonly converge: Phases['converge']
-  /** Finds replicas that are not in place, and anything that `status` reports wrongly. */
+  /** Finds misplaced replicas, and anything that `status` reports wrongly. */
   readonly whatIsNotWhole: NonNullable<Parameters<Phases['converge']>[3]>
 }
 

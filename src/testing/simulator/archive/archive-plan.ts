@@ -1,4 +1,4 @@
-// What a simulation does with the archive: the options, and what the seed chooses where they are left out.
+// The archive options of a simulation, and how the seed chooses the omitted ones.
 import { GlynError } from '../../../core/errors.ts'
 import type { FaultKind } from '../nemesis.ts'
 import type { Dice } from '../seeded-random.ts'

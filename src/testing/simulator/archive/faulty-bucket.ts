@@ -8,7 +8,7 @@ import type { Dice } from '../seeded-random.ts'
 import { createMemoryBucket } from './memory-bucket.ts'
 
 export interface BucketHealth {
-  /** Of a request, and of a response. */
+  /** The maximum delay of a request, and of a response. */
   readonly delayMsMax: number
   /** The share of calls that fail without effect, 0 to 1. */
   readonly refused: number
@@ -50,7 +50,7 @@ export function createFaultyBucket(init: {
   const memory = createMemoryBucket(location)
   memory.latencyMs = 0
   const originals = new Map<string, Buffer>()
-  /** What the damage has left of each object. Undefined: it is lost. */
+  /** The content of each object after its damage, or undefined if the object is lost. */
   const remains = new Map<string, Buffer | undefined>()
   const hung = new Set<() => void>()
   let hangsNext = false

@@ -37,7 +37,7 @@ export function createForgetWatch(init: {
 }): ForgetWatch {
   const { dice, story, keys, violated } = init
   const asked = new Set<string>()
-  /** Subjects by their references. */
+  /** The subjects whose `forget` is complete, by reference. */
   const confirmed = new Map<string, string>()
   let isOver = false
 

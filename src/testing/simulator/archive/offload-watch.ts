@@ -36,7 +36,10 @@ export function exposedPartitions(init: OffloadWatchInit, node: SimulatedNode): 
   })
 }
 
-/** For a cluster whose replicas are in place. Names a partition that has no full copy although a member could keep one, or returns null. */
+/**
+ * Names a partition that has no full copy although a member could keep one, or returns null. Placement must have
+ * settled.
+ */
 export function findAvoidableExposure(init: OffloadWatchInit): string | null {
   const keeper = init.nodes().find(node => node.role === 'full' && !init.offloads(node))
   if (keeper === undefined) return null

@@ -1,7 +1,7 @@
 // Lets a simulated disk offload blocks to the archive, as the SQLite store does with `--keep-local`.
 //
-// The memory store underneath keeps every entry, so that the invariants can still read it. The node sees it through a view that refuses, with
-// HistoryElsewhere, the reads that the SQLite store refuses.
+// The underlying memory store keeps every entry, so that the invariants can still read it. The node uses a view that
+// throws `HistoryOffloaded` for the same reads as the SQLite store.
 import { HistoryOffloaded, type OffloadedBlock } from '../../../core/history-offloaded.ts'
 import type { StoredEvent } from '../../../core/record.ts'
 import { type Entry, genesisHash } from '../../../raft/entry.ts'
@@ -35,7 +35,7 @@ export interface OffloadingDiskInit {
 
 export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
   const { durable } = init
-  /** By partition, in order. */
+  /** The offloaded blocks of each partition, in log order. */
   const offloaded = new Map<number, OffloadedBlock[]>()
   const fetchedAtMs = new Map<number, number>()
 

@@ -60,7 +60,7 @@ export function createStorageFaults(init: {
       time.after(dice.between(1000, 8000), bucket.resetConnections)
     },
     'damaged-archive'() {
-      // With a second one, it would not be known what the archive would hold without the damage.
+      // With a second damaged object, the undamaged content of the archive would be ambiguous.
       if (archive.originals.size === 0) damage(archive, expendableObjects(archive))
     },
     'damaged-keys'() {

@@ -76,7 +76,10 @@ export function findLostEntry(
   return null
 }
 
-/** Says which of the events up to `promised` cannot be decrypted, although nobody asked to forget its subject. Null if there is none. */
+/**
+ * Names an event up to `promised` that cannot be decrypted although its subject was not forgotten. Returns null if
+ * there is none.
+ */
 export function findLostKey({ store, keys }: TrialRestore, promised: Positions, canon: Canon): string | null {
   for (const [partition, throughIndex] of promised) {
     const range = { afterIndex: 0, throughIndex, limit: Number.MAX_SAFE_INTEGER }
