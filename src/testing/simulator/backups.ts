@@ -9,7 +9,7 @@ import { writeBackup } from '../../features/backup/write-backup.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
 import { pause } from '../../time/waiting.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import type { Ledger } from './ledger.ts'
 import { clocksApartMs } from './phases.ts'
 import type { RaftWatch } from './raft-watch.ts'
@@ -18,7 +18,7 @@ import type { Dice } from './seeded-random.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
 import { exportKeys } from './simulated-keys.ts'
 import { firstWallTimeMs, type RunningNode, type SimulatedNode } from './simulated-node.ts'
-import type { Story } from './story.ts'
+import type { Trace } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
@@ -37,8 +37,8 @@ export interface Backups {
 export function startBackups(init: {
   readonly time: VirtualTime
   readonly dice: Dice
-  readonly story: Story
-  readonly canon: Canon
+  readonly trace: Trace
+  readonly oracle: CommitOracle
   readonly ledger: Ledger
   readonly reactions: ReactionWatch
   readonly nodes: () => readonly SimulatedNode[]
@@ -46,10 +46,10 @@ export function startBackups(init: {
   readonly violated: (text: string) => void
   /** True if backups have no restore point, because nothing in the cluster needs one. */
   readonly isWithoutPoint: boolean
-  readonly placeInOrder: () => string | null
+  readonly orderToken: () => string | null
   readonly isOver: () => boolean
 }): Backups {
-  const { time, dice, story, canon, ledger, reactions } = init
+  const { time, dice, trace, oracle, ledger, reactions } = init
   let last: TakenBackup | null = null
 
   /** A backup contains no keys, so the operator copies them afterwards. */
@@ -73,7 +73,7 @@ export function startBackups(init: {
         init.violated(`command ${commandId} was acknowledged before a backup began, and is not in it`)
     }
     const point = summary.restorePoint
-    story.tell(
+    trace.record(
       `${node.peerId} has made a backup, ${point?.isMade === true ? 'with' : 'without'} a restore point`,
     )
     if (point?.isMade !== true && !init.isWithoutPoint) return
@@ -81,12 +81,12 @@ export function startBackups(init: {
       bytes,
       keys: fleetKeys(),
       positions,
-      entries: canon.committedThrough(positions),
-      released: new Map(canon.released),
+      entries: oracle.committedThrough(positions),
+      released: new Map(oracle.released),
       wasAsked: (aggregate, commandId) =>
         ledger.wasAsked(aggregate, commandId) || reactions.wasDecided(aggregate, commandId),
       handled: reactions.handledCounts(),
-      placeInOrder: init.placeInOrder(),
+      orderToken: init.orderToken(),
       timeMs: Math.ceil(firstWallTimeMs + time.turnedMs() + time.now() + clocksApartMs),
     }
   }
@@ -101,7 +101,7 @@ export function startBackups(init: {
     }
     take(dice.pick(nodes)).then(scheduleNext, (error: unknown) => {
       if (!isGlynError(error)) init.violated(`a backup failed: ${String(error)}`)
-      story.tell(`a backup failed: ${String(error)}`)
+      trace.record(`a backup failed: ${String(error)}`)
       scheduleNext()
     })
   }

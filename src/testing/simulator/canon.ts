@@ -57,10 +57,10 @@ export interface Release {
   /** The events that no earlier release covered. */
   readonly rows: readonly StoredEvent[]
   /** The first event that remains, which must be a tombstone. */
-  readonly word: StoredEvent | undefined
+  readonly tombstone: StoredEvent | undefined
 }
 
-export interface CanonInit {
+export interface CommitOracleInit {
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   /** True if a client or a process manager has sent this command to this aggregate. */
   readonly wasAsked: (aggregate: AggregateKey, commandId: string) => boolean
@@ -78,8 +78,8 @@ export interface CanonInit {
   readonly onCommand: (history: AggregateHistory, rows: readonly StoredEvent[], isWhole: boolean) => void
 }
 
-export class Canon {
-  readonly #init: CanonInit
+export class CommitOracle {
+  readonly #init: CommitOracleInit
   readonly #logs = new Map<number, CanonicalEntry[]>()
   /** The entries of all data partitions, in commit order. */
   readonly #order: CommittedEntry[] = []
@@ -96,7 +96,7 @@ export class Canon {
   /** The renamed types, which event filters need. */
   readonly renamed: RenamedTypes
 
-  constructor(init: CanonInit) {
+  constructor(init: CommitOracleInit) {
     this.#init = init
     this.renamed = renamedTypes(init.aggregates.values())
   }
@@ -143,7 +143,7 @@ export class Canon {
     return this.released.get(aggregateName(key)) ?? 0
   }
 
-  staysForEver(type: string): boolean {
+  isKeptPermanently(type: string): boolean {
     const { ends, carry } = this.#init.aggregates.get(type) ?? {}
     return ends === undefined && carry === undefined
   }
@@ -272,7 +272,7 @@ export class Canon {
         continue
       }
       const rows = history.events.slice(0, sequence).filter(row => !this.mayBeGone(row))
-      this.#init.onRelease?.({ history, by, rows, word: history.events[sequence] })
+      this.#init.onRelease?.({ history, by, rows, tombstone: history.events[sequence] })
       this.released.set(aggregateName(history.key), Math.max(sequence, this.releasedThrough(history.key)))
     }
   }

@@ -8,7 +8,7 @@ import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { causationName, isSystemType } from '../../core/system-types.ts'
 import { parseToken } from '../../core/token.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import { followOrder } from './order-watch.ts'
 import type { About } from './story.ts'
 
@@ -20,7 +20,7 @@ export interface CauseWatch {
 }
 
 export function createCauseWatch(init: {
-  readonly canon: () => Canon
+  readonly oracle: () => CommitOracle
   readonly now: () => number
   /** The parts of the running nodes. */
   readonly parts: () => readonly NodeParts[]
@@ -49,14 +49,14 @@ export function createCauseWatch(init: {
   /** Returns the last event of a partition up to this index. */
   const eventAt = (partition: number, index: number): StoredEvent | undefined =>
     init
-      .canon()
+      .oracle()
       .events(partition)
       .findLast(event => event.index <= index)
 
   function causesOf(row: StoredEvent): readonly string[] {
     const { aggregateType: type, aggregateId: id, commandId } = row
     const isReported = (cause: string): boolean => {
-      const partition = init.canon().aggregate(keyOf(cause))?.partition ?? 0
+      const partition = init.oracle().aggregate(keyOf(cause))?.partition ?? 0
       return (reportedMs.get(partition) ?? -1) >= (committedMs.get(cause) ?? 0)
     }
     const trigger = (JSON.parse(row.metadata) as Metadata)[causationName]
@@ -75,7 +75,7 @@ export function createCauseWatch(init: {
 
   function checkOrder(cut: StoredEvent): void {
     if (cut.aggregateId !== list.id) list = { id: cut.aggregateId, fromMs: now() }
-    dueInOrder ??= followOrder(init.canon(), events => events)
+    dueInOrder ??= followOrder(init.oracle(), events => events)
     const all = dueInOrder()
     if (all !== due) ordered = new Set()
     due = all

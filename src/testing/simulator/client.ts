@@ -23,7 +23,7 @@ import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'
 import { isKeyStoreFailure } from './simulated-disk.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
-import type { About, Story } from './story.ts'
+import type { About, Trace } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** The command options of a node, plus a limit on the number of attempts. */
@@ -86,7 +86,7 @@ export interface ClientInit {
   readonly number: number
   readonly dice: Dice
   readonly time: VirtualTime
-  readonly story: Story
+  readonly trace: Trace
   readonly ledger: Ledger
   /** The nodes that can receive requests. */
   readonly nodes: () => readonly SimulatedNode[]
@@ -109,7 +109,7 @@ export interface ClientHandle extends SimulatedClient {
 }
 
 export function createClient(init: ClientInit): ClientHandle {
-  const { dice, time, story, ledger } = init
+  const { dice, time, trace, ledger } = init
   const unsettled = new Set<CommandEnvelope>()
   /** The highest index that was acknowledged to this client, by partition. */
   const positions = new Map<number, number>()
@@ -183,7 +183,7 @@ export function createClient(init: ClientInit): ClientHandle {
     const send = ({ api }: RunningNode): Promise<Outcome> =>
       api.execute(aggregate.type, aggregate.id, command, { ...options, timeoutMs })
     const outcome = await request(node, timeoutMs, send).catch((error: unknown): Outcome => {
-      if (isPermanent(error)) ledger.refusedForEver(envelope, error.code)
+      if (isPermanent(error)) ledger.refusedPermanently(envelope, error.code)
       if (!hasCode(error, 'SEQUENCE_CONFLICT')) throw error
       // A conflict is an outcome too, so the ledger checks it.
       const { code, message, details } = error
@@ -211,7 +211,7 @@ export function createClient(init: ClientInit): ClientHandle {
       })
       unsettled.delete(envelope)
       const partition = outcome.type === 'accepted' ? { partition: outcome.position.partition } : {}
-      story.tell(`${what} ${describeOutcome(outcome)}`, { aggregate: name, ...partition })
+      trace.record(`${what} ${describeOutcome(outcome)}`, { aggregate: name, ...partition })
       if (outcome.type === 'accepted') {
         const { partition, index } = outcome.position
         positions.set(partition, Math.max(positions.get(partition) ?? 0, index))
@@ -220,7 +220,7 @@ export function createClient(init: ClientInit): ClientHandle {
       return outcome
     } catch (error) {
       if (isPermanent(error)) unsettled.delete(envelope)
-      story.tell(`${what} has no answer: ${String(error)}`, { aggregate: name })
+      trace.record(`${what} has no answer: ${String(error)}`, { aggregate: name })
       throw error
     }
   }

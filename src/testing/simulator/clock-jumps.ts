@@ -2,7 +2,7 @@
 // choices of a seed.
 import type { Dice } from './seeded-random.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { Story } from './story.ts'
+import type { Trace } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const pauseMsMax = 600
@@ -13,16 +13,16 @@ const offsetsMs = [2000, 3_600_000, 365 * 86_400_000, 0]
 export function startClockJumps(init: {
   readonly time: VirtualTime
   readonly dice: Dice
-  readonly story: Story
+  readonly trace: Trace
   readonly nodes: () => readonly SimulatedNode[]
 }): () => void {
-  const { time, dice, story } = init
+  const { time, dice, trace } = init
   let cancel = time.after(0, jump)
 
   function jump(): void {
     const node = dice.pick(init.nodes())
     const offsetMs = dice.pick(offsetsMs) * dice.pick([1, -1])
-    story.tell(`the clock of ${node.peerId} jumps, and is off by ${offsetMs / 1000} s`)
+    trace.record(`the clock of ${node.peerId} jumps, and is off by ${offsetMs / 1000} s`)
     node.setClockOff(offsetMs)
     cancel = time.after(dice.between(0, pauseMsMax), jump)
   }

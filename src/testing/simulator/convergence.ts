@@ -10,7 +10,7 @@ import type { Placement } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { RaftStatus } from '../../raft/raft.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import { type Canon, sameBytes } from './canon.ts'
+import { type CommitOracle, sameBytes } from './canon.ts'
 import { dueTo, type FeedReader, handledBy, parkedBy } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import { decryptRow, decryptSnapshot } from './simulated-keys.ts'
@@ -18,7 +18,7 @@ import type { SimulatedNode } from './simulated-node.ts'
 import type { About } from './story.ts'
 
 export interface ConvergenceInit {
-  readonly canon: Canon
+  readonly oracle: CommitOracle
   readonly partitions: number
   /** The members of the cluster. */
   readonly nodes: readonly SimulatedNode[]
@@ -33,7 +33,7 @@ export interface ConvergenceInit {
 type Nodes = Pick<ConvergenceInit, 'nodes' | 'gone' | 'partitions'>
 
 /** Describes the first difference from the wanted placement, or returns null. Clients may still be active. */
-export function whatIsOutOfPlace(init: Nodes): { readonly text: string; readonly about: About } | null {
+export function findMisplacement(init: Nodes): { readonly text: string; readonly about: About } | null {
   const { nodes, partitions } = init
   for (const { peerId, state, failure } of nodes) {
     if (state !== 'ready')
@@ -63,11 +63,9 @@ export function whatIsOutOfPlace(init: Nodes): { readonly text: string; readonly
 }
 
 /** Describes the first thing that has not converged, or returns null. */
-export function whatIsMissing(
-  init: ConvergenceInit,
-): { readonly text: string; readonly about: About } | null {
-  const { canon, nodes, partitions } = init
-  const misplaced = whatIsOutOfPlace(init)
+export function findPending(init: ConvergenceInit): { readonly text: string; readonly about: About } | null {
+  const { oracle, nodes, partitions } = init
+  const misplaced = findMisplacement(init)
   if (misplaced !== null) return misplaced
   const [first] = nodes
   for (let partition = controllerPartition; partition <= partitions; partition += 1) {
@@ -86,9 +84,9 @@ export function whatIsMissing(
       }
       for (let partition = 1; partition <= partitions; partition += 1) {
         const behind =
-          canon.log(partition).length -
+          oracle.log(partition).length -
           (running?.queries.status().find(one => one.name === name)?.positions[partition] ?? 0)
-        if (behind > 0 && canon.log(partition).length > 0) {
+        if (behind > 0 && oracle.log(partition).length > 0) {
           return { text: `query ${name} on ${peerId} is ${behind} entries behind`, about: { partition } }
         }
       }
@@ -124,7 +122,7 @@ function inspectReplicas(
 }
 
 function findPartitionLag(
-  { canon, nodes }: ConvergenceInit,
+  { oracle, nodes }: ConvergenceInit,
   state: ClusterState,
   partition: number,
 ): string | null {
@@ -132,7 +130,7 @@ function findPartitionLag(
   if (typeof found === 'string') return found
   const { leader, statuses } = found
   const { voters, learners } = leader.configuration
-  const committed = canon.log(partition).length
+  const committed = oracle.log(partition).length
   for (const id of [...voters, ...learners]) {
     const status = statuses.get(peerIdOf(id))
     if (status === undefined || status.commitIndex !== committed) {
@@ -169,11 +167,13 @@ const sameMembers = (a: readonly string[], b: readonly string[]): boolean =>
 const names = (ids: readonly string[]): string => ids.map(peerIdOf).join(', ') || 'nobody'
 
 /** Describes the first replica or read model of a converged cluster that differs from the oracle, or returns null. */
-export function whatDiffers(init: ConvergenceInit): { readonly text: string; readonly about: About } | null {
-  const { canon, nodes, partitions, queries } = init
+export function findDifference(
+  init: ConvergenceInit,
+): { readonly text: string; readonly about: About } | null {
+  const { oracle, nodes, partitions, queries } = init
   for (const node of nodes) {
     for (let partition = controllerPartition; partition <= partitions; partition += 1) {
-      const text = findLogDifference(canon, node, partition)
+      const text = findLogDifference(oracle, node, partition)
       if (text !== null) return { text, about: { partition } }
     }
     const snapshot = findStoreDifference(init, node)
@@ -185,13 +185,13 @@ export function whatDiffers(init: ConvergenceInit): { readonly text: string; rea
       const handled = handledBy(database)
       const parked = parkedBy(database)
       for (let partition = 1; partition <= partitions; partition += 1) {
-        const all = dueTo(query, canon, canon.current(partition))
+        const all = dueTo(query, oracle, oracle.current(partition))
         const due = all.length
         const counted = handled.get(partition) ?? 0
         const parkedCount = parked.get(partition) ?? 0
         const lacking = due - counted - parkedCount
         // A query counts removed events only when it receives a later event.
-        if (lacking === 0 || (lacking > 0 && lacking <= all.filter(canon.mayBeGone).length)) continue
+        if (lacking === 0 || (lacking > 0 && lacking <= all.filter(oracle.mayBeGone).length)) continue
         const text = `query ${query.name} on ${node.peerId} has handled ${counted} and parked ${parkedCount} events of ${due}`
         return { text, about: { partition } }
       }
@@ -201,7 +201,7 @@ export function whatDiffers(init: ConvergenceInit): { readonly text: string; rea
 }
 
 function findLogDifference(
-  canon: Canon,
+  oracle: CommitOracle,
   { peerId, disk, parts }: SimulatedNode,
   partition: number,
 ): string | null {
@@ -209,7 +209,7 @@ function findLogDifference(
   if (status === undefined) return null
   const { voters, learners } = status.configuration
   if (![...voters, ...learners].includes(status.id)) return null
-  const log = canon.log(partition)
+  const log = oracle.log(partition)
   const last = log.at(-1)
   const hash = disk.durable.log(partition).hash(log.length)
   if (last === undefined || hash === undefined || sameBytes(hash, last.entry.hash)) return null
@@ -218,23 +218,23 @@ function findLogDifference(
 
 /** Compares the events and snapshots of every aggregate on this disk with the oracle. */
 function findStoreDifference(
-  { canon, aggregates }: ConvergenceInit,
+  { oracle, aggregates }: ConvergenceInit,
   { peerId, disk, parts }: SimulatedNode,
 ): { readonly text: string; readonly about: About } | null {
-  for (const { key, partition, events, states } of canon.aggregates()) {
+  for (const { key, partition, events, states } of oracle.aggregates()) {
     if (parts?.isLocal(partition) !== true) continue
     const about = { partition, aggregate: aggregateName(key) }
     const range = {
       partition,
       fromSequence: 1,
-      throughIndex: canon.log(partition).length,
+      throughIndex: oracle.log(partition).length,
       limit: Number.MAX_SAFE_INTEGER,
     }
     const rows = disk.durable.readAggregate(key, range).map(decryptRow)
     const gone = (rows[0]?.sequence ?? 1) - 1
     if (
       gone + rows.length !== events.length ||
-      !events.slice(0, gone).every(canon.mayBeGone) ||
+      !events.slice(0, gone).every(oracle.mayBeGone) ||
       rows.some(
         (row, offset) => row.sequence !== gone + offset + 1 || row.data !== events[gone + offset]?.data,
       )
@@ -245,7 +245,7 @@ function findStoreDifference(
       }
     }
     const snapshot = disk.durable.latestSnapshot(key)
-    if (snapshot === undefined || !aggregates.has(key.type) || canon.mayBeForgotten(key)) continue
+    if (snapshot === undefined || !aggregates.has(key.type) || oracle.mayBeForgotten(key)) continue
     const expected = JSON.parse(JSON.stringify(states[snapshot.sequence] ?? null)) as unknown
     const state = decryptSnapshot(snapshot)
     if (state === undefined || !isDeepStrictEqual(JSON.parse(state), expected)) {

@@ -3,7 +3,7 @@
 import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import type { About } from './story.ts'
 
 /** At most twenty cuts are written per second. The margin allows for a fast clock. */
@@ -25,7 +25,7 @@ export interface CutWatch {
 }
 
 export function createCutWatch(init: {
-  readonly canon: () => Canon
+  readonly oracle: () => CommitOracle
   readonly now: () => number
   /** True if a reader needs the global order. */
   readonly isAskedFor: boolean
@@ -33,7 +33,7 @@ export function createCutWatch(init: {
   readonly olderMember: () => string | undefined
   readonly violated: (text: string, about: About) => void
 }): CutWatch {
-  const { canon, now } = init
+  const { oracle, now } = init
   const report = (text: string): void => init.violated(text, { partition: cutsPartition })
   let hasBegun = false
   let list: string | undefined
@@ -46,14 +46,14 @@ export function createCutWatch(init: {
 
   function checkCommitted(what: string, reaches: Iterable<Reach>): void {
     for (const [partition, index] of reaches) {
-      const { length } = canon().log(partition)
+      const { length } = oracle().log(partition)
       if (index > length)
         report(`${what} names entry ${index} of partition ${partition}, which is committed through ${length}`)
     }
   }
 
   function checkPace({ index }: StoredEvent, reaches: readonly Reach[]): void {
-    const term = canon().log(cutsPartition)[index - 1]?.entry.term ?? 0
+    const term = oracle().log(cutsPartition)[index - 1]?.entry.term ?? 0
     if (leadership.term !== term) leadership = { term, sinceMs: now(), count: 0, idle: 0, lastIndex: 0 }
     leadership.count += 1
     leadership.idle = reaches.length === 0 && index === leadership.lastIndex + 1 ? leadership.idle + 1 : 0
@@ -77,7 +77,7 @@ export function createCutWatch(init: {
       if ((ends.get(partition) ?? 0) < index)
         report(`the first cut leaves out ${partition}:${index}, which is from before the order`)
     if ([...ends.values()].reduce((sum, index) => sum + index, 0) > sortedEntriesMax) return
-    const events = eventsOf(canon(), reaches)
+    const events = eventsOf(oracle(), reaches)
     // The exact time of sorting is unknown, and so is which events were in the future then.
     const moments = events
       .map(({ timeMs }) => timeMs)
@@ -89,7 +89,7 @@ export function createCutWatch(init: {
 
   return {
     committed([cut]) {
-      isAsked ||= canon()
+      isAsked ||= oracle()
         .log(controllerPartition)
         .some(({ record }) => record?.events[0]?.type === 'begin-cuts')
       if (cut !== undefined && !isAsked) before.set(cut.partition, cut.index)
@@ -119,12 +119,12 @@ export function createCutWatch(init: {
 }
 
 /** Returns the events in the order of the cut. */
-function eventsOf(canon: Canon, reaches: readonly Reach[]): readonly StoredEvent[] {
+function eventsOf(oracle: CommitOracle, reaches: readonly Reach[]): readonly StoredEvent[] {
   const taken = new Map<number, number>()
   return reaches.flatMap(([partition, throughIndex]) => {
     const afterIndex = taken.get(partition) ?? 0
     taken.set(partition, throughIndex)
-    return canon.events(partition).filter(({ index }) => index > afterIndex && index <= throughIndex)
+    return oracle.events(partition).filter(({ index }) => index > afterIndex && index <= throughIndex)
   })
 }
 

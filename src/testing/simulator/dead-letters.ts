@@ -5,7 +5,7 @@ import { isGlynError } from '../../core/errors.ts'
 import { type RefusedCommands, refusedType } from '../../readers/dead-letters/refused-commands.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import type { Fleet } from './fleet.ts'
 import type { Dice } from './seeded-random.ts'
 
@@ -13,9 +13,9 @@ const options = { timeoutMs: 3000 }
 
 /** The entries on the lists of all processes, according to what is committed. */
 export const refusedCommandsOf = (
-  canon: Canon,
+  oracle: CommitOracle,
 ): readonly { readonly process: string; readonly entry: string }[] =>
-  [...canon.aggregates()]
+  [...oracle.aggregates()]
     .filter(({ key }) => key.type === refusedType)
     .flatMap(({ key, states }) =>
       Object.values(states.at(-1) as RefusedCommands).map(({ entry }) => ({ process: key.id, entry })),
@@ -31,7 +31,7 @@ export function createDeadLetterRetries(init: {
 }): () => void {
   const dice = init.dice.apart('dead letters')
   const parking = init.handlers.filter(({ onError }) => onError === 'park')
-  let isUnderWay = false
+  let isRunning = false
 
   async function retryListed({ handlers, processes }: GlynNode): Promise<void> {
     for (const { name } of parking)
@@ -44,8 +44,8 @@ export function createDeadLetterRetries(init: {
 
   return () => {
     const nodes = init.fleet.ready()
-    if (isUnderWay || nodes.length === 0 || parking.length + init.processes.length === 0) return
-    isUnderWay = true
+    if (isRunning || nodes.length === 0 || parking.length + init.processes.length === 0) return
+    isRunning = true
     dice
       .pick(nodes)
       .call(({ api }) => retryListed(api))
@@ -54,7 +54,7 @@ export function createDeadLetterRetries(init: {
         if (!isGlynError(error)) init.violated(`retrying dead letters failed: ${String(error)}`)
       })
       .finally(() => {
-        isUnderWay = false
+        isRunning = false
       })
   }
 }

@@ -1,6 +1,6 @@
 // The final phases of a simulation that removes events: wait for all due removals, replace a node, and retry commands
 // whose events were removed.
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import type { ClientHandle } from './client.ts'
 import { refusedCommandsOf } from './dead-letters.ts'
 import type { EndWatch } from './end-watch.ts'
@@ -8,23 +8,23 @@ import type { Fleet } from './fleet.ts'
 import type { Ledger } from './ledger.ts'
 import { convergenceMsMax, type Phases } from './phases.ts'
 import type { Dice } from './seeded-random.ts'
-import type { Story } from './story.ts'
+import type { Trace } from './story.ts'
 
 const dropTimeoutMs = 3000
 const lateRetriesMax = 12
 
 export async function seeEndsThrough(init: {
   readonly dice: Dice
-  readonly story: Story
+  readonly trace: Trace
   readonly fleet: Fleet
-  readonly canon: Canon
+  readonly oracle: CommitOracle
   readonly ledger: Ledger
   readonly ends: EndWatch
   readonly client: ClientHandle
   readonly phases: Pick<Phases, 'converge'>
   readonly isViolated: () => boolean
 }): Promise<void> {
-  const { dice, story, fleet, canon, ledger, ends, client, phases, isViolated } = init
+  const { dice, trace, fleet, oracle, ledger, ends, client, phases, isViolated } = init
 
   /**
    * Drops the remaining refused commands, as an operator would, because each one blocks the removal of its instance.
@@ -33,7 +33,7 @@ export async function seeEndsThrough(init: {
   function clearLists(): void {
     const [node] = fleet.ready()
     // A failed call is repeated at the next poll.
-    for (const { process, entry } of refusedCommandsOf(canon))
+    for (const { process, entry } of refusedCommandsOf(oracle))
       node
         ?.call(({ api }) => api.processes.dropRefused(process, { of: entry }, { timeoutMs: dropTimeoutMs }))
         .catch(() => {})
@@ -42,7 +42,7 @@ export async function seeEndsThrough(init: {
   const awaitRemovals = (what: string, isDone: () => string | null = () => null): Promise<void> =>
     phases.converge(convergenceMsMax, what, () => {
       clearLists()
-      return isDone() ?? ends.whatStays()
+      return isDone() ?? ends.findOverdueRemoval()
     })
 
   await awaitRemovals('what is due is removed')
@@ -51,7 +51,7 @@ export async function seeEndsThrough(init: {
   if (dice.chance(0.5)) {
     const old = dice.pick(fleet.ready().filter(({ role }) => role === 'full'))
     const next = fleet.addNode('full')
-    story.tell(`${next.peerId} takes the place of ${old.peerId}`)
+    trace.record(`${next.peerId} takes the place of ${old.peerId}`)
     fleet.start(next)
     await awaitRemovals('a new machine has what is left')
     if (isViolated()) return
@@ -61,9 +61,9 @@ export async function seeEndsThrough(init: {
     if (isViolated()) return
   }
 
-  const removed = [...canon.aggregates()].flatMap(({ key, events }) =>
+  const removed = [...oracle.aggregates()].flatMap(({ key, events }) =>
     events
-      .slice(0, canon.releasedThrough(key))
+      .slice(0, oracle.releasedThrough(key))
       .flatMap(({ commandId }) => ledger.sentAs(key, commandId) ?? []),
   )
   let open = Math.min(lateRetriesMax, removed.length)

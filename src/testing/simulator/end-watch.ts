@@ -15,7 +15,7 @@ import {
 } from '../../readers/process/process-aggregate.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { readsType } from '../../readers/reader.ts'
-import type { AggregateHistory, Canon, Release } from './canon.ts'
+import type { AggregateHistory, CommitOracle, Release } from './canon.ts'
 import { dueTo } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import type { SimulatedConsumers } from './simulated-consumers.ts'
@@ -38,16 +38,16 @@ export interface EndWatch {
   committed(history: AggregateHistory, rows: readonly StoredEvent[]): void
   released(release: Release): void
   /** Describes the first overdue removal, or returns null. */
-  whatStays(): string | null
+  findOverdueRemoval(): string | null
 }
 
 export function createEndWatch(init: {
-  readonly canon: () => Canon
+  readonly oracle: () => CommitOracle
   readonly aggregates: readonly AnyAggregate[]
   readonly queries: readonly AnyQuery[]
   readonly processes: readonly AnyProcess[]
-  readonly reactions: Pick<ReactionWatch, 'whoLacks'>
-  readonly consumers: Pick<SimulatedConsumers, 'whoLacks'>
+  readonly reactions: Pick<ReactionWatch, 'findBlocker'>
+  readonly consumers: Pick<SimulatedConsumers, 'findBlocker'>
   /** The members of the cluster. */
   readonly nodes: () => readonly SimulatedNode[]
   readonly now: () => number
@@ -112,25 +112,25 @@ export function createEndWatch(init: {
    * Names a reader that still needs the event. Queries that started after `sinceMs` are exempt, because they are built
    * from the remaining events.
    */
-  function whoLacks(row: StoredEvent, sinceMs: number): string | null {
-    const canon = init.canon()
+  function findBlocker(row: StoredEvent, sinceMs: number): string | null {
+    const oracle = init.oracle()
     const isRemoved = (peerId: string): boolean =>
       init.nodes().some(({ parts }) => parts?.state().nodes.get(peerId)?.state === 'removed')
     for (const { peerId } of processOf(row.aggregateType) === undefined ? init.nodes() : [])
       for (const query of init.queries) {
         const reader = readers.get(`${peerId} ${query.name}`)
         if (reader === undefined || reader.sinceMs >= sinceMs) continue
-        const lacked = dueTo(query, canon, canon.toCurrent(row)).find(
+        const lacked = dueTo(query, oracle, oracle.toCurrent(row)).find(
           one => !reader.handled.has(eventIdOf(one)),
         )
         if (lacked !== undefined && !isRemoved(peerId))
           return `query ${query.name} on ${peerId} has not handled ${eventIdOf(lacked)}`
       }
-    return init.reactions.whoLacks(row) ?? init.consumers.whoLacks(row) ?? findBlockingTimer(row)
+    return init.reactions.findBlocker(row) ?? init.consumers.findBlocker(row) ?? findBlockingTimer(row)
   }
 
   function findBlockingTimer({ aggregateType: type, aggregateId: id, sequence }: StoredEvent): string | null {
-    for (const { key, states } of init.canon().aggregates()) {
+    for (const { key, states } of init.oracle().aggregates()) {
       if (processOf(key.type) === undefined) continue
       for (const [name, { again }] of Object.entries((states.at(-1) as InstanceState).timers))
         if (again?.sequence === sequence && aggregateName(again.aggregate) === aggregateName({ type, id }))
@@ -146,7 +146,7 @@ export function createEndWatch(init: {
   function findOverdueRemovalOf(history: AggregateHistory): string | null {
     const { key, partition, events } = history
     const isAwaited = (reason: Reason): boolean => keepMsOf(key.type, reason) <= keepMsAwaited
-    const through = init.canon().releasedThrough(key)
+    const through = init.oracle().releasedThrough(key)
     const isDue =
       (isAwaited('ended') && endOf(history, events.length) !== undefined) ||
       events.slice(through + 1).some(row => {
@@ -155,7 +155,7 @@ export function createEndWatch(init: {
       })
     if (isDue && events.every(row => findBlockingTimer(row) === null))
       return `the time of events of ${aggregateName(key)} is over, and they are not released`
-    const range = { partition, fromSequence: 1, throughIndex: init.canon().log(partition).length, limit: 1 }
+    const range = { partition, fromSequence: 1, throughIndex: init.oracle().log(partition).length, limit: 1 }
     const keeping = (through === 0 ? [] : init.nodes()).find(
       ({ parts, disk }) =>
         parts?.isLocal(partition) === true &&
@@ -187,22 +187,23 @@ export function createEndWatch(init: {
     },
     committed(history, rows) {
       for (const row of rows) committedMs.set(row, now())
-      const [word] = rows
-      if (word === undefined || reasonOf(word) !== 'ended' || init.isRestored(word)) return
-      const end = endOf(history, word.sequence - 1)
+      const [tombstone] = rows
+      if (tombstone === undefined || reasonOf(tombstone) !== 'ended' || init.isRestored(tombstone)) return
+      const end = endOf(history, tombstone.sequence - 1)
       const why = end === undefined ? 'its last command is no end' : whyTooEarly(end, 'ended')
       report(history, `${aggregateName(history.key)} is ended`, why)
     },
-    released({ history, by, rows, word }) {
+    released({ history, by, rows, tombstone }) {
       if (init.isRestored(by)) return
       const what = `events of ${aggregateName(history.key)} are released`
-      const reason = word && reasonOf(word)
-      if (word === undefined || reason === undefined) return report(history, what, 'no word follows them')
-      if (reason === 'carried') report(history, what, whyTooEarly(word, reason))
-      for (const row of rows) report(history, what, whoLacks(row, committedMs.get(word) ?? 0))
+      const reason = tombstone && reasonOf(tombstone)
+      if (tombstone === undefined || reason === undefined)
+        return report(history, what, 'no word follows them')
+      if (reason === 'carried') report(history, what, whyTooEarly(tombstone, reason))
+      for (const row of rows) report(history, what, findBlocker(row, committedMs.get(tombstone) ?? 0))
     },
-    whatStays() {
-      for (const history of init.canon().aggregates()) {
+    findOverdueRemoval() {
+      for (const history of init.oracle().aggregates()) {
         const stays = findOverdueRemovalOf(history)
         if (stays !== null) return stays
       }

@@ -17,12 +17,12 @@ import { referenceOf } from '../../store/event-cipher.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { forgettableSubjects, idsOfSubject, person, secretPrefix, subjectOfId } from '../erasure-setup.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import type { Fleet } from './fleet.ts'
 import { createOperator, type OperatorInit } from './operator.ts'
 import { convergenceMsMax } from './phases.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { About, Story } from './story.ts'
+import type { About, Trace } from './story.ts'
 
 const options = { timeoutMs: 2000 }
 const forgetPauseMsMax = 1500
@@ -49,15 +49,15 @@ export function createErasureWatch(
     readonly forgets: boolean
     readonly scope: string
     readonly aggregates: ReadonlyMap<string, AnyAggregate>
-    readonly canon: () => Canon
+    readonly oracle: () => CommitOracle
     readonly fleet: () => Pick<Fleet, 'nodes' | 'present'>
-    readonly story: Story
+    readonly trace: Trace
     readonly restoredKeys: readonly KnownKeys[]
     readonly isRestored: (row: StoredEvent) => boolean
     readonly violated: (text: string, about?: About) => void
   },
 ): ErasureWatch {
-  const { dice, story, violated } = init
+  const { dice, trace, violated } = init
   const operator = createOperator(init)
   const wasForgotten = (subject: string): boolean =>
     init.restoredKeys.some(({ forgotten }) => forgotten.includes(referenceOf(init.scope, subject)))
@@ -71,7 +71,7 @@ export function createErasureWatch(
 
   function checkKeyIsDurable(row: StoredEvent, key: string, subject: string): void {
     const reference = referenceOf(init.scope, subject)
-    const voters = init.canon().configurations(row.partition).at(-1)?.configuration.voters ?? []
+    const voters = init.oracle().configurations(row.partition).at(-1)?.configuration.voters ?? []
     const holders = init
       .fleet()
       .nodes.filter(({ disk: { keys } }) => keys.find(key) !== undefined || keys.isForgotten(reference))
@@ -93,7 +93,7 @@ export function createErasureWatch(
     }
     if (!complete || confirmed.has(subject)) return
     confirmed.add(subject)
-    story.tell(`${subject} is forgotten`)
+    trace.record(`${subject} is forgotten`)
   }
 
   async function checkIsUnreadable(api: GlynNode, subject: string): Promise<null> {
@@ -122,7 +122,7 @@ export function createErasureWatch(
     }
   }
 
-  function whichKeyIsWrong(): string | null {
+  function findWrongKey(): string | null {
     for (const { peerId, disk } of init.fleet().present())
       for (const [id, owner] of keyOwners) {
         const hasKey = (disk.keys.find(id)?.key ?? null) !== null
@@ -157,8 +157,8 @@ export function createErasureWatch(
         violated(`${peerId} stores data of a subject in plain text`)
     },
     read({ id, aggregate, sequence, type, data }) {
-      const row = init.canon().aggregate(aggregate)?.events[sequence - 1]
-      if (row?.key === undefined || (type === forgottenEventType && init.canon().mayBeForgotten(aggregate)))
+      const row = init.oracle().aggregate(aggregate)?.events[sequence - 1]
+      if (row?.key === undefined || (type === forgottenEventType && init.oracle().mayBeForgotten(aggregate)))
         return
       if (type !== row.type || !isDeepStrictEqual(data, JSON.parse(row.data)))
         violated(`${id} was read as ${type} ${JSON.stringify(data)}, but it is ${row.type} ${row.data}`, row)
@@ -170,7 +170,7 @@ export function createErasureWatch(
       for (const subject of requested)
         await operator.until(`${subject} is forgotten`, api => forget(api, subject, true))
       if (keyOwners.size > 0 && !init.isViolated())
-        await init.phases().converge(convergenceMsMax, 'all members have the right keys', whichKeyIsWrong)
+        await init.phases().converge(convergenceMsMax, 'all members have the right keys', findWrongKey)
     },
     forgottenCount: () => confirmed.size,
   }

@@ -9,12 +9,12 @@ import type { Positions } from '../../core/position.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { formatToken } from '../../core/token.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import { followOrder } from './order-watch.ts'
 import type { About } from './story.ts'
 
 export interface EventWatchInit {
-  readonly canon: Canon
+  readonly oracle: CommitOracle
   readonly violated: (text: string, about: About) => void
   /** Decides at random whether to inject an error into the query's code. */
   readonly mayThrow: () => boolean
@@ -38,7 +38,7 @@ export function differenceOf(due: StoredEvent | undefined, event: EventEnvelope)
 
 /** Returns the index at which the event is expected in `due`: at `from`, or after a run of removed events. */
 function expectedIndexOf(
-  canon: Canon,
+  oracle: CommitOracle,
   due: readonly StoredEvent[],
   from: number,
   event: EventEnvelope,
@@ -46,7 +46,7 @@ function expectedIndexOf(
   let index = from
   for (
     let one = due[index];
-    one !== undefined && canon.mayBeGone(one) && eventIdOf(one) !== event.id;
+    one !== undefined && oracle.mayBeGone(one) && eventIdOf(one) !== event.id;
     one = due[index]
   )
     index += 1
@@ -77,21 +77,26 @@ export class FeedReader {
 
   /** Starts the reader after these positions. */
   begin(positions: Positions): void {
-    const { canon } = this.#init
+    const { oracle } = this.#init
     const isAfter = ({ partition, index }: StoredEvent): boolean => index > (positions.get(partition) ?? 0)
     for (const partition of positions.keys())
-      this.#read.set(partition, canon.events(partition).filter(event => !isAfter(event)).length)
-    if (this.isInOrder) this.#dueInOrder = followOrder(canon, events => events.filter(isAfter))
+      this.#read.set(partition, oracle.events(partition).filter(event => !isAfter(event)).length)
+    if (this.isInOrder) this.#dueInOrder = followOrder(oracle, events => events.filter(isAfter))
     this.place = positions.size === 0 ? 'start' : formatToken(positions)
   }
 
   reads(event: EventEnvelope): void {
     const { partition } = event.position
-    const { canon } = this.#init
-    const ofPartition = expectedIndexOf(canon, canon.events(partition), this.#read.get(partition) ?? 0, event)
+    const { oracle } = this.#init
+    const ofPartition = expectedIndexOf(
+      oracle,
+      oracle.events(partition),
+      this.#read.get(partition) ?? 0,
+      event,
+    )
     const inOrder = this.#dueInOrder?.()
-    const ofAll = expectedIndexOf(canon, inOrder ?? [], this.#all, event)
-    const due = inOrder === undefined ? canon.events(partition)[ofPartition] : inOrder[ofAll]
+    const ofAll = expectedIndexOf(oracle, inOrder ?? [], this.#all, event)
+    const due = inOrder === undefined ? oracle.events(partition)[ofPartition] : inOrder[ofAll]
     const difference = differenceOf(due, event)
     if (difference !== null) this.#init.violated(`${this.#name} ${difference}`, { partition })
     this.#read.set(partition, ofPartition + 1)
@@ -102,7 +107,7 @@ export class FeedReader {
   lag(partitions: number): number {
     let lag = 0
     for (let partition = 1; partition <= partitions && this.place !== null; partition += 1) {
-      lag += this.#init.canon.events(partition).length - (this.#read.get(partition) ?? 0)
+      lag += this.#init.oracle.events(partition).length - (this.#read.get(partition) ?? 0)
     }
     return lag
   }
@@ -116,10 +121,10 @@ export class FeedReader {
  * events.
  */
 export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on: string }): AnyQuery {
-  const { canon, on } = init
-  const dueIn = followOrderingKeys(query, canon)
+  const { oracle, on } = init
+  const dueIn = followOrderingKeys(query, oracle)
   const dueInOrder = hasOneOrder(query)
-    ? followOrder(canon, events => dueTo(query, canon, events.flatMap(canon.toCurrent)))
+    ? followOrder(oracle, events => dueTo(query, oracle, events.flatMap(oracle.toCurrent)))
     : undefined
   return {
     ...query,
@@ -150,7 +155,7 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
         const { partition } = event.position
         const line = orderingKeyOf(query, event)
         const handled = expectedIndexOf(
-          canon,
+          oracle,
           dueIn(partition, line),
           Number(read.get(partition, line) ?? 0),
           event,
@@ -180,12 +185,12 @@ export const digestOf = (database: Database): string =>
 function takeInOrder(
   database: Database,
   event: EventEnvelope,
-  { canon, due }: { readonly canon: Canon; readonly due: readonly StoredEvent[] },
+  { oracle, due }: { readonly oracle: CommitOracle; readonly due: readonly StoredEvent[] },
 ): string | null {
   const handled = Number(database.prepare('select handled from simulated_digest').pluck().get() ?? 0)
-  const index = expectedIndexOf(canon, due, handled, event)
+  const index = expectedIndexOf(oracle, due, handled, event)
   const before = digestOf(database)
-  const digest = canon.staysForEver(event.aggregate.type)
+  const digest = oracle.isKeptPermanently(event.aggregate.type)
     ? createHash('sha256').update(before).update(JSON.stringify(event)).digest('hex')
     : before
   database.prepare('insert or replace into simulated_digest values (1, ?, ?)').run(digest, index + 1)
@@ -195,14 +200,14 @@ function takeInOrder(
 /** Groups the committed events that a query must receive by their ordering key. Each event is examined only once. */
 function followOrderingKeys(
   query: AnyQuery,
-  canon: Canon,
+  oracle: CommitOracle,
 ): (partition: number, line: string) => readonly StoredEvent[] {
   const partitions = new Map<number, { seen: number; readonly lines: Map<string, StoredEvent[]> }>()
   return (partition, wanted) => {
     const known = partitions.get(partition) ?? { seen: 0, lines: new Map() }
     partitions.set(partition, known)
-    const events = canon.current(partition)
-    for (const event of dueTo(query, canon, events.slice(known.seen))) {
+    const events = oracle.current(partition)
+    for (const event of dueTo(query, oracle, events.slice(known.seen))) {
       const { aggregateType: type, aggregateId: id } = event
       const line = orderingKeyOf(query, { aggregate: { type, id }, id: eventIdOf(event) })
       const due = known.lines.get(line) ?? []
@@ -226,7 +231,7 @@ function orderingKeyOf(
 /** Returns the events that pass the query's filter. */
 export const dueTo = (
   { filter = {} }: AnyQuery,
-  { renamed }: Canon,
+  { renamed }: CommitOracle,
   events: readonly StoredEvent[],
 ): readonly StoredEvent[] => events.filter(event => passesSinceRenamed(filter, event, renamed))
 

@@ -15,7 +15,7 @@ const removeAgainMs = 500
 const olderCopyStarts = 3
 const olderCopyAgainMs = 500
 
-export interface Fleet extends Pick<NemesisInit, 'addNode' | 'start' | 'lose' | 'putBack'> {
+export interface Fleet extends Pick<NemesisInit, 'addNode' | 'start' | 'lose' | 'restartOnStaleCopy'> {
   /** Every node that has ever existed, except for `copies`. */
   readonly nodes: readonly SimulatedNode[]
   /** The nodes that run on a stale copy of another node's disk. */
@@ -37,7 +37,7 @@ export function createFleet(init: {
   readonly prefix: string
 }): Fleet {
   const { world, dice } = init
-  const { time, story } = world
+  const { time, trace } = world
   const nodes: SimulatedNode[] = []
   const copies: SimulatedNode[] = []
   const lost = new Set<SimulatedNode>()
@@ -70,11 +70,11 @@ export function createFleet(init: {
     }
     by.call(({ api }) => api.removeMember(peerId)).then(
       () => {
-        story.tell(`${peerId} is removed from the cluster`)
+        trace.record(`${peerId} is removed from the cluster`)
         pollLater()
       },
       (error: unknown) => {
-        story.tell(`${peerId} cannot be removed yet: ${String(error)}`)
+        trace.record(`${peerId} cannot be removed yet: ${String(error)}`)
         pollLater()
       },
     )
@@ -108,14 +108,14 @@ export function createFleet(init: {
      * Returns false until every other member knows of progress that the copy lacks, because staleness cannot be
      * detected before that.
      */
-    putBack(node: SimulatedNode, copy: LocalStore): boolean {
+    restartOnStaleCopy(node: SimulatedNode, copy: LocalStore): boolean {
       const { peerId, role } = node
       const others = present().filter(other => other !== node)
       const isKnown = others.every(({ peerId: witness, disk }) =>
         isStaleDirectory({ peerId, store: copy }, { peerId: witness, store: disk.durable }),
       )
       if (others.length < 2 || !isKnown) return false
-      story.tell(`${peerId} comes back with an older copy of its disk`)
+      trace.record(`${peerId} comes back with an older copy of its disk`)
       node.crash()
       lost.add(node)
       const olderCopy = { content: copy, knownTo: new Set(others.map(other => other.peerId)) }

@@ -3,7 +3,7 @@
 import { placeableNodes } from '../../cluster/cluster-state.ts'
 import type { Dice } from './seeded-random.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
-import type { Story } from './story.ts'
+import type { Trace } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** The size of the cluster after one step of growing or shrinking. */
@@ -20,20 +20,20 @@ export interface Growth {
   /** Starts to change the cluster to the size of this step. */
   begin(step: GrowthStep): void
   /** Describes a change that some member does not know yet. Returns null when all members know the new size. */
-  whatIsUnknown(): string | null
+  findUnknownChange(): string | null
 }
 
 export function createGrowth(init: {
   readonly time: VirtualTime
   readonly dice: Dice
-  readonly story: Story
+  readonly trace: Trace
   /** The current and joining members. */
   readonly nodes: () => readonly SimulatedNode[]
   readonly addNode: (role: 'full') => SimulatedNode
   readonly start: (node: SimulatedNode) => void
   readonly violated: (text: string) => void
 }): Growth {
-  const { time, dice, story } = init
+  const { time, dice, trace } = init
   const holders = (): readonly SimulatedNode[] => init.nodes().filter(({ role }) => role === 'full')
   let wanted: GrowthStep = { nodes: 0 }
   /** The number of pending calls. */
@@ -63,7 +63,7 @@ export function createGrowth(init: {
     for (let left = count; left > 0; left -= 1) {
       const [node] = staying.splice(dice.integer(0, staying.length - 1), 1)
       if (node === undefined) return
-      story.tell(`${node.peerId} is told to leave`)
+      trace.record(`${node.peerId} is told to leave`)
       call(node, 'it cannot leave', ({ api }) => api.leave())
     }
   }
@@ -71,7 +71,7 @@ export function createGrowth(init: {
   function changeReplicas(replicas: number): void {
     const [node] = holders()
     if (node === undefined) return
-    story.tell(`partitions shall have ${replicas} replicas`)
+    trace.record(`partitions shall have ${replicas} replicas`)
     call(node, 'the replicas cannot be changed', ({ api }) => api.changeSettings({ replicas }))
   }
 
@@ -83,7 +83,7 @@ export function createGrowth(init: {
       if (more > 0) grow(more)
       else shrink(-more)
     },
-    whatIsUnknown() {
+    findUnknownChange() {
       if (pendingCalls > 0) return `${pendingCalls} calls are not answered`
       for (const { peerId, parts } of init.nodes()) {
         const state = parts?.state()

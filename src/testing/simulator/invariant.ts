@@ -1,5 +1,5 @@
 // The invariants that users define for their aggregates, and the view of the committed state on which they are checked.
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 
 /** A condition that must hold after every committed command. */
 export interface Invariant {
@@ -17,9 +17,9 @@ export interface InvariantView {
 }
 
 /** The caller defines the aggregate, so it chooses the `State` type. */
-export function statesOf<State>(canon: Canon, type: string): ReadonlyMap<string, State> {
+export function statesOf<State>(oracle: CommitOracle, type: string): ReadonlyMap<string, State> {
   const states = new Map<string, State>()
-  for (const { key, states: all } of canon.aggregates()) {
+  for (const { key, states: all } of oracle.aggregates()) {
     if (key.type === type) states.set(key.id, all.at(-1) as State)
   }
   return states

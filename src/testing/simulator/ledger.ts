@@ -20,12 +20,12 @@ import { forgottenEventType, removedEventType } from '../../core/system-types.ts
 import type { Configuration } from '../../raft/configuration.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { type AggregateHistory, type Canon, hasEnded, sameBytes } from './canon.ts'
+import { type AggregateHistory, type CommitOracle, hasEnded, sameBytes } from './canon.ts'
 import { ClaimWatch } from './claim-watch.ts'
 import type { About } from './story.ts'
 
 export interface LedgerInit {
-  readonly canon: Canon
+  readonly oracle: CommitOracle
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   /**
    * Returns the durable content of a disk by storage id. Lost disks are included, because they counted when they
@@ -170,18 +170,18 @@ export class Ledger {
    * Checks a permanent refusal: the aggregate has ended, the command's outcome was removed, or the subject was
    * forgotten.
    */
-  refusedForEver({ aggregate, commandId }: CommandEnvelope, code: string): void {
+  refusedPermanently({ aggregate, commandId }: CommandEnvelope, code: string): void {
     const history = this.#historyOf(aggregate)
-    if (code === 'SUBJECT_FORGOTTEN' && this.#init.canon.mayBeForgotten(aggregate)) return
+    if (code === 'SUBJECT_FORGOTTEN' && this.#init.oracle.mayBeForgotten(aggregate)) return
     const own = history?.events.find(event => event.commandId === commandId)
     const isOfGroup = ({ key }: AggregateHistory): boolean =>
       this.#isGrouped(aggregate) && this.#isGrouped(key) && groupOf(key.id) === groupOf(aggregate.id)
     const isRight =
       code === 'OUTCOME_REMOVED'
-        ? own !== undefined && this.#init.canon.mayBeGone(own)
+        ? own !== undefined && this.#init.oracle.mayBeGone(own)
         : code === 'AGGREGATE_ENDED' &&
           own === undefined &&
-          (hasEnded(history) || [...this.#init.canon.aggregates()].filter(isOfGroup).some(hasEnded))
+          (hasEnded(history) || [...this.#init.oracle.aggregates()].filter(isOfGroup).some(hasEnded))
     if (isRight) return
     const fate = own === undefined ? 'it is not committed' : `it has led to event ${own.sequence}`
     this.#violated(
@@ -220,7 +220,7 @@ export class Ledger {
       return
     }
     const expected = history?.states[sequence] ?? this.#init.aggregates.get(aggregate.type)?.emptyState
-    if (!isDeepStrictEqual(plain(state), plain(expected)) && !this.#init.canon.mayBeForgotten(aggregate)) {
+    if (!isDeepStrictEqual(plain(state), plain(expected)) && !this.#init.oracle.mayBeForgotten(aggregate)) {
       const text = `${name} was read as ${JSON.stringify(state)} at sequence ${sequence}; its events make ${JSON.stringify(expected)}`
       this.#violated(aggregate, text)
       return
@@ -234,7 +234,7 @@ export class Ledger {
     const subject = `command ${commandId} of ${aggregateName(aggregate)}`
     const report = (text: string): void =>
       this.#init.violated(text, { partition, aggregate: aggregateName(aggregate) })
-    const canonical = this.#init.canon.log(partition)[index - 1]
+    const canonical = this.#init.oracle.log(partition)[index - 1]
     if (canonical === undefined || canonical.record?.commandId !== commandId) {
       report(`${subject} was acknowledged at entry ${index}, where it is not committed`)
       return
@@ -248,7 +248,7 @@ export class Ledger {
       rows.length === outcome.events.length &&
       rows.every((row, offset) => {
         const event = outcome.events[offset]
-        if (event?.type === forgottenEventType) return this.#init.canon.mayBeForgotten(aggregate)
+        if (event?.type === forgottenEventType) return this.#init.oracle.mayBeForgotten(aggregate)
         return (
           event?.sequence === row.sequence &&
           event.type === row.type &&
@@ -397,8 +397,8 @@ export class Ledger {
 
   /** Checks guarantee G1: the entry is durable on a majority of a configuration that may be in effect. */
   #checkDurable({ position: { partition, index }, replicas }: Accepted, subject: string): void {
-    const entry = this.#init.canon.log(partition)[index - 1]?.entry
-    const configurations = this.#init.canon.configurations(partition)
+    const entry = this.#init.oracle.log(partition)[index - 1]?.entry
+    const configurations = this.#init.oracle.configurations(partition)
     if (entry === undefined) return
     const isOn = (disk: LocalStore | undefined): boolean => {
       const log = disk?.log(partition)
@@ -431,7 +431,7 @@ export class Ledger {
   }
 
   #historyOf(aggregate: AggregateKey): AggregateHistory | undefined {
-    return this.#init.canon.aggregate(aggregate)
+    return this.#init.oracle.aggregate(aggregate)
   }
 
   #violated(aggregate: AggregateKey, text: string): void {

@@ -4,7 +4,7 @@ import type { Dice } from './seeded-random.ts'
 import { healthyDisk } from './simulated-disk.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { Story } from './story.ts'
+import type { Trace } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** All kinds of faults that the simulator can inject. */
@@ -47,7 +47,7 @@ export type FaultKind = (typeof faultKinds)[number]
 export interface NemesisInit {
   readonly time: VirtualTime
   readonly dice: Dice
-  readonly story: Story
+  readonly trace: Trace
   readonly network: SimulatedNetwork
   /** The current and joining members. */
   readonly nodes: () => readonly SimulatedNode[]
@@ -57,7 +57,7 @@ export interface NemesisInit {
   /** Destroys the machine permanently. The node is removed from the cluster as soon as possible. */
   readonly lose: (node: SimulatedNode) => void
   /** Restarts the node on a stale copy of its disk. Returns false if the other nodes could not detect that yet. */
-  readonly putBack: (node: SimulatedNode, copy: LocalStore) => boolean
+  readonly restartOnStaleCopy: (node: SimulatedNode, copy: LocalStore) => boolean
   readonly nodesMax: number
   readonly setPluginsThrow: (chance: number) => void
   readonly kinds: readonly FaultKind[]
@@ -76,7 +76,7 @@ export interface Nemesis {
 }
 
 export function createNemesis(init: NemesisInit): Nemesis {
-  const { time, dice, story, network } = init
+  const { time, dice, trace, network } = init
   /** This is also true before `start`. */
   let isOver = true
   let isLinkLost = false
@@ -116,7 +116,9 @@ export function createNemesis(init: NemesisInit): Nemesis {
 
   function breakDisk(failure: 'fails' | 'full'): void {
     const node = victim()
-    story.tell(failure === 'full' ? `the disk of ${node.peerId} is full` : `the disk of ${node.peerId} fails`)
+    trace.record(
+      failure === 'full' ? `the disk of ${node.peerId} is full` : `the disk of ${node.peerId} fails`,
+    )
     node.disk.health = { ...healthyDisk, failure }
     later(dice.between(200, 5000), () => repair(node))
   }
@@ -140,7 +142,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
   const faults: Readonly<Record<FaultKind, () => void>> = {
     crash: () => crash(victim()),
     'power-failure'() {
-      story.tell('the power fails everywhere')
+      trace.record('the power fails everywhere')
       for (const node of init.nodes()) crash(node)
     },
     restart() {
@@ -160,7 +162,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     partition() {
       const links = sides()
       if (links.length === 0) return
-      story.tell(`the network is cut: ${pairs(links, '|')}`)
+      trace.record(`the network is cut: ${pairs(links, '|')}`)
       const cut = (): void => {
         for (const [a, b] of links) network.cut(a.peerId, b.peerId)
       }
@@ -180,7 +182,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
       if (links.length === 0) return
       const durationMs = dice.between(200, 5000)
       const isStalled = dice.chance(0.5)
-      story.tell(`${isStalled ? 'stalled' : 'lost'} one way: ${pairs(links, '>')}`)
+      trace.record(`${isStalled ? 'stalled' : 'lost'} one way: ${pairs(links, '>')}`)
       for (const [from, to] of links) {
         if (isStalled) network.stall(from.peerId, to.peerId, time.now() + durationMs)
         else network.swallow(from.peerId, to.peerId)
@@ -189,7 +191,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     },
     flapping() {
       const node = victim()
-      story.tell(`the links of ${node.peerId} flap`)
+      trace.record(`the links of ${node.peerId} flap`)
       for (let round = 0, atMs = 0; round < 8; round += 1, atMs += dice.between(20, 400)) {
         later(atMs, () => {
           for (const other of others(node)) if (dice.chance(0.7)) network.reset(node.peerId, other.peerId)
@@ -200,7 +202,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
       const [node] = init.nodes().filter(one => !leaders().includes(one))
       if (node === undefined) return
       const links = others(node).map(other => [node, other] as const)
-      story.tell(`${node.peerId} is left behind`)
+      trace.record(`${node.peerId} is left behind`)
       for (const [a, b] of links) network.cut(a.peerId, b.peerId)
       later(dice.between(300, 3000), () => {
         healLinks(links)
@@ -213,7 +215,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     'slow-link'() {
       const links = sides()
       const extraMs = dice.pick([5, 30, 200, 800])
-      story.tell(`slow by ${extraMs} ms: ${pairs(links, '>')}`)
+      trace.record(`slow by ${extraMs} ms: ${pairs(links, '>')}`)
       for (const [a, b] of links) {
         network.slow(a.peerId, b.peerId, extraMs)
         if (dice.chance(0.5)) network.slow(b.peerId, a.peerId, extraMs)
@@ -227,7 +229,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     },
     'late-requests'() {
       network.requestDelayMsMax = dice.pick([1000, 10_000])
-      story.tell(
+      trace.record(
         `connections of clients are lost, what is on them comes up to ${network.requestDelayMsMax} ms late`,
       )
       later(dice.between(500, 5000), () => {
@@ -237,7 +239,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     gossip() {
       network.gossipLoss = dice.pick([0.1, 0.5, 1])
       network.gossipDelayMsMax = dice.pick([0, 50, 2000])
-      story.tell(
+      trace.record(
         `gossip: ${network.gossipLoss * 100} % are lost, the rest comes up to ${network.gossipDelayMsMax} ms late`,
       )
       later(dice.between(500, 5000), () => {
@@ -248,7 +250,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     'slow-disk'() {
       const node = victim()
       const syncMsMax = dice.pick([20, 200, 2000])
-      story.tell(`the disk of ${node.peerId} takes up to ${syncMsMax} ms`)
+      trace.record(`the disk of ${node.peerId} takes up to ${syncMsMax} ms`)
       node.disk.health = { ...node.disk.health, syncMsMin: syncMsMax / 4, syncMsMax }
       later(dice.between(500, 5000), () => {
         node.disk.health = {
@@ -261,7 +263,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     'failing-disk': () => breakDisk('fails'),
     'full-disk': () => breakDisk('full'),
     plugin() {
-      story.tell('plugins throw now and then')
+      trace.record('plugins throw now and then')
       init.setPluginsThrow(dice.pick([0.05, 0.3]))
       later(dice.between(500, 4000), () => init.setPluginsThrow(0))
     },
@@ -274,17 +276,17 @@ export function createNemesis(init: NemesisInit): Nemesis {
       if (hasDeparted) return
       hasDeparted = true
       const node = victim()
-      story.tell(`${node.peerId} is told to leave`)
+      trace.record(`${node.peerId} is told to leave`)
       node
         .call(({ api }) => api.leave())
-        .catch((error: unknown) => story.tell(`${node.peerId} leaves later or never: ${String(error)}`))
+        .catch((error: unknown) => trace.record(`${node.peerId} leaves later or never: ${String(error)}`))
     },
     'lost-disk'() {
       // Data that only one disk holds is lost with that disk, so at most one machine departs per seed.
       if (hasDeparted) return
       hasDeparted = true
       const node = victim()
-      story.tell(`${node.peerId} is lost, with its disk`)
+      trace.record(`${node.peerId} is lost, with its disk`)
       init.lose(node)
       const name = dice.apart('names').chance(0.5) ? [node.peerId] : []
       later(dice.between(100, 3000), () => init.start(init.addNode('full', ...name)))
@@ -292,13 +294,13 @@ export function createNemesis(init: NemesisInit): Nemesis {
     'older-copy'() {
       const node = victim()
       const copy = node.disk.copy()
-      const putBack = (): void => {
+      const restartOnStaleCopy = (): void => {
         if (hasDeparted || node.isGone) return
-        hasDeparted = init.putBack(node, copy)
+        hasDeparted = init.restartOnStaleCopy(node, copy)
         if (hasDeparted) later(dice.between(100, 3000), () => init.start(init.addNode('full')))
-        else later(200, putBack)
+        else later(200, restartOnStaleCopy)
       }
-      later(dice.between(200, 3000), putBack)
+      later(dice.between(200, 3000), restartOnStaleCopy)
     },
     'lost-link': loseLink,
   }
@@ -310,7 +312,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     isLinkLost = true
     const link = [[a, b]] as const
     const isSilent = dice.chance(0.5)
-    story.tell(`the link ${pairs(link, isSilent ? '>' : '|')} is lost`)
+    trace.record(`the link ${pairs(link, isSilent ? '>' : '|')} is lost`)
     // One direction is blocked first. Both ends then notice the silence, and cannot reconnect.
     if (isSilent) network.swallow(a.peerId, b.peerId)
     later(isSilent ? dice.between(500, 7000) : 0, () => network.cut(a.peerId, b.peerId))
@@ -321,7 +323,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
   }
 
   function healLinks(links: readonly (readonly [SimulatedNode, SimulatedNode])[]): void {
-    story.tell(`healed: ${pairs(links, '-')}`)
+    trace.record(`healed: ${pairs(links, '-')}`)
     for (const [a, b] of links) network.heal(a.peerId, b.peerId)
   }
 

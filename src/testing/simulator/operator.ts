@@ -49,13 +49,13 @@ export function createOperator(init: OperatorInit): Operator {
   async function until(what: string, step: Step): Promise<void> {
     if (init.isViolated()) return
     let wrong: string | null = 'there is no answer'
-    let isUnderWay = false
+    let isRunning = false
     const poll = (): string | null => {
-      if (wrong === null || isUnderWay) return wrong
-      isUnderWay = true
+      if (wrong === null || isRunning) return wrong
+      isRunning = true
       void attempt(what, step).then(result => {
         wrong = result
-        isUnderWay = false
+        isRunning = false
       })
       return wrong
     }

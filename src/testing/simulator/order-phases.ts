@@ -8,7 +8,7 @@ import { silentLog } from '../../core/log.ts'
 import { eventSource } from '../../features/queries/index.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import type { CutWatch } from './cut-watch.ts'
 import { digestOf, hasOneOrder } from './event-watch.ts'
 import type { Fleet } from './fleet.ts'
@@ -18,7 +18,7 @@ import type { Dice } from './seeded-random.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { RunningNode } from './simulated-node.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
-import type { About, Story } from './story.ts'
+import type { About, Trace } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const noticedMsMax = 2000
@@ -44,17 +44,17 @@ export interface OrderPhases {
   /** Rebuilds these queries, and checks that the table named after each query has the same rows as on the nodes. */
   rebuildRows(names: readonly string[]): Promise<void>
   /** Checks that a position token from the global order of another cluster is refused. */
-  refusePlace(index: string): Promise<void>
+  refusePlace(token: string): Promise<void>
 }
 
 export function createOrderPhases(init: {
   readonly plan: SimulationPlan
   readonly dice: Dice
   readonly time: VirtualTime
-  readonly story: Story
+  readonly trace: Trace
   readonly fleet: Fleet
   readonly network: Pick<SimulatedNetwork, 'silent'>
-  readonly canon: Canon
+  readonly oracle: CommitOracle
   readonly cuts: CutWatch
   readonly reactions: ReactionWatch
   readonly phases: Pick<Phases, 'converge' | 'runUntil'>
@@ -63,10 +63,10 @@ export function createOrderPhases(init: {
   readonly violated: (text: string, about?: About) => void
   readonly isViolated: () => boolean
 }): OrderPhases {
-  const { plan, dice, time, story, fleet, canon, cuts, reactions, phases, violated, isViolated } = init
+  const { plan, dice, time, trace, fleet, oracle, cuts, reactions, phases, violated, isViolated } = init
   const partitions = Array.from({ length: plan.partitions }, (_, index) => index + 1)
-  const waitUntil = (what: string, whatIsMissing: () => string | null): Promise<void> =>
-    phases.converge(convergenceMsMax, what, whatIsMissing, () => null)
+  const waitUntil = (what: string, findPending: () => string | null): Promise<void> =>
+    phases.converge(convergenceMsMax, what, findPending, () => null)
 
   const isLed = (partition: number): boolean =>
     fleet.ready().some(({ parts }) => parts?.engine.status(partition)?.canServe === true)
@@ -92,7 +92,7 @@ export function createOrderPhases(init: {
   }
 
   async function checkCutsProgress(stalled: number): Promise<void> {
-    const ends = partitions.filter(one => one !== stalled).map(one => [one, canon.log(one).length] as const)
+    const ends = partitions.filter(one => one !== stalled).map(one => [one, oracle.log(one).length] as const)
     await pass(cutMsMax)
     for (const [partition, index] of ends)
       if ((cuts.reachOf(partition) ?? 0) < index)
@@ -108,7 +108,7 @@ export function createOrderPhases(init: {
   }
 
   async function checkHandlersProgress(): Promise<void> {
-    const termOf = (partition: number): number | undefined => canon.log(partition).at(-1)?.entry.term
+    const termOf = (partition: number): number | undefined => oracle.log(partition).at(-1)?.entry.term
     const others = partitions.filter(one => one !== cutsPartition)
     const before = others.map(partition => ({
       partition,
@@ -165,7 +165,7 @@ export function createOrderPhases(init: {
       await pass(dice.between(100, 600))
       for (const node of fleet.present()) {
         if (isViolated()) return
-        story.tell(`${node.peerId} is upgraded`)
+        trace.record(`${node.peerId} is upgraded`)
         node.upgrade()
         if (dice.chance(0.5)) node.stop()
         else node.crash()
@@ -184,7 +184,7 @@ export function createOrderPhases(init: {
       await waitUntil('all partitions are led', () => (partitions.every(isLed) ? null : 'one is not'))
       if (isViolated()) return
       const stalled = dice.pick(partitions)
-      story.tell('its replicas do not hear each other', { partition: stalled })
+      trace.record('its replicas do not hear each other', { partition: stalled })
       init.network.silent.add(stalled)
       // An idle leader does not notice the fault, hence the deadline.
       const untilMs = time.now() + noticedMsMax
@@ -195,7 +195,7 @@ export function createOrderPhases(init: {
       await pass(visitMs)
       await (stalled === cutsPartition ? checkHandlersProgress() : checkCutsProgress(stalled))
       init.network.silent.delete(stalled)
-      story.tell('its replicas hear each other again', { partition: stalled })
+      trace.record('its replicas hear each other again', { partition: stalled })
     },
 
     rebuild: () => rebuild(hasOneOrder, digestOf),

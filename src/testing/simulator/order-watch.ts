@@ -3,14 +3,14 @@
 import { createHash } from 'node:crypto'
 import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 
 /**
  * Returns a function that lists the expected events in global order. The list grows with each cut. `wanted` filters the
  * events.
  */
 export function followOrder(
-  canon: Canon,
+  oracle: CommitOracle,
   wanted: (events: readonly StoredEvent[]) => readonly StoredEvent[],
 ): () => readonly StoredEvent[] {
   let scanned = 0
@@ -20,7 +20,7 @@ export function followOrder(
 
   const take = ([partition, throughIndex]: Reach): void => {
     const before = taken.get(partition) ?? 0
-    const events = canon.events(partition)
+    const events = oracle.events(partition)
     let count = before
     while ((events[count]?.index ?? Number.POSITIVE_INFINITY) <= throughIndex) count += 1
     taken.set(partition, count)
@@ -28,7 +28,7 @@ export function followOrder(
   }
 
   return () => {
-    const log = canon.log(cutsPartition)
+    const log = oracle.log(cutsPartition)
     for (; scanned < log.length; scanned += 1) {
       const record = log[scanned]?.record
       if (record?.aggregate.type !== cutsAggregate.type) continue
@@ -49,8 +49,8 @@ export function followOrder(
 }
 
 /** Hashes the event ids in global order. */
-export const hashOrder = (canon: Canon): string =>
+export const hashOrder = (oracle: CommitOracle): string =>
   createHash('sha256')
-    .update(JSON.stringify(followOrder(canon, events => events)().map(eventIdOf)))
+    .update(JSON.stringify(followOrder(oracle, events => events)().map(eventIdOf)))
     .digest('hex')
     .slice(0, 16)

@@ -3,7 +3,7 @@
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import { type ConvergenceInit, whatDiffers, whatIsMissing, whatIsOutOfPlace } from './convergence.ts'
+import { type ConvergenceInit, findDifference, findMisplacement, findPending } from './convergence.ts'
 import { createDeadLetterRetries } from './dead-letters.ts'
 import type { Fleet } from './fleet.ts'
 import { createGrowth } from './growth.ts'
@@ -15,7 +15,7 @@ import type { Dice } from './seeded-random.ts'
 import { firstWallTimeMs } from './simulated-node.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
 import { chooseSlowDisk, leadsAgainMsMax, othersLeadMsMax, placedMsMax, staysMs } from './slow-disk.ts'
-import type { About, Story } from './story.ts'
+import type { About, Trace } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** Without faults, placement settles within this time after a few nodes join or leave. */
@@ -39,7 +39,7 @@ const pollIntervalMs = 100
 const eventsAtOnceMax = 100_000
 
 /** Returns null if there is no problem. */
-type ProblemFinder = (init: ConvergenceInit) => ReturnType<typeof whatIsMissing>
+type ProblemFinder = (init: ConvergenceInit) => ReturnType<typeof findPending>
 
 export interface Phases {
   /** Runs virtual time until the condition holds or a violation occurs. */
@@ -65,13 +65,13 @@ export function createPhases(init: {
   readonly plan: SimulationPlan
   readonly dice: Dice
   readonly time: VirtualTime
-  readonly story: Story
+  readonly trace: Trace
   readonly fleet: Fleet
   readonly queries: readonly AnyQuery[]
   readonly handlers: readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
   readonly reactions: ReactionWatch
-  readonly promises: Pick<PromiseWatch, 'whatIsToldWrong' | 'reports'>
+  readonly health: Pick<PromiseWatch, 'findWrongReport' | 'reports'>
   readonly victims: Omit<NemesisInit, 'dice' | 'kinds' | 'paceMs' | 'crashElected'>
   readonly converging: () => ConvergenceInit
   /** True while errors are injected into application code. */
@@ -79,7 +79,7 @@ export function createPhases(init: {
   readonly violated: (text: string, about?: About) => void
   readonly isViolated: () => boolean
 }): Phases {
-  const { plan, dice, time, story, fleet, reactions, promises, converging, violated, isViolated } = init
+  const { plan, dice, time, trace, fleet, reactions, health, converging, violated, isViolated } = init
 
   async function runUntil(isReached: () => boolean): Promise<void> {
     let atMs = time.now()
@@ -95,7 +95,7 @@ export function createPhases(init: {
 
   const retryDeadLetters = createDeadLetterRetries(init)
 
-  const converge: Phases['converge'] = async (withinMs, what, isDone, findProblem = whatIsMissing) => {
+  const converge: Phases['converge'] = async (withinMs, what, isDone, findProblem = findPending) => {
     const untilMs = time.now() + withinMs
     let nextPollMs = 0
     await runUntil(() => {
@@ -139,7 +139,7 @@ export function createPhases(init: {
       const { addNode, start, present: nodes } = fleet
       const growth = createGrowth({
         time,
-        story,
+        trace,
         addNode,
         start,
         violated,
@@ -150,16 +150,16 @@ export function createPhases(init: {
         if (isViolated()) return
         growth.begin(step)
         const what = `the cluster comes to ${step.nodes} nodes`
-        await converge(growthMsMax, what, growth.whatIsUnknown, whatIsOutOfPlace)
+        await converge(growthMsMax, what, growth.findUnknownChange, findMisplacement)
       }
     },
 
     async slowDown() {
       const slow = chooseSlowDisk({
-        story,
+        trace,
         nodes: fleet.ready(),
         dice: dice.apart('slow disk'),
-        reports: promises.reports,
+        reports: health.reports,
         partitions: Array.from({ length: plan.partitions }, (_, index) => index + 1),
       })
       if (slow === undefined) return
@@ -167,11 +167,11 @@ export function createPhases(init: {
         converge(withinMs, what, isDone, () => null)
       await waitUntil(placedMsMax, 'leaderships get to their places', slow.whatItLacks)
       slow.slowDown()
-      await waitUntil(othersLeadMsMax, 'others lead while a disk is slow', slow.whatIsWrong)
+      await waitUntil(othersLeadMsMax, 'others lead while a disk is slow', slow.findProblem)
       for (const untilMs = time.now() + staysMs; time.now() < untilMs && !isViolated(); ) {
         const nextPollMs = time.now() + pollIntervalMs
         await runUntil(() => time.now() >= nextPollMs)
-        const wrong = slow.whatIsWrong()
+        const wrong = slow.findProblem()
         if (wrong !== null) violated(`${wrong}, though that is still so`)
       }
       slow.repair()
@@ -185,24 +185,24 @@ export function createPhases(init: {
         const todayMs = firstWallTimeMs + time.turnedMs() + time.now()
         time.turnCalendar(Math.max(0, dueMs + clocksApartMs - todayMs))
         reactions.turnedTo(dueMs)
-        story.tell(`it is ${new Date(dueMs).toISOString()}`)
+        trace.record(`it is ${new Date(dueMs).toISOString()}`)
         await converge(convergenceMsMax, 'the timers of that day fire', () => null)
       }
     },
 
     async handleParked() {
-      const differs = whatDiffers(converging())
+      const differs = findDifference(converging())
       if (differs !== null) return violated(differs.text, differs.about)
       const { queries } = init
       let isDone = !queries.some(({ onError }) => onError === 'park')
       if (isDone) return
-      void retryParked({ nodes: fleet.ready(), queries, violated, tell: story.tell }).then(() => {
+      void retryParked({ nodes: fleet.ready(), queries, violated, record: trace.record }).then(() => {
         isDone = true
       })
       await runUntil(() => isDone)
       if (!isViolated())
         await converge(convergenceMsMax, 'nobody says that something is parked', () =>
-          promises.whatIsToldWrong({ mayBeParked: false }),
+          health.findWrongReport({ mayBeParked: false }),
         )
     },
   }

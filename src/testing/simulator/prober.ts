@@ -4,7 +4,7 @@
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { isSystemType } from '../../core/system-types.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'
 import type { SimulatedNode } from './simulated-node.ts'
@@ -13,7 +13,7 @@ import type { VirtualTime } from './virtual-time.ts'
 export interface ProberInit {
   readonly time: VirtualTime
   readonly dice: Dice
-  readonly canon: Canon
+  readonly oracle: CommitOracle
   readonly ledger: Ledger
   readonly nodes: () => readonly SimulatedNode[]
   readonly violated: (text: string) => void
@@ -30,7 +30,7 @@ export function startProber(init: ProberInit): void {
     if (init.isOver()) return
     time.after(dice.between(1, pauseMsMax), probe)
     const nodes = init.nodes()
-    const histories = [...init.canon.aggregates()].filter(({ key }) => !isSystemType(key.type))
+    const histories = [...init.oracle.aggregates()].filter(({ key }) => !isSystemType(key.type))
     if (nodes.length === 0 || histories.length === 0) return
     const paused = nodes.filter(node => node.state === 'paused')
     const node = dice.pick(paused.length > 0 && dice.chance(0.5) ? paused : nodes)

@@ -30,7 +30,7 @@ export interface PromiseWatch {
    * Describes a false or missing problem report in a healthy cluster, or returns null. `mayBeParked` is true until the
    * parked events of queries have been retried.
    */
-  whatIsToldWrong(options: { readonly mayBeParked: boolean }): string | null
+  findWrongReport(options: { readonly mayBeParked: boolean }): string | null
 }
 
 export function createPromiseWatch(init: {
@@ -157,13 +157,13 @@ export function createPromiseWatch(init: {
     start: poll,
     reports: ({ running }, check) =>
       running !== undefined && answers.own.get(running)?.some(({ promise }) => promise === check) === true,
-    whatIsToldWrong({ mayBeParked }) {
+    findWrongReport({ mayBeParked }) {
       const wanted = expected()
       const wrong = init.present().flatMap(node => {
         const { peerId, running } = node
         const problems = running && answers.cluster.get(running)
         const text =
-          problems === undefined ? 'has not answered status' : whatIsWrong(problems, wanted, mayBeParked)
+          problems === undefined ? 'has not answered status' : findProblem(problems, wanted, mayBeParked)
         if (text === null) return []
         askStatus(node, 'cluster')
         return [`${peerId} ${text}`]
@@ -175,7 +175,7 @@ export function createPromiseWatch(init: {
   }
 }
 
-function whatIsWrong(problems: Problems, wanted: ReadonlySet<string>, mayBeParked: boolean): string | null {
+function findProblem(problems: Problems, wanted: ReadonlySet<string>, mayBeParked: boolean): string | null {
   const lost = problems.filter(({ isPassing }) => !isPassing)
   const isParked = ({ promise, what, todo }: Problems[number]): boolean =>
     ['queries', 'consumers'].includes(promise) && /parked|aside/.test(`${what} ${todo}`)

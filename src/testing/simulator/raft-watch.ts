@@ -11,8 +11,8 @@ import { decodeRaftFrame } from '../../replication/raft-frame.ts'
 import { isWithNext } from '../../store/record-codec.ts'
 import { isWithinRun } from '../../store/removed-entry.ts'
 import type { LocalStore, PartitionWrite, StoreBatch } from '../../store/store.ts'
-import { type Canon, sameBytes } from './canon.ts'
-import type { Story } from './story.ts'
+import { type CommitOracle, sameBytes } from './canon.ts'
+import type { Trace } from './story.ts'
 
 /** One disk with its peer id. It is a replica of every partition that it holds. */
 export interface WatchedReplica {
@@ -24,8 +24,8 @@ export interface WatchedReplica {
 }
 
 export interface RaftWatchInit {
-  readonly canon: Canon
-  readonly story: Story
+  readonly oracle: CommitOracle
+  readonly trace: Trace
   readonly violated: (text: string, about: { readonly partition: number }) => void
   /** Called when a replica on this node becomes leader. */
   readonly elected: (peerId: string) => void
@@ -73,10 +73,10 @@ export class RaftWatch {
     for (const { partition, truncateFrom, isGivenUp } of batch.partitions) {
       if (truncateFrom === null) continue
       if (isGivenUp === true) {
-        this.#givesUp(replica, partition)
+        this.#checkLogDeletion(replica, partition)
         continue
       }
-      const canonical = this.#init.canon.log(partition)[truncateFrom - 1]
+      const canonical = this.#init.oracle.log(partition)[truncateFrom - 1]
       const hash = durable.log(partition).hash(truncateFrom)
       if (canonical === undefined || hash === undefined || !sameBytes(canonical.entry.hash, hash)) continue
       const text = `${peerId} cuts off its log from ${truncateFrom}, an entry that is committed`
@@ -88,15 +88,15 @@ export class RaftWatch {
    * A replica may delete its log only if it is not a voter. If it becomes a learner again meanwhile, it starts from
    * what is left.
    */
-  #givesUp({ peerId, storageId, durable }: WatchedReplica, partition: number): void {
-    const { voters = [] } = this.#init.canon.configurations(partition).at(-1)?.configuration ?? {}
+  #checkLogDeletion({ peerId, storageId, durable }: WatchedReplica, partition: number): void {
+    const { voters = [] } = this.#init.oracle.configurations(partition).at(-1)?.configuration ?? {}
     if (voters.includes(replicaId({ peerId, storageId }))) {
       this.#init.violated(`${peerId} deletes its log of a partition that it votes in`, { partition })
     }
     const key = `${partition}/${storageId}`
     const end = this.#endOf(key, durable.log(partition))
     if (!this.#formerEnds.has(key)) {
-      this.#init.story.tell(`${peerId} deletes its log, which ends at ${end.index}`, { partition })
+      this.#init.trace.record(`${peerId} deletes its log, which ends at ${end.index}`, { partition })
     }
     this.#formerEnds.set(key, end)
   }
@@ -276,7 +276,7 @@ export class RaftWatch {
     let term = 0
     return {
       committed: range => {
-        this.#init.story.note(range.to)
+        this.#init.trace.note(range.to)
         if (range.from !== committedIndex + 1) {
           this.#init.violated(
             `${peerId} was told that ${range.from} to ${range.to} are committed after ${committedIndex}`,
@@ -292,7 +292,7 @@ export class RaftWatch {
         const entries = replica.durable.log(partition).entries(range.from, range.to, Number.MAX_SAFE_INTEGER)
         this.#rememberCounting(partition, init.raft())
         const reached = this.#hardStates.get(key)?.term ?? 0
-        this.#init.canon.committed(partition, entries, { term: Math.max(term, reached), by: peerId })
+        this.#init.oracle.committed(partition, entries, { term: Math.max(term, reached), by: peerId })
         listener.committed(range)
       },
       roleChanged: change => {
@@ -300,16 +300,21 @@ export class RaftWatch {
           this.#init.violated(`${peerId} went back from term ${term} to ${change.term}`, { partition })
         }
         term = change.term
-        if (change.role === 'leader') this.#leads(replica, partition, change, init.raft())
-        if (change.role === 'candidate') this.#stands(replica, partition, change, init.raft())
-        this.#tell(peerId, partition, change)
+        if (change.role === 'leader') this.#checkLeader(replica, partition, change, init.raft())
+        if (change.role === 'candidate') this.#checkCandidacy(replica, partition, change, init.raft())
+        this.#traceRoleChange(peerId, partition, change)
         listener.roleChanged(change)
       },
       read: read => listener.read(read),
     }
   }
 
-  #leads(replica: WatchedReplica, partition: number, { term }: RoleChange, raft: Raft | undefined): void {
+  #checkLeader(
+    replica: WatchedReplica,
+    partition: number,
+    { term }: RoleChange,
+    raft: Raft | undefined,
+  ): void {
     const { peerId, storageId } = replica
     const id = replicaId({ peerId, storageId })
     const key = `${partition}/${term}`
@@ -320,7 +325,7 @@ export class RaftWatch {
     if (other !== undefined) return
     this.#leaders.set(key, id)
     this.#init.elected(peerId)
-    const log = this.#init.canon.log(partition)
+    const log = this.#init.oracle.log(partition)
     const index = log.findLastIndex(entry => entry.term < term) + 1
     if (index === 0 || raft === undefined) return
     const status = raft.status()
@@ -341,7 +346,12 @@ export class RaftWatch {
   /**
    * A replica may start an election only after winning the pre-vote (rule R11), unless the leader requested a transfer.
    */
-  #stands(replica: WatchedReplica, partition: number, { term }: RoleChange, raft: Raft | undefined): void {
+  #checkCandidacy(
+    replica: WatchedReplica,
+    partition: number,
+    { term }: RoleChange,
+    raft: Raft | undefined,
+  ): void {
     const id = replicaId(replica)
     const candidacy = `${partition}/${id}/${term}`
     const status = raft?.status()
@@ -354,15 +364,15 @@ export class RaftWatch {
     this.#init.violated(text, { partition })
   }
 
-  #tell(peerId: string, partition: number, { role, term, canServe, reason }: RoleChange): void {
+  #traceRoleChange(peerId: string, partition: number, { role, term, canServe, reason }: RoleChange): void {
     if (role === 'leader') {
       const text = canServe
         ? `${peerId} leads in term ${term} and serves`
         : `${peerId} was elected in term ${term} (${reason})`
-      this.#init.story.tell(text, { partition })
+      this.#init.trace.record(text, { partition })
     } else if (role === 'candidate')
-      this.#init.story.tell(`${peerId} stands in term ${term} (${reason})`, { partition })
-    else this.#init.story.note(term)
+      this.#init.trace.record(`${peerId} stands in term ${term} (${reason})`, { partition })
+    else this.#init.trace.note(term)
   }
 }
 

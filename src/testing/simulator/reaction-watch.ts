@@ -24,7 +24,7 @@ import {
 import type { ParkedInput } from '../../readers/process/process-waiting.ts'
 import { idempotencyKeyOf } from '../../readers/reactions/restores.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
-import { type Canon, hasEnded } from './canon.ts'
+import { type CommitOracle, hasEnded } from './canon.ts'
 import type { About } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
 
@@ -32,7 +32,7 @@ import type { TakenBackup } from './taken-backup.ts'
 const delayMsAwaited = 10_000
 
 export interface ReactionWatchInit {
-  readonly canon: () => Canon
+  readonly oracle: () => CommitOracle
   readonly handlers: readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
   readonly isGrouped: (type: string) => boolean
@@ -52,7 +52,7 @@ interface DecidedCommand {
   /** The step that produced the command. */
   readonly sequence: number
   outcome: 'none' | 'executed' | 'rejected' | 'nothing'
-  isRejectionTold: boolean
+  isRejectionDelivered: boolean
   isListed: boolean
   /** For a rejected command, the last event of the target aggregate. */
   basis?: string | undefined
@@ -81,15 +81,15 @@ export class ReactionWatch {
   readonly #init: ReactionWatchInit
   readonly #committed = new Set<string>()
   /** The events that a process manager has not received yet, with their instances, by process and event. */
-  readonly #untold = new Map<string, { readonly process: string; readonly instance: string }>()
-  readonly #told = new Set<string>()
+  readonly #undelivered = new Map<string, { readonly process: string; readonly instance: string }>()
+  readonly #delivered = new Set<string>()
   readonly #decided = new Map<string, DecidedCommand>()
   readonly #timers = new Map<string, OpenTimer>()
   readonly #handled = new Map<string, Handled>()
   /** By instance, the first parked event, or an event that waits behind it. */
   readonly #waiting = new Map<string, ParkedInput & { readonly event: Extract<Waiting, { type: 'event' }> }>()
   /** The dead-letter entries that are parked events rather than refused commands. */
-  readonly #asides = new Set<string>()
+  readonly #parkedEntries = new Set<string>()
   /** The numbers of finished process commands and of fired timers, for the report. */
   commands = 0
   fired = 0
@@ -153,7 +153,7 @@ export class ReactionWatch {
         if (row.aggregateId === row.commandId) this.#kept(row)
       } else if (row.aggregateType === refusedType) this.#listed(row)
       else if (!isSystemType(row.aggregateType))
-        for (const part of this.#init.canon().toCurrent(row)) this.#happened(part)
+        for (const part of this.#init.oracle().toCurrent(row)) this.#happened(part)
     }
     const [first] = rows
     if (first === undefined || isSystemType(first.aggregateType)) return
@@ -187,20 +187,20 @@ export class ReactionWatch {
   }
 
   /** Describes a reaction that still needs this event or process step, or returns null. */
-  whoLacks(stored: StoredEvent): string | null {
+  findBlocker(stored: StoredEvent): string | null {
     const { aggregateType: type, aggregateId: id, partition } = stored
     if (processOf(type) !== undefined) {
       const [open] =
         [...this.#decided].find(
           ([, one]) =>
             one.outcome === 'none' &&
-            !this.#isRefusedForEver(one) &&
+            !this.#isRefusedPermanently(one) &&
             instanceType(one.process) === type &&
             one.instance === id,
         ) ?? []
       return open === undefined ? null : `command ${open} has no outcome`
     }
-    for (const row of this.#init.canon().toCurrent(stored)) {
+    for (const row of this.#init.oracle().toCurrent(stored)) {
       const event = eventIdOf(row)
       for (const handler of this.#init.handlers.filter(one => this.#wants(one, row))) {
         const { due, count } = this.#handledBy(handler, partition, { type, id })
@@ -208,7 +208,7 @@ export class ReactionWatch {
           return `handler ${handler.name} has not handled ${event}`
       }
       for (const { name } of this.#init.processes) {
-        const undelivered = this.#untold.get(`${name} ${event}`)
+        const undelivered = this.#undelivered.get(`${name} ${event}`)
         if (undelivered !== undefined && !this.#hasEnded(name, undelivered.instance))
           return `process ${name} was not told of ${event}`
       }
@@ -218,15 +218,15 @@ export class ReactionWatch {
 
   /** Describes the first unfinished reaction, or returns null. */
   missing(): string | null {
-    for (const [key, { process, instance }] of this.#untold) {
+    for (const [key, { process, instance }] of this.#undelivered) {
       if (!this.#hasEnded(process, instance)) return `process ${process} was not told of an event: ${key}`
     }
     for (const [id, command] of this.#decided) {
-      const { outcome, isRejectionTold, isListed, process, instance, sequence } = command
-      if (outcome === 'none' && !this.#isRefusedForEver(command))
+      const { outcome, isRejectionDelivered, isListed, process, instance, sequence } = command
+      if (outcome === 'none' && !this.#isRefusedPermanently(command))
         return `command ${id} of process ${process} has no outcome`
       if (outcome !== 'rejected') continue
-      if (!isRejectionTold && !this.#hasEnded(process, instance, sequence))
+      if (!isRejectionDelivered && !this.#hasEnded(process, instance, sequence))
         return `process ${process} was not told that command ${id} is rejected`
       const definition = this.#init.processes.find(({ name }) => name === process)
       if (definition?.rejected === undefined && !isListed)
@@ -252,7 +252,7 @@ export class ReactionWatch {
       if (!this.#wants(process, row) || process.startFrom !== 'beginning') continue
       const instance = process.correlate(event)
       if (instance !== null)
-        this.#untold.set(`${process.name} ${event.id}`, { process: process.name, instance })
+        this.#undelivered.set(`${process.name} ${event.id}`, { process: process.name, instance })
     }
     for (const handler of this.#init.handlers) {
       if (!this.#wants(handler, row)) continue
@@ -262,7 +262,7 @@ export class ReactionWatch {
   }
 
   #wants({ filter = {} }: { readonly filter?: EventFilter }, row: StoredEvent): boolean {
-    return passesSinceRenamed(filter, row, this.#init.canon().renamed)
+    return passesSinceRenamed(filter, row, this.#init.oracle().renamed)
   }
 
   /** Progress is tracked per partition, or per aggregate if the handler may park events. */
@@ -305,7 +305,7 @@ export class ReactionWatch {
     if (waits !== undefined) {
       if (first === undefined && waits.type === 'event')
         this.#waiting.set(key, { process, instance, step: sequence, event: waits })
-      this.#asides.add(`${process} ${outputEntry(instance, { sequence, ordinal: 0 })}`)
+      this.#parkedEntries.add(`${process} ${outputEntry(instance, { sequence, ordinal: 0 })}`)
       return
     }
     if (first !== undefined && next === undefined)
@@ -316,16 +316,16 @@ export class ReactionWatch {
     if (input.type === 'none') return
     if (input.type === 'event') {
       const deliveryKey = `${process} ${input.id}`
-      if (this.#told.has(deliveryKey)) report(`it was told twice of ${input.id}`)
+      if (this.#delivered.has(deliveryKey)) report(`it was told twice of ${input.id}`)
       if (!this.#committed.has(input.id)) report(`it was told of ${input.id}, which is not committed`)
-      this.#told.add(deliveryKey)
-      this.#untold.delete(deliveryKey)
+      this.#delivered.add(deliveryKey)
+      this.#undelivered.delete(deliveryKey)
     } else if (input.type === 'rejection') {
       const decided = this.#decided.get(input.commandId)
       if (decided === undefined || !this.#isRejected(decided))
         report(`it was told that ${input.commandId} is rejected, which is ${decided?.outcome}`)
-      else if (decided.isRejectionTold) report(`it was told twice that ${input.commandId} is rejected`)
-      else decided.isRejectionTold = true
+      else if (decided.isRejectionDelivered) report(`it was told twice that ${input.commandId} is rejected`)
+      else decided.isRejectionDelivered = true
     } else {
       const open = this.#timers.get(timerOf(process, instance, input.name))
       if (open?.setBy !== input.setBy) report(`timer ${input.name} of ${instance} fired, which was not set`)
@@ -343,7 +343,7 @@ export class ReactionWatch {
     const because = input.type === 'rejection' ? this.#decided.get(input.commandId)?.basis : undefined
     for (const [ordinal, { aggregate }] of (reacted.sends ?? []).entries()) {
       const id = outputId(process, instance, { sequence, ordinal })
-      const nothingYet = { outcome: 'none', isRejectionTold: false, isListed: false } as const
+      const nothingYet = { outcome: 'none', isRejectionDelivered: false, isListed: false } as const
       this.#decided.set(id, { aggregate, process, instance, sequence, because, ...nothingYet })
     }
   }
@@ -354,7 +354,7 @@ export class ReactionWatch {
       this.#init.violated(`an outcome of ${row.commandId} is kept, which no process decided`, row)
       return
     }
-    const last = this.#init.canon().aggregate(decided.aggregate)?.events.at(-1)
+    const last = this.#init.oracle().aggregate(decided.aggregate)?.events.at(-1)
     decided.basis = last && eventIdOf(last)
     this.#ends(decided, row.type === 'Rejected' ? 'rejected' : 'nothing', row)
   }
@@ -362,7 +362,7 @@ export class ReactionWatch {
   /** Records that a refused command was listed for an operator. */
   #listed(row: StoredEvent): void {
     const { entry } = JSON.parse(row.data) as RefusedCommand
-    if (this.#asides.has(`${row.aggregateId} ${entry}`)) return
+    if (this.#parkedEntries.has(`${row.aggregateId} ${entry}`)) return
     const decided = this.#decided.get(outputAgainId(entry, row.aggregateId, 1))
     if (decided === undefined || !this.#isRejected(decided))
       this.#init.violated(
@@ -382,17 +382,17 @@ export class ReactionWatch {
   }
 
   /** No outcome is stored for a command to an aggregate that has ended. */
-  #isRefusedForEver({ outcome, aggregate }: DecidedCommand): boolean {
-    return outcome === 'none' && hasEnded(this.#init.canon().aggregate(aggregate))
+  #isRefusedPermanently({ outcome, aggregate }: DecidedCommand): boolean {
+    return outcome === 'none' && hasEnded(this.#init.oracle().aggregate(aggregate))
   }
 
   #isRejected(decided: DecidedCommand): boolean {
-    return decided.outcome === 'rejected' || this.#isRefusedForEver(decided)
+    return decided.outcome === 'rejected' || this.#isRefusedPermanently(decided)
   }
 
   /** True if the instance has ended, or has restarted after the step `sequence`. */
   #hasEnded(process: string, id: string, sequence = Number.POSITIVE_INFINITY): boolean {
-    const history = this.#init.canon().aggregate({ type: instanceType(process), id })
+    const history = this.#init.oracle().aggregate({ type: instanceType(process), id })
     const state = history?.states.at(-1) as InstanceState | undefined
     return hasEnded(history) || state?.ended === true || sequence < (state?.restartedBy ?? 0)
   }

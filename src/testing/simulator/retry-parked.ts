@@ -11,7 +11,7 @@ export async function retryParked(init: {
   readonly nodes: readonly SimulatedNode[]
   readonly queries: readonly AnyQuery[]
   readonly violated: (text: string) => void
-  readonly tell: (text: string) => void
+  readonly record: (text: string) => void
 }): Promise<void> {
   const parking = init.queries.filter(({ onError }) => onError === 'park')
   const retry = async (node: SimulatedNode, { name }: AnyQuery): Promise<void> => {
@@ -33,7 +33,7 @@ export async function retryParked(init: {
         { timeoutMs: retryTimeoutMs },
       )
       const { handled, failed, counts } = outcome
-      if (handled > 0) init.tell(`${peerId} handles ${handled} parked entries of query ${name} again`)
+      if (handled > 0) init.record(`${peerId} handles ${handled} parked entries of query ${name} again`)
       if (failed.length + counts.failed + counts.held === 0) return
       const why = failed[0]?.message ?? 'nobody knows why'
       init.violated(

@@ -5,11 +5,11 @@ import type { GlynNode } from '../../api/glyn-node.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { isSystemType } from '../../core/system-types.ts'
-import type { Canon } from './canon.ts'
+import type { CommitOracle } from './canon.ts'
 import { type ConsumerWatch, createConsumerWatch } from './consumer-watch.ts'
 import { createOperator, type OperatorInit } from './operator.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
-import type { About, Story } from './story.ts'
+import type { About, Trace } from './story.ts'
 
 const workersPerConsumer = 2
 const options = { timeoutMs: 2000 }
@@ -27,7 +27,7 @@ export interface SimulatedConsumers {
   /** Waits until every event is handled and the cluster reports no lag. */
   finish(): Promise<void>
   /** Names a consumer that still needs this event, or returns null. */
-  whoLacks(row: StoredEvent): string | null
+  findBlocker(row: StoredEvent): string | null
   handledCount(): number
 }
 
@@ -40,13 +40,13 @@ interface Consumer {
 export function createSimulatedConsumers(
   init: OperatorInit & {
     readonly plan: Pick<SimulationPlan, 'consumers' | 'ordered' | 'upgrades'>
-    readonly canon: () => Canon
-    readonly story: Story
+    readonly oracle: () => CommitOracle
+    readonly trace: Trace
     readonly isRestored: (row: StoredEvent) => boolean
     readonly violated: (text: string, about?: About) => void
   },
 ): SimulatedConsumers {
-  const { plan, time, dice, story, isRestored, violated } = init
+  const { plan, time, dice, trace, isRestored, violated } = init
   const operator = createOperator(init)
   const define = (name: string, more: NewConsumer = {}): Consumer => ({
     name,
@@ -100,7 +100,7 @@ export function createSimulatedConsumers(
     }
   }
 
-  async function whatIsUnlisted(api: GlynNode, { name, watch }: Consumer): Promise<string | null> {
+  async function findUnlisted(api: GlynNode, { name, watch }: Consumer): Promise<string | null> {
     const parked = await api.consumers.parked(name, options)
     const open = watch.firstOpenEvent(parked)
     if (open !== null) return `consumer ${name} has neither handled nor listed ${open}`
@@ -108,7 +108,7 @@ export function createSimulatedConsumers(
     const { problemDetails = [] } = await api.status({ brief: true })
     if (!problemDetails.some(({ promise, what }) => promise === 'consumers' && what.includes(name)))
       return `status does not report the dead letters of consumer ${name}`
-    story.tell(`consumer ${name} has ${parked.length} dead letters`)
+    trace.record(`consumer ${name} has ${parked.length} dead letters`)
     return null
   }
 
@@ -124,7 +124,7 @@ export function createSimulatedConsumers(
     }
   }
 
-  async function whatIsUnfinished(api: GlynNode, { name, watch }: Consumer): Promise<string | null> {
+  async function findUnfinished(api: GlynNode, { name, watch }: Consumer): Promise<string | null> {
     const open = watch.firstOpenEvent([])
     if (open !== null) return `consumer ${name} has not handled ${open}`
     const status = (await api.consumers.list(options)).find(one => one.name === name)
@@ -137,7 +137,7 @@ export function createSimulatedConsumers(
   return {
     committed(rows) {
       if (consumers.length === 0 || rows.some(({ aggregateType }) => isSystemType(aggregateType))) return
-      for (const { watch } of consumers) watch.committed(rows.flatMap(init.canon().toCurrent))
+      for (const { watch } of consumers) watch.committed(rows.flatMap(init.oracle().toCurrent))
     },
     async start() {
       for (const consumer of consumers) {
@@ -150,18 +150,18 @@ export function createSimulatedConsumers(
     },
     async fixWorkers() {
       for (const consumer of consumers)
-        await operator.until('each event is handled or listed', api => whatIsUnlisted(api, consumer))
+        await operator.until('each event is handled or listed', api => findUnlisted(api, consumer))
       isFixed = true
       for (const consumer of consumers) void retryDeadLetters(consumer)
     },
     async finish() {
       for (const consumer of consumers)
-        await operator.until('the consumers catch up', api => whatIsUnfinished(api, consumer))
+        await operator.until('the consumers catch up', api => findUnfinished(api, consumer))
     },
-    whoLacks(stored) {
+    findBlocker(stored) {
       for (const { name, watch } of consumers) {
         const lacked = init
-          .canon()
+          .oracle()
           .toCurrent(stored)
           .find(row => !watch.hasHandled(row))
         if (lacked !== undefined) return `consumer ${name} has not handled ${eventIdOf(lacked)}`

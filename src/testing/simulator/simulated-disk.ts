@@ -238,7 +238,7 @@ export function copyOf(store: LocalStore): LocalStore {
     })
     void copy.removeEvents(
       partition,
-      events.flatMap(word => removalsOf(word, store)),
+      events.flatMap(tombstone => removalsOf(tombstone, store)),
     )
   }
   return copy

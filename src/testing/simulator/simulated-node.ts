@@ -31,7 +31,7 @@ import { keyBytesOf } from './simulated-keys.ts'
 import { createSimulatedMesh } from './simulated-mesh.ts'
 import { createSimulatedProcess, type SimulatedProcess } from './simulated-process.ts'
 import { createSimulatedReadModels } from './simulated-read-models.ts'
-import type { Story } from './story.ts'
+import type { Trace } from './story.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** A node that has started. Clients use `api`; the checks of the simulator may also inspect its parts. */
@@ -44,7 +44,7 @@ export interface RunningNode extends NodeInternals {
 export interface SimulatedWorld {
   readonly time: VirtualTime
   readonly dice: Dice
-  readonly story: Story
+  readonly trace: Trace
   readonly network: MemoryNetwork
   readonly watch: RaftWatch
   readonly violated: (text: string) => void
@@ -146,7 +146,7 @@ export function createSimulatedNode(
     readonly olderCopy?: { readonly content: LocalStore; readonly knownTo: ReadonlySet<string> }
   },
 ): SimulatedNode {
-  const { time, story } = world
+  const { time, trace } = world
   const dice = world.dice.apart(peerId)
   const storageId = `disk-of-${peerId}`
   const disk: SimulatedDisk = createSimulatedDisk({
@@ -253,7 +253,7 @@ export function createSimulatedNode(
           silent: world.silent,
           onSend(to, channel, frame) {
             // Other channels carry compressed blocks, whose size depends on the random nonces of encrypted events.
-            story.note(Math.round(time.now() * 1000) + (channel === 'raft' ? frame.length : 0))
+            trace.note(Math.round(time.now() * 1000) + (channel === 'raft' ? frame.length : 0))
             if (channel !== 'rpc') world.watch.sent(replica, to, frame)
           },
           after: (delayMs, action) => void time.after(delayMs, action),
@@ -329,7 +329,7 @@ export function createSimulatedNode(
     if (process !== own || state !== 'starting' || internals === undefined) return
     running = { ...internals, api, clock: own.clock }
     state = 'ready'
-    story.tell(`${peerId} is ready`)
+    trace.record(`${peerId} is ready`)
   }
 
   function onClosing(own: SimulatedProcess, error: Error, cause: 'failed' | 'removed'): void {
@@ -339,7 +339,7 @@ export function createSimulatedNode(
       hasCode(error, 'STORE_FULL', 'EVENT_STORE_ERROR') ||
       (olderCopy !== undefined && hasCode(error, 'STORE_OUTDATED'))
     if (!isExpected) world.violated(`${peerId} stopped because of a broken invariant: ${error.message}`)
-    story.tell(`${peerId} ${cause === 'removed' ? 'ends' : 'stops by itself'}: ${error.message}`)
+    trace.record(`${peerId} ${cause === 'removed' ? 'ends' : 'stops by itself'}: ${error.message}`)
     isGone = cause === 'removed'
     failure = error.message
     state = 'stopping'
@@ -385,11 +385,11 @@ export function createSimulatedNode(
       process = own
       state = 'starting'
       failure = undefined
-      story.tell(`${peerId} starts`)
+      trace.record(`${peerId} starts`)
       run(own, { bootstrap, ...(expect === undefined ? {} : { expect }) }).catch((error: unknown) => {
         if (process !== own) return
         failure = messageOf(error)
-        story.tell(`${peerId} cannot start: ${failure}`)
+        trace.record(`${peerId} cannot start: ${failure}`)
         if (!isGlynError(error)) world.violated(`${peerId} cannot start: ${failure}`)
         end(own, 'failed')
       })
@@ -405,28 +405,28 @@ export function createSimulatedNode(
     },
     crash() {
       if (process === undefined) return
-      story.tell(`${peerId} crashes`)
+      trace.record(`${peerId} crashes`)
       end(process, 'down')
     },
     pause() {
       if (process?.state !== 'running') return
-      story.tell(`${peerId} stands still`)
+      trace.record(`${peerId} stands still`)
       process.pause()
     },
     resume() {
       if (process?.state !== 'paused') return
-      story.tell(`${peerId} goes on`)
+      trace.record(`${peerId} goes on`)
       process.resume()
     },
     stop() {
       const own = process
       const api = running?.api
       if (own?.state !== 'running' || state !== 'ready' || api === undefined) return
-      story.tell(`${peerId} is told to stop`)
+      trace.record(`${peerId} is told to stop`)
       state = 'stopping'
       api.close().then(
         () => {
-          if (process === own) story.tell(`${peerId} has stopped`)
+          if (process === own) trace.record(`${peerId} has stopped`)
           end(own, 'down')
         },
         (error: unknown) => world.violated(`${peerId} cannot stop: ${String(error)}`),

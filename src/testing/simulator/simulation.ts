@@ -21,11 +21,11 @@ import { restoredAggregate } from '../../readers/reactions/restores.ts'
 import { createArchiveWorld } from './archive/archive-world.ts'
 import { customer } from './archive/customers.ts'
 import { type Backups, restoreTo, startBackups } from './backups.ts'
-import { type AggregateHistory, Canon } from './canon.ts'
+import { type AggregateHistory, CommitOracle } from './canon.ts'
 import { createCauseWatch } from './cause-watch.ts'
 import { type ClientHandle, createClient } from './client.ts'
 import { startClockJumps } from './clock-jumps.ts'
-import { type ConvergenceInit, whatDiffers, whatIsMissing } from './convergence.ts'
+import { type ConvergenceInit, findDifference, findPending } from './convergence.ts'
 import { createCutWatch } from './cut-watch.ts'
 import { refusedCommandsOf } from './dead-letters.ts'
 import { seeEndsThrough } from './end-phases.ts'
@@ -48,7 +48,7 @@ import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-c
 import { createSimulatedNetwork } from './simulated-network.ts'
 import { firstWallTimeMs, type SimulatedWorld } from './simulated-node.ts'
 import type { SimulationInit, SimulationReport } from './simulation-plan.ts'
-import { type About, createStory } from './story.ts'
+import { type About, createTrace } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import { createVirtualTime } from './virtual-time.ts'
 
@@ -65,7 +65,7 @@ export async function runSimulation(
 ): Promise<Omit<SimulationReport, 'restored'> & { readonly backup: TakenBackup | null }> {
   const { plan, dice, restored } = init
   const time = createVirtualTime()
-  const story = createStory({ now: time.now, onLine: init.onLine })
+  const trace = createTrace({ now: time.now, onLine: init.onLine })
   const aggregates = new Map(
     [...init.aggregates, ...ownAggregates(init.processes)].map(definition => [definition.type, definition]),
   )
@@ -75,11 +75,11 @@ export async function runSimulation(
 
   const violated = (text: string, about: About = {}): void => {
     if (violation !== null) return
-    story.tell(text, about)
-    violation = { text, about, story: story.linesAbout(about) }
+    trace.record(text, about)
+    violation = { text, about, story: trace.linesAbout(about) }
   }
   const network = createSimulatedNetwork({ time, dice: dice.apart('network') })
-  const canon: Canon = new Canon({
+  const oracle: CommitOracle = new CommitOracle({
     aggregates,
     restoredThrough: restored?.positions,
     releasedBefore: restored?.released,
@@ -102,9 +102,9 @@ export async function runSimulation(
       if (isWhole) checkInvariants(history)
     },
   })
-  const watch = new RaftWatch({ canon, story, violated, elected: peerId => nemesis.elected(peerId) })
+  const watch = new RaftWatch({ oracle, trace, violated, elected: peerId => nemesis.elected(peerId) })
   const ledger: Ledger = new Ledger({
-    canon,
+    oracle,
     aggregates,
     disk: storageId => fleet.nodes.find(node => node.disk.storageId === storageId)?.disk.durable,
     disks: () => fleet.nodes.map(node => node.disk.durable),
@@ -114,7 +114,7 @@ export async function runSimulation(
   const pluginDice = dice.apart('plugins')
   const mayThrow = (): boolean => pluginsThrow > 0 && pluginDice.chance(pluginsThrow)
   const reactions = new ReactionWatch({
-    canon: () => canon,
+    oracle: () => oracle,
     handlers: init.handlers,
     processes: init.processes,
     isGrouped: type => aggregates.get(type)?.grouped === true,
@@ -124,7 +124,7 @@ export async function runSimulation(
     restored,
   })
   const causes = createCauseWatch({
-    canon: () => canon,
+    oracle: () => oracle,
     now: time.now,
     parts: () => [...fleet.nodes, ...fleet.copies].flatMap(({ parts }) => parts ?? []),
     refusedBecauseOf: reactions.refusedBecauseOf,
@@ -136,11 +136,11 @@ export async function runSimulation(
     index <= (restored?.positions.get(partition) ?? 0)
   const outside = {
     time,
-    story,
+    trace,
     violated,
     isViolated,
     isRestored,
-    canon: () => canon,
+    oracle: () => oracle,
     nodes: () => ready(),
     phases: () => phases,
   }
@@ -165,7 +165,7 @@ export async function runSimulation(
     processes: init.processes,
     reactions,
     violated,
-    canon: () => canon,
+    oracle: () => oracle,
     nodes: () => present(),
     now: time.now,
     clockDriftMax: plan.clockDriftMax,
@@ -174,7 +174,7 @@ export async function runSimulation(
   })
   const isOrdered = plan.ordered || init.queries.some(({ order }) => order !== undefined)
   const cuts = createCutWatch({
-    canon: () => canon,
+    oracle: () => oracle,
     now: time.now,
     violated,
     isAskedFor: isOrdered,
@@ -185,8 +185,8 @@ export async function runSimulation(
     createArchiveWorld(plan.archive, {
       plan,
       time,
-      story,
-      canon,
+      trace,
+      oracle,
       ledger,
       violated,
       dice: dice.apart('archive'),
@@ -194,13 +194,13 @@ export async function runSimulation(
       isRestored,
       fleet: () => fleet,
       converge: (...wait) => converge(...wait),
-      whatIsNotWhole: state => whatIsNotWhole(state),
+      findUnhealthy: state => findUnhealthy(state),
     })
   const world: SimulatedWorld = {
     ...archive?.nodeSetup,
     time,
     dice: dice.apart('nodes'),
-    story,
+    trace,
     network: network.mesh,
     watch,
     violated,
@@ -212,7 +212,7 @@ export async function runSimulation(
     ),
     queriesOf: peerId =>
       init.queries.map(query =>
-        ends.watch(watchQuery(query, { canon, violated, mayThrow, on: peerId }), peerId),
+        ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId),
       ),
     handlersOf: peerId => reactions.handlers(peerId),
     processes: reactions.processes(),
@@ -246,19 +246,19 @@ export async function runSimulation(
 
   function checkInvariants(_history: AggregateHistory | null): void {
     for (const { name, check } of init.invariants) {
-      const wrong = check({ states: type => statesOf(canon, type), isOver })
+      const wrong = check({ states: type => statesOf(oracle, type), isOver })
       if (wrong !== null) violated(`${name}: ${wrong}`)
     }
   }
 
   const readers = Array.from({ length: plan.readers }, (_, index) => `reader ${index + 1} of the feed`).map(
-    name => new FeedReader(name, { canon, violated, mayThrow, kind: 'feed' }),
+    name => new FeedReader(name, { oracle, violated, mayThrow, kind: 'feed' }),
   )
   if (plan.ordered)
     for (const kind of ['order', 'order from the middle'] as const)
-      readers.push(new FeedReader(`a reader of the ${kind}`, { canon, violated, mayThrow, kind }))
+      readers.push(new FeedReader(`a reader of the ${kind}`, { oracle, violated, mayThrow, kind }))
   const converging = (): ConvergenceInit => ({
-    canon,
+    oracle,
     partitions: plan.partitions,
     nodes: present(),
     gone: fleet.gone(),
@@ -275,27 +275,27 @@ export async function runSimulation(
     violated,
     nodes: () => [...fleet.nodes, ...fleet.copies],
     isRemovalDisabled: ends.isRemovalDisabled,
-    hasRefusedCommands: () => refusedCommandsOf(canon).length > 0,
+    hasRefusedCommands: () => refusedCommandsOf(oracle).length > 0,
     failedChecks: () => archive?.failedChecks() ?? [],
     replicas: () => ready()[0]?.running?.parts.state().settings?.replicas ?? plan.replicas,
   })
   /** Checks that the cluster has converged, and that `status` reports its health correctly. */
-  const whatIsNotWhole = (init: ConvergenceInit): ReturnType<typeof whatIsMissing> => {
-    const missing = whatIsMissing(init)
-    const wrong = missing === null ? health.whatIsToldWrong({ mayBeParked: true }) : null
+  const findUnhealthy = (init: ConvergenceInit): ReturnType<typeof findPending> => {
+    const missing = findPending(init)
+    const wrong = missing === null ? health.findWrongReport({ mayBeParked: true }) : null
     return wrong === null ? missing : { text: wrong, about: {} }
   }
 
-  const { addNode, start, lose, putBack } = fleet
+  const { addNode, start, lose, restartOnStaleCopy } = fleet
   const victims: Omit<NemesisInit, 'dice' | 'kinds' | 'paceMs' | 'crashElected'> = {
     time,
-    story,
+    trace,
     network,
     nodes: present,
     addNode,
     start,
     lose,
-    putBack,
+    restartOnStaleCopy,
     nodesMax: plan.nodesMax,
     setPluginsThrow(chance) {
       pluginsThrow = chance
@@ -307,10 +307,10 @@ export async function runSimulation(
     plan,
     dice,
     time,
-    story,
+    trace,
     fleet,
     reactions,
-    promises: health,
+    health,
     victims,
     converging,
     violated,
@@ -324,10 +324,10 @@ export async function runSimulation(
   const orderPhases = createOrderPhases({
     plan,
     time,
-    story,
+    trace,
     fleet,
     network,
-    canon,
+    oracle,
     cuts,
     reactions,
     phases,
@@ -344,7 +344,7 @@ export async function runSimulation(
       number,
       dice: dice.apart(`client ${number}`),
       time,
-      story,
+      trace,
       ledger,
       nodes: ready,
       requestDelayMs: network.requestDelayMs,
@@ -378,7 +378,7 @@ export async function runSimulation(
     if (restored !== undefined && first !== undefined) {
       time.turnCalendar(restored.timeMs - firstWallTimeMs)
       for (const { partition, entry, term } of restored.entries)
-        canon.committed(partition, [entry], { term, by: 'the backup' })
+        oracle.committed(partition, [entry], { term, by: 'the backup' })
       await restoreTo(first, restored, watch)
     }
     cuts.begin()
@@ -395,17 +395,17 @@ export async function runSimulation(
       })
     }
     await converge(formingMsMax, 'the cluster forms', () => null)
-    if (typeof restored?.placeInOrder === 'string' && !isViolated())
-      await orderPhases.refusePlace(restored.placeInOrder)
+    if (typeof restored?.orderToken === 'string' && !isViolated())
+      await orderPhases.refusePlace(restored.orderToken)
     await consumers.start()
     const setClocksRight = plan.clockJumps
-      ? startClockJumps({ time, story, dice: dice.apart('clocks'), nodes: () => fleet.nodes })
+      ? startClockJumps({ time, trace, dice: dice.apart('clocks'), nodes: () => fleet.nodes })
       : undefined
     for (const client of clients) void work(client)
     startProber({
       time,
       dice: dice.apart('prober'),
-      canon,
+      oracle,
       ledger,
       nodes: ready,
       violated,
@@ -424,15 +424,15 @@ export async function runSimulation(
     if (plan.restores)
       backups = startBackups({
         time,
-        story,
-        canon,
+        trace,
+        oracle,
         ledger,
         reactions,
         violated,
         dice: dice.apart('backups'),
         isWithoutPoint: !plan.restorePoints,
-        placeInOrder: () =>
-          readers.map(({ place: index }) => index).find(index => orderOf(index ?? '') !== '') ?? null,
+        orderToken: () =>
+          readers.map(({ place: token }) => token).find(token => orderOf(token ?? '') !== '') ?? null,
         nodes: ready,
         disks: () => fleet.nodes.map(({ disk }) => disk),
         isOver: () => isEnding,
@@ -446,12 +446,12 @@ export async function runSimulation(
     archive?.heal()
     setClocksRight?.()
     for (const copy of fleet.copies) for (const other of present()) network.heal(copy.peerId, other.peerId)
-    if (!isViolated()) story.tell('everything is healed')
+    if (!isViolated()) trace.record('everything is healed')
     await converge(
       convergenceMsMax,
       'the healed cluster becomes whole',
       () => (working === 0 ? null : `${working} clients wait for an answer`),
-      whatIsNotWhole,
+      findUnhealthy,
     )
     await consumers.fixWorkers()
     await erasure.finish()
@@ -460,9 +460,9 @@ export async function runSimulation(
     if (ends.hasRules && !isViolated())
       await seeEndsThrough({
         dice: dice.apart('ends'),
-        story,
+        trace,
         fleet,
-        canon,
+        oracle,
         ledger,
         ends,
         phases,
@@ -477,7 +477,7 @@ export async function runSimulation(
     if ((ends.hasRules || plan.consumers) && !isViolated())
       await converge(convergenceMsMax, 'the cluster stays whole', () => null)
     if (!isViolated()) {
-      const differs = whatDiffers(converging())
+      const differs = findDifference(converging())
       if (differs !== null) violated(differs.text, differs.about)
       isOver = true
       checkInvariants(null)
@@ -491,18 +491,18 @@ export async function runSimulation(
     ok: found === null,
     violation: found?.text ?? null,
     story: found?.story ?? [],
-    traceHash: story.hash(),
-    orderHash: hashOrder(canon),
+    traceHash: trace.hash(),
+    orderHash: hashOrder(oracle),
     virtualMs: Math.round(time.now()),
     events: time.count(),
-    committed: Array.from({ length: plan.partitions }, (_, index) => canon.log(index + 1).length).reduce(
+    committed: Array.from({ length: plan.partitions }, (_, index) => oracle.log(index + 1).length).reduce(
       (a, b) => a + b,
       0,
     ),
     accepted: ledger.acceptedCount,
     reacted: reactions.commands,
     timersFired: reactions.fired,
-    removed: [...canon.released.values()].reduce((a, b) => a + b, 0),
+    removed: [...oracle.released.values()].reduce((a, b) => a + b, 0),
     consumed: consumers.handledCount(),
     forgotten: erasure.forgottenCount(),
     archive: archive?.counts() ?? null,

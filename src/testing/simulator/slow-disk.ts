@@ -4,7 +4,7 @@ import { peerIdOf } from '../../core/replica-id.ts'
 import type { Dice } from './seeded-random.ts'
 import { healthyDisk, simulatedPace } from './simulated-disk.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { Story } from './story.ts'
+import type { Trace } from './story.ts'
 
 /** Without faults, each partition is led by its preferred node within this time. */
 export const placedMsMax = 60_000
@@ -20,7 +20,7 @@ export interface SlowDiskPhase {
   whatItLacks(): string | null
   slowDown(): void
   /** Returns a problem if the slow node still leads a partition or does not report its disk, and otherwise null. */
-  whatIsWrong(): string | null
+  findProblem(): string | null
   /** Restores the normal speed of the disk. */
   repair(): void
 }
@@ -28,13 +28,13 @@ export interface SlowDiskPhase {
 /** Returns undefined if no partition has a second voter that could take over. */
 export function chooseSlowDisk(init: {
   readonly dice: Dice
-  readonly story: Story
+  readonly trace: Trace
   /** Whether the latest status of the node reports a problem with this health check. */
   readonly reports: (node: SimulatedNode, check: string) => boolean
   readonly partitions: readonly number[]
   readonly nodes: readonly SimulatedNode[]
 }): SlowDiskPhase | undefined {
-  const { dice, story, partitions } = init
+  const { dice, trace, partitions } = init
   const wantedAt = ({ peerId, parts }: SimulatedNode): readonly number[] =>
     partitions.filter(partition => {
       const voters = parts?.state().wanted.get(partition)?.voters.map(peerIdOf) ?? []
@@ -56,17 +56,17 @@ export function chooseSlowDisk(init: {
       return missing.length === 0 ? null : `${peerId} does not lead partition ${missing.join(', ')}`
     },
     slowDown() {
-      story.tell(`the disk of ${peerId} takes ${syncMsMin} to ${syncMsMax} ms from now on`)
+      trace.record(`the disk of ${peerId} takes ${syncMsMin} to ${syncMsMax} ms from now on`)
       disk.health = { ...disk.health, syncMsMin, syncMsMax }
     },
-    whatIsWrong() {
+    findProblem() {
       const led = partitions.filter(leads)
       if (led.length > 0) return `${peerId} leads partition ${led.join(', ')}`
       const isReported = init.reports(node, 'disk-speed')
       return isReported ? null : `${peerId} does not say that its disk is slow`
     },
     repair() {
-      story.tell(`the disk of ${peerId} is good again`)
+      trace.record(`the disk of ${peerId} is good again`)
       const { syncMsMin: best, syncMsMax: worst } = healthyDisk
       disk.health = { ...disk.health, syncMsMin: best, syncMsMax: worst }
     },

@@ -8,8 +8,8 @@ export interface About {
   readonly aggregate?: string
 }
 
-export interface Story {
-  tell(text: string, about?: About): void
+export interface Trace {
+  record(text: string, about?: About): void
   /** Returns the last lines that are relevant to this subject, oldest first. */
   linesAbout(about: About): readonly string[]
   /** Returns a hash of the whole trace. Identical runs have the same hash. */
@@ -28,10 +28,10 @@ const eventLinesMax = 24
 const commandLinesMax = 8
 const keptMax = 20_000
 
-export function createStory(init: {
+export function createTrace(init: {
   readonly now: () => number
   readonly onLine?: ((line: string) => void) | undefined
-}): Story {
+}): Trace {
   let lines: Line[] = []
   let high = 0x811c9dc5
   let low = 0x01000193
@@ -43,7 +43,7 @@ export function createStory(init: {
 
   return {
     note,
-    tell(text, about = {}) {
+    record(text, about = {}) {
       const line = { ...about, atMs: init.now(), text }
       lines.push(line)
       if (lines.length > keptMax) lines = lines.slice(keptMax / 2)

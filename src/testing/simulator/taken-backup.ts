@@ -18,7 +18,7 @@ export interface TakenBackup {
   /** The number of handled events, by handler and partition. */
   readonly handled: ReadonlyMap<string, number>
   /** The position token of a reader in global order, or null if there is no such reader. */
-  readonly placeInOrder: string | null
+  readonly orderToken: string | null
   /** A time that is later than every timestamp in the backup, by any node's clock. */
   readonly timeMs: number
 }

@@ -4,7 +4,7 @@ import { isGlynError } from '../../../core/errors.ts'
 import { pause } from '../../../time/waiting.ts'
 import type { Fleet } from '../fleet.ts'
 import { convergenceMsMax, type Phases } from '../phases.ts'
-import type { Story } from '../story.ts'
+import type { Trace } from '../story.ts'
 import type { ArchivePlan } from './archive-plan.ts'
 import type { FaultyBucket } from './faulty-bucket.ts'
 import type { ForgetWatch } from './forget-watch.ts'
@@ -25,7 +25,7 @@ export interface ArchivePhasesInit {
   readonly archivePlan: ArchivePlan
   readonly archiveEveryMs: number
   readonly clock: Clock
-  readonly story: Story
+  readonly trace: Trace
   readonly fleet: () => Fleet
   readonly keys: FaultyBucket
   readonly restores: RestoreWatch
@@ -34,16 +34,16 @@ export interface ArchivePhasesInit {
   readonly violated: (text: string) => void
   readonly converge: Phases['converge']
   /** Finds misplaced replicas, and anything that `status` reports wrongly. */
-  readonly whatIsNotWhole: NonNullable<Parameters<Phases['converge']>[3]>
+  readonly findUnhealthy: NonNullable<Parameters<Phases['converge']>[3]>
 }
 
-/** Runs until `whatIsMissing` returns null. Returns at once after a violation. */
+/** Runs until `findPending` returns null. Returns at once after a violation. */
 const until = (
   { converge }: ArchivePhasesInit,
   withinMs: number,
   what: string,
-  whatIsMissing: () => string | null,
-): Promise<void> => converge(withinMs, what, whatIsMissing, () => null)
+  findPending: () => string | null,
+): Promise<void> => converge(withinMs, what, findPending, () => null)
 
 /** Repeats an attempt until it returns null. Its text, or its GlynError, says what is missing. */
 async function retryUntilDone(
@@ -76,9 +76,9 @@ export function letClientsWork(init: ArchivePhasesInit, durationMs: number): Pro
 
 /** One call to the key location gets no response while clients work. Events must still be archived, and the key copy must recover. */
 export async function hangKeyCall(init: ArchivePhasesInit): Promise<void> {
-  const { archivePlan, archiveEveryMs, keys, restores, story } = init
+  const { archivePlan, archiveEveryMs, keys, restores, trace } = init
   if (archivePlan.keyHang === 'none') return
-  story.tell(`${keys.location} does not answer its next call`)
+  trace.record(`${keys.location} does not answer its next call`)
   keys.hangNextCall()
   await until(init, convergenceMsMax, 'a node calls the key location', () =>
     keys.hungCalls() > 0 ? null : 'none has',
@@ -108,7 +108,7 @@ export async function finishArchive(init: ArchivePhasesInit): Promise<void> {
     convergenceMsMax,
     'the cluster is healthy after the work of the operator',
     () => null,
-    init.whatIsNotWhole,
+    init.findUnhealthy,
   )
   const exposure = findAvoidableExposure(offloading)
   if (exposure !== null) violated(exposure)
@@ -151,7 +151,7 @@ function readAllOffloaded(init: ArchivePhasesInit): Promise<void> {
 }
 
 function lowerReplicas(init: ArchivePhasesInit): Promise<void> {
-  init.story.tell('the operator lowers replicas to 1')
+  init.trace.record('the operator lowers replicas to 1')
   return retryUntilDone(init, { what: 'replicas is lowered to 1' }, async () => {
     const nodes = init.fleet().ready()
     if (nodes.every(({ parts }) => parts?.state().settings?.replicas === 1)) return null
@@ -164,7 +164,7 @@ async function removeKeepers(init: ArchivePhasesInit): Promise<void> {
   const { nodes, offloads } = init.offloading
   if (!nodes().some(offloads)) return
   for (const keeper of nodes().filter(node => node.role === 'full' && !offloads(node))) {
-    init.story.tell(`the operator removes ${keeper.peerId}, which keeps all events`)
+    init.trace.record(`the operator removes ${keeper.peerId}, which keeps all events`)
     await retryUntilDone(init, { what: `${keeper.peerId} leaves` }, async () => {
       if (!keeper.isGone) await keeper.call(({ api }) => api.leave())
       return keeper.isGone ? null : 'it is still a member'

@@ -3,7 +3,7 @@ import { invariant } from '../../../core/assert.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { AggregateKey } from '../../../core/command.ts'
 import type { Position } from '../../../core/position.ts'
-import type { Canon } from '../canon.ts'
+import type { CommitOracle } from '../canon.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Ledger } from '../ledger.ts'
 import type { Dice } from '../seeded-random.ts'
@@ -12,7 +12,7 @@ import { exportKeys } from '../simulated-keys.ts'
 import { firstWallTimeMs, type SimulatedNode, type SimulatedWorld } from '../simulated-node.ts'
 import { createSimulatedProcess } from '../simulated-process.ts'
 import type { SimulationPlan } from '../simulation-plan.ts'
-import type { Story } from '../story.ts'
+import type { Trace } from '../story.ts'
 import type { TakenBackup } from '../taken-backup.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 import type { ArchiveCounts } from './archive-counts.ts'
@@ -58,12 +58,12 @@ export interface ArchiveWorld {
   counts(): ArchiveCounts
 }
 
-export interface ArchiveWorldInit extends Pick<ArchivePhasesInit, 'converge' | 'whatIsNotWhole'> {
+export interface ArchiveWorldInit extends Pick<ArchivePhasesInit, 'converge' | 'findUnhealthy'> {
   readonly plan: SimulationPlan
   readonly time: VirtualTime
   readonly dice: Dice
-  readonly story: Story
-  readonly canon: Canon
+  readonly trace: Trace
+  readonly oracle: CommitOracle
   readonly ledger: Ledger
   readonly scope: string
   readonly isRestored: (position: Position) => boolean
@@ -72,13 +72,13 @@ export interface ArchiveWorldInit extends Pick<ArchivePhasesInit, 'converge' | '
 }
 
 export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldInit): ArchiveWorld {
-  const { plan, time, dice, story, canon, fleet, violated } = init
+  const { plan, time, dice, trace, oracle, fleet, violated } = init
   const clock = createServiceClock(init)
   const archive = createFaultyBucket({ location: locations.archive, clock, dice: dice.apart('archive') })
   const keys = createFaultyBucket({ location: locations.keys, clock, dice: dice.apart('keys') })
   const faults = createStorageFaults({
     time,
-    story,
+    trace,
     archive,
     keys,
     dice: dice.apart('faults'),
@@ -112,7 +112,7 @@ export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldI
         now: time.now,
         onOffloaded({ partition, lastIndex }) {
           blocks.offloaded += 1
-          story.tell(`${disk.storageId} offloads the entries up to ${lastIndex}`, { partition })
+          trace.record(`${disk.storageId} offloads the entries up to ${lastIndex}`, { partition })
         },
         onFetched(_block, fault) {
           blocks.fetched += 1
@@ -131,7 +131,7 @@ export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldI
     return index < plan.nodes ? index !== keeperIndex : dice.apart(node.peerId).chance(0.5)
   }
   const offloading: OffloadWatchInit = {
-    canon,
+    oracle,
     partitions: plan.partitions,
     nodes: () => fleet().present(),
     diskOf: ({ disk }) => offloadingDiskOf(disk),
@@ -170,7 +170,7 @@ export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldI
     },
     mayBeForgotten(aggregate) {
       if (aggregate.type !== customer.type) return false
-      const [first] = canon.aggregate(aggregate)?.events ?? []
+      const [first] = oracle.aggregate(aggregate)?.events ?? []
       return forgets.wasAsked(aggregate.id) || (first !== undefined && init.isRestored(first))
     },
     failedChecks: () =>
@@ -193,8 +193,8 @@ export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldI
       const restore = goodRestores.findLast(isBefore)
       if (backup === null || restore === undefined) return null
       const { bytes, positions } = restore
-      const entries = canon.committedThrough(positions)
-      return { ...backup, bytes, positions, entries, keys: [exportKeys(restore.keys)], placeInOrder: null }
+      const entries = oracle.committedThrough(positions)
+      return { ...backup, bytes, positions, entries, keys: [exportKeys(restore.keys)], orderToken: null }
     },
     counts: () => ({
       ...restores.counts,

@@ -5,11 +5,11 @@ import { isGlynError } from '../../../core/errors.ts'
 import { decodeKeyObject } from '../../../features/archive/keys/key-objects.ts'
 import { referenceOf } from '../../../store/event-cipher.ts'
 import { pause } from '../../../time/waiting.ts'
-import type { Canon } from '../canon.ts'
+import type { CommitOracle } from '../canon.ts'
 import type { Ledger } from '../ledger.ts'
 import type { Dice } from '../seeded-random.ts'
 import type { SimulatedNode } from '../simulated-node.ts'
-import type { Story } from '../story.ts'
+import type { Trace } from '../story.ts'
 import { customer } from './customers.ts'
 import type { FaultyBucket } from './faulty-bucket.ts'
 
@@ -27,15 +27,15 @@ export interface ForgetWatch {
 export function createForgetWatch(init: {
   readonly clock: Clock
   readonly dice: Dice
-  readonly story: Story
-  readonly canon: Canon
+  readonly trace: Trace
+  readonly oracle: CommitOracle
   readonly ledger: Ledger
   readonly scope: string
   readonly keys: FaultyBucket
   readonly nodes: () => readonly SimulatedNode[]
   readonly violated: (text: string) => void
 }): ForgetWatch {
-  const { dice, story, keys, violated } = init
+  const { dice, trace, keys, violated } = init
   const asked = new Set<string>()
   /** The subjects whose `forget` is complete, by reference. */
   const confirmed = new Map<string, string>()
@@ -58,7 +58,7 @@ export function createForgetWatch(init: {
   /** The customers that are registered, and not yet forgotten for certain. */
   function candidates(): readonly string[] {
     const ids = [...init.ledger.accepted()].flatMap(({ position }) => {
-      const aggregate = init.canon.log(position.partition)[position.index - 1]?.record?.aggregate
+      const aggregate = init.oracle.log(position.partition)[position.index - 1]?.record?.aggregate
       return aggregate?.type === customer.type ? aggregate.id : []
     })
     return ids.filter(id => !confirmed.has(referenceOf(init.scope, id)))
@@ -71,7 +71,7 @@ export function createForgetWatch(init: {
     const reference = referenceOf(init.scope, subject)
     asked.add(subject)
     const { complete } = await node.call(({ api }) => api.forget(subject, { timeoutMs }))
-    story.tell(`forget of ${subject} through ${node.peerId} is ${complete ? 'complete' : 'pending'}`)
+    trace.record(`forget of ${subject} through ${node.peerId} is ${complete ? 'complete' : 'pending'}`)
     if (!complete) return
     confirmed.set(reference, subject)
     check()

@@ -1,13 +1,13 @@
 // What must hold with `--keep-local`: offloaded events stay readable, and a voter keeps a full copy of each partition or `status` says that none does.
 import { peerIdOf } from '../../../core/replica-id.ts'
-import type { Canon } from '../canon.ts'
+import type { CommitOracle } from '../canon.ts'
 import type { RunningNode, SimulatedNode } from '../simulated-node.ts'
 import type { OffloadingDisk } from './offloading-disk.ts'
 
 const pageEvents = 50
 
 export interface OffloadWatchInit {
-  readonly canon: Canon
+  readonly oracle: CommitOracle
   readonly partitions: number
   /** The members of the cluster. */
   readonly nodes: () => readonly SimulatedNode[]
@@ -28,7 +28,7 @@ export const offloadedPartitions = (init: OffloadWatchInit, node: SimulatedNode)
 /** The partitions of which the node has offloaded events that no voter keeps. */
 export function exposedPartitions(init: OffloadWatchInit, node: SimulatedNode): readonly number[] {
   return offloadedPartitions(init, node).filter(partition => {
-    const voters = init.canon.configurations(partition).at(-1)?.configuration.voters.map(peerIdOf) ?? []
+    const voters = init.oracle.configurations(partition).at(-1)?.configuration.voters.map(peerIdOf) ?? []
     const through = init.diskOf(node).offloadedThrough(partition)
     const hasFullCopy = (voter: SimulatedNode): boolean =>
       !init.offloads(voter) && voter.disk.durable.log(partition).term(through) !== undefined

@@ -5,10 +5,10 @@ import type { Log } from '../../../core/log.ts'
 import { controllerPartition } from '../../../core/partition-of.ts'
 import type { Positions } from '../../../core/position.ts'
 import { repeat } from '../../../time/waiting.ts'
-import type { Canon } from '../canon.ts'
+import type { CommitOracle } from '../canon.ts'
 import type { Ledger } from '../ledger.ts'
 import type { SimulatedNode } from '../simulated-node.ts'
-import type { Story } from '../story.ts'
+import type { Trace } from '../story.ts'
 import type { FaultyBucket } from './faulty-bucket.ts'
 import {
   findLostEntry,
@@ -36,8 +36,8 @@ export interface RestoreWatch {
 
 export interface RestoreWatchInit {
   readonly clock: Clock
-  readonly story: Story
-  readonly canon: Canon
+  readonly trace: Trace
+  readonly oracle: CommitOracle
   readonly ledger: Ledger
   readonly archive: FaultyBucket
   readonly keys: FaultyBucket
@@ -53,7 +53,7 @@ export interface Promised {
 }
 
 export function createRestoreWatch(init: RestoreWatchInit): RestoreWatch {
-  const { clock, story, archive, keys, violated } = init
+  const { clock, trace, archive, keys, violated } = init
   /** By node: what was acknowledged at times of that node's wall clock, the oldest first. */
   const samples = new Map<SimulatedNode, { readonly wallTimeMs: number; readonly positions: Positions }[]>()
   const lastClaims = new Map<SimulatedNode, string>()
@@ -89,8 +89,8 @@ export function createRestoreWatch(init: RestoreWatchInit): RestoreWatch {
     const restore = await tryRestore(objects, clock)
     if (typeof restore === 'string') return restore
     const loss =
-      findLostEntry(restore, positions, init.canon) ??
-      (withKeys ? findLostKey(restore, positions, init.canon) : null)
+      findLostEntry(restore, positions, init.oracle) ??
+      (withKeys ? findLostKey(restore, positions, init.oracle) : null)
     if (loss === null && withKeys) init.onRestored(restore)
     return loss
   }
@@ -123,7 +123,7 @@ export function createRestoreWatch(init: RestoreWatchInit): RestoreWatch {
     if (before === undefined || before.positions.size === 0) return
     counts.claims += 1
     const text = `${node.peerId} reports that the archive is complete until ${claim}`
-    story.tell(text)
+    trace.record(text)
     verify(text, { positions: before.positions, withKeys: true })
   }
 
@@ -141,7 +141,7 @@ export function createRestoreWatch(init: RestoreWatchInit): RestoreWatch {
     let promised: Promised | null = null
     let known: Positions = new Map()
     function read(_fields: object, message: string): void {
-      if (/^(archive|key copy): /.test(message)) story.tell(`${node.peerId} logs: ${message}`)
+      if (/^(archive|key copy): /.test(message)) trace.record(`${node.peerId} logs: ${message}`)
       if (message === 'node: stopping') {
         promised = { positions: acknowledged(), withKeys: true }
         const heads = [...(node.parts?.feed.heads() ?? [])]

@@ -1,7 +1,7 @@
 // Breaks the archive and the key location, as the seed decides, and heals them.
 import { sortObjects } from '../../../features/archive/format/archive-names.ts'
 import type { Dice } from '../seeded-random.ts'
-import type { Story } from '../story.ts'
+import type { Trace } from '../story.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 import type { StorageFaultKind } from './archive-plan.ts'
 import { type BucketHealth, type Damage, type FaultyBucket, healthyBucket } from './faulty-bucket.ts'
@@ -21,22 +21,22 @@ const damages: readonly Damage[] = ['lost', 'lost', 'cut short', 'cut short', 'a
 export function createStorageFaults(init: {
   readonly time: VirtualTime
   readonly dice: Dice
-  readonly story: Story
+  readonly trace: Trace
   readonly archive: FaultyBucket
   readonly keys: FaultyBucket
   readonly kinds: readonly StorageFaultKind[]
 }): StorageFaults {
-  const { time, dice, story, archive, keys } = init
+  const { time, dice, trace, archive, keys } = init
   let isOver = true
 
   function degrade(what: string, health: Partial<BucketHealth>): void {
     const bucket = dice.pick([archive, keys])
-    story.tell(`${bucket.location} ${what}`)
+    trace.record(`${bucket.location} ${what}`)
     const degraded = { ...healthyBucket, ...health }
     bucket.health = degraded
     time.after(dice.between(300, 4000), () => {
       if (bucket.health !== degraded) return
-      story.tell(`${bucket.location} works again`)
+      trace.record(`${bucket.location} works again`)
       bucket.health = healthyBucket
     })
   }
@@ -44,7 +44,7 @@ export function createStorageFaults(init: {
   function damage(bucket: FaultyBucket, names: readonly string[]): void {
     if (names.length === 0) return
     const [name, how] = [dice.pick(names), dice.pick(damages)]
-    story.tell(`${bucket.location}: object ${name} is ${how}`)
+    trace.record(`${bucket.location}: object ${name} is ${how}`)
     bucket.damage(name, how)
   }
 
@@ -55,7 +55,7 @@ export function createStorageFaults(init: {
     slow: () => degrade('is slow', { delayMsMax: dice.pick([100, 1000]) }),
     'unanswered-call'() {
       const bucket = dice.pick([archive, keys])
-      story.tell(`${bucket.location} does not answer its next call`)
+      trace.record(`${bucket.location} does not answer its next call`)
       bucket.hangNextCall()
       time.after(dice.between(1000, 8000), bucket.resetConnections)
     },

@@ -13,7 +13,7 @@ import type { KeyStore } from '../../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../../store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../../store/memory/memory-store.ts'
 import type { LocalStore } from '../../../store/store.ts'
-import { type Canon, sameBytes } from '../canon.ts'
+import { type CommitOracle, sameBytes } from '../canon.ts'
 import { createMemoryBucket } from './memory-bucket.ts'
 
 /** Copies of the objects of both locations. */
@@ -61,7 +61,7 @@ export async function tryRestore(objects: StoredObjects, clock: Clock): Promise<
 export function findLostEntry(
   { positions, store }: TrialRestore,
   promised: Positions,
-  canon: Canon,
+  oracle: CommitOracle,
 ): string | null {
   for (const [partition, index] of promised) {
     const end = positions.get(partition) ?? 0
@@ -69,7 +69,7 @@ export function findLostEntry(
       return `a restore ends at entry ${end} of partition ${partition}, and lacks the entries up to ${index}`
     // The hash covers all earlier entries.
     const hash = store.log(partition).hash(end)
-    const committed = canon.log(partition)[end - 1]?.entry.hash
+    const committed = oracle.log(partition)[end - 1]?.entry.hash
     if (hash !== undefined && (committed === undefined || !sameBytes(hash, committed)))
       return `entry ${end} of partition ${partition} of a restore is not the committed one`
   }
@@ -80,14 +80,18 @@ export function findLostEntry(
  * Names an event up to `promised` that cannot be decrypted although its subject was not forgotten. Returns null if
  * there is none.
  */
-export function findLostKey({ store, keys }: TrialRestore, promised: Positions, canon: Canon): string | null {
+export function findLostKey(
+  { store, keys }: TrialRestore,
+  promised: Positions,
+  oracle: CommitOracle,
+): string | null {
   for (const [partition, throughIndex] of promised) {
     const range = { afterIndex: 0, throughIndex, limit: Number.MAX_SAFE_INTEGER }
     for (const row of store.readPartition(partition, range).events) {
       const lost = `after a restore, event ${aggregateNameOfRow(row)}/${row.sequence} cannot be decrypted`
       try {
         const key = keys.find(openRow(keys, row).key ?? '')
-        if (key?.key === null && !canon.mayBeForgotten(key.aggregate))
+        if (key?.key === null && !oracle.mayBeForgotten(key.aggregate))
           return `${lost}: the key copy lists its subject as forgotten`
       } catch (error) {
         if (!isGlynError(error)) throw error
