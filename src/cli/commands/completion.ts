@@ -69,7 +69,7 @@ function linesOf({ path, commands, options, positionals }: CommandDescription): 
   return [
     ...commands.map(child => `${when} -a ${child.path.at(-1)} -d ${quote(child.summary)}`),
     ...options.map(option => `${when} ${optionArguments(option)}`),
-    ...positionals.flatMap(kind => placeArguments(kind).map(words => `${when} ${words}`)),
+    ...positionals.flatMap(kind => positionalArguments(kind).map(words => `${when} ${words}`)),
   ]
 }
 
@@ -84,7 +84,7 @@ function valueArguments(kind: ValueKind): string {
   return kind === 'text' ? '-x' : `-x -a ${quote(kind.join(' '))}`
 }
 
-function placeArguments({ kind }: ArgumentDescription): string[] {
+function positionalArguments({ kind }: ArgumentDescription): string[] {
   if (kind === 'text') return []
   return kind === 'file' ? ['-F'] : [valueArguments(kind).replace('-x ', '')]
 }
@@ -170,7 +170,7 @@ const escaped = (text: string): string =>
 /** Generates a table of all commands and a function that matches the command line against it. */
 const bashScript = (root: CommandDescription): string => `# Completion of glyn-node for bash.
 
-# What may follow a command. In values and places: @file, @folder, words with | between them, or nothing in particular.
+# What may follow a command. In values and positionals: @file, @folder, words with | between them, or nothing in particular.
 _glyn_node_at() {
   case "$1" in
 ${withSubcommands(root).map(rowOf).join('\n')}
@@ -190,7 +190,7 @@ function rowOf({ path, commands, options, positionals }: CommandDescription): st
       commands='${commands.map(child => child.path.at(-1)).join(' ')}'
       options='${options.flatMap(({ names }) => names).join(' ')}'
       values=' ${values.join(' ')} '
-      places=(${kinds.join(' ')}) ;;`
+      positionals=(${kinds.join(' ')}) ;;`
 }
 
 function encode(kind: ValueKind): string {
@@ -201,7 +201,7 @@ function encode(kind: ValueKind): string {
 // COMP_WORDS splits at = and :, which are common in addresses and key=value pairs, so the script splits at whitespace
 // instead.
 const walk = `_glyn_node() {
-  local commands options values places words word current kind='' option='' prefix='' at='' place=0 last
+  local commands options values positionals words word current kind='' option='' prefix='' at='' position=0 last
   local line="\${COMP_LINE:0:$COMP_POINT}"
   COMPREPLY=()
   read -ra words <<< "$line"
@@ -214,11 +214,11 @@ const walk = `_glyn_node() {
       option=''
     elif [[ "$word" == -* ]]; then
       if [[ "$values" == *" $word="* ]]; then option="$word"; fi
-    elif [[ $place == 0 && " $commands " == *" $word "* ]]; then
+    elif [[ $position == 0 && " $commands " == *" $word "* ]]; then
       at="\${at:+$at }$word"
       _glyn_node_at "$at"
     else
-      place=$((place + 1))
+      position=$((position + 1))
     fi
   done
   if [[ -z "$option" && "$current" == --*=* ]]; then
@@ -234,10 +234,10 @@ const walk = `_glyn_node() {
     COMPREPLY=($(compgen -W "$options" -- "$current"))
     return
   else
-    if [[ $place == 0 ]]; then COMPREPLY=($(compgen -W "$commands" -- "$current")); fi
-    last=$((\${#places[@]} - 1))
-    if [[ $last -ge 0 && $place -gt $last && "\${places[last]}" == *... ]]; then place=$last; fi
-    kind="\${places[place]-}"
+    if [[ $position == 0 ]]; then COMPREPLY=($(compgen -W "$commands" -- "$current")); fi
+    last=$((\${#positionals[@]} - 1))
+    if [[ $last -ge 0 && $position -gt $last && "\${positionals[last]}" == *... ]]; then position=$last; fi
+    kind="\${positionals[position]-}"
     kind="\${kind%...}"
   fi
   # Bash itself knows best how names of files are quoted; an old one cannot be asked here.
