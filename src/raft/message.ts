@@ -61,7 +61,7 @@ export interface Heartbeat extends Addressed {
 }
 
 /** Announces the commit index when no append carries it. There is no response. */
-export interface CommitNotifier extends Addressed {
+export interface CommitNotification extends Addressed {
   readonly type: 'commit-news'
   /** Never above what the receiver is known to match. */
   readonly commit: number
@@ -88,5 +88,5 @@ export type RaftMessage =
   | AppendResponse
   | Heartbeat
   | HeartbeatResponse
-  | CommitNotifier
+  | CommitNotification
   | TimeoutNow

@@ -6,7 +6,7 @@ import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Entry } from './entry.ts'
 import { entryBytes } from './entry-bytes.ts'
-import type { AppendResponse, CommitNotifier, HeartbeatResponse } from './message.ts'
+import type { AppendResponse, CommitNotification, HeartbeatResponse } from './message.ts'
 import { Progress } from './progress.ts'
 import { maybeQuiesce, quiescentIndex, wake } from './quiescence.ts'
 import { majorityOf, reachedByMajority } from './quorum.ts'
@@ -136,7 +136,7 @@ export function sendCommitIndex(state: ReplicaState): void {
 }
 
 /** See {@link Raft.commitNewsFor}. */
-export function commitUpdateFor(state: ReplicaState, to: ReplicaId): CommitNotifier | null {
+export function commitUpdateFor(state: ReplicaState, to: ReplicaId): CommitNotification | null {
   const follower = leadershipOf(state).progress.get(to)
   const commit = follower === undefined ? null : unsentCommitIndex(state, follower)
   if (follower === undefined || commit === null) return null

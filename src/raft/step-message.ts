@@ -25,7 +25,7 @@ import {
   hasRecentLeader,
   mayCampaign,
 } from './election.ts'
-import type { Append, CommitNotifier, Heartbeat, RaftMessage } from './message.ts'
+import type { Append, CommitNotification, Heartbeat, RaftMessage } from './message.ts'
 import { quiesceAt, wakeFor } from './quiescence.ts'
 import { becomeFollower, type ReplicaState } from './replica-state.ts'
 import { handleAppendResponse, handleHeartbeatResponse } from './replication.ts'
@@ -119,7 +119,7 @@ function handle(state: ReplicaState, message: RaftMessage): void {
 // The follower's side: handling appends and heartbeats from the leader of its term.
 
 /** Recognises the sender as the leader of this term. */
-function follow(state: ReplicaState, message: Append | Heartbeat | CommitNotifier): void {
+function follow(state: ReplicaState, message: Append | Heartbeat | CommitNotification): void {
   const { from, term } = message
   invariant(
     state.role !== 'leader',
@@ -196,7 +196,7 @@ function handleHeartbeat(state: ReplicaState, message: Heartbeat): void {
   state.outbox.send({ type: 'heartbeat-response', from, to, term, readRound, quiescentAt })
 }
 
-function handleCommitUpdate(state: ReplicaState, message: CommitNotifier): void {
+function handleCommitUpdate(state: ReplicaState, message: CommitNotification): void {
   follow(state, message)
   commitTo(state, message.commit)
 }
