@@ -394,22 +394,24 @@ const endMsMax = 3000
  * and a thread inside an SQLite statement cannot be terminated. In that case the process is killed, which loses no data
  * at that point.
  */
-function watchThreads(): (code: number, complain: (text: string) => Promise<unknown>) => Promise<never> {
+function watchThreads(): (code: number, printError: (text: string) => Promise<unknown>) => Promise<never> {
   const threads = new Set<Worker>()
   process.on('worker', worker => {
     threads.add(worker)
     worker.once('exit', () => threads.delete(worker))
   })
-  return async (code, complain) => {
+  return async (code, printError) => {
     const exits = [...threads].map(worker => new Promise(resolve => worker.once('exit', resolve)))
     for (const worker of threads) endThread(worker)
     await within(realTimers, endMsMax, Promise.all(exits))
     if (threads.size > 0) {
-      await complain('a thread is inside of a SQL statement and does not end: the process is killed\n')
+      await printError('a thread is inside of a SQL statement and does not end: the process is killed\n')
       process.kill(process.pid, 'SIGKILL')
     }
     if (!(await awaitFileCalls()))
-      await complain('A file system call has not returned. Exiting without it; check the mounted folders.\n')
+      await printError(
+        'A file system call has not returned. Exiting without it; check the mounted folders.\n',
+      )
     return exitProcess(code)
   }
 }

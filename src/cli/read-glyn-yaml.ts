@@ -30,7 +30,7 @@ export function readGlynYaml(
   if (directory === null) return {}
   const { fileSettings, complaints } = options
   const path = join(directory, 'glyn.yaml')
-  const complain = (key: string, value: unknown, allowed: string): void => {
+  const addProblem = (key: string, value: unknown, allowed: string): void => {
     complaints.push({ key, source: path, value, allowed })
   }
   if (!existsSync(path)) {
@@ -45,18 +45,18 @@ export function readGlynYaml(
     const plain = text.replace(besideValues, blanks => blanks.replaceAll(/\p{Zs}/gu, ' '))
     content = parse(plain, { schema: 'failsafe' }) ?? {}
   } catch (cause) {
-    complain('glyn.yaml', (cause as Error).message, 'a YAML file with one setting per line')
+    addProblem('glyn.yaml', (cause as Error).message, 'a YAML file with one setting per line')
     return {}
   }
   if (typeof content !== 'object' || Array.isArray(content)) {
-    complain('glyn.yaml', content, 'a YAML file with one setting per line')
+    addProblem('glyn.yaml', content, 'a YAML file with one setting per line')
     return {}
   }
   const entries = Object.entries(content as object)
   for (const [key, value] of entries) {
     if (fileSettings.includes(key)) continue
     const nearest = findNearest(key, fileSettings)
-    complain(key, value, nearest === null ? fileSettings.join(', ') : `${nearest} (did you mean that?)`)
+    addProblem(key, value, nearest === null ? fileSettings.join(', ') : `${nearest} (did you mean that?)`)
   }
   return Object.fromEntries(entries.filter(([, value]) => !isNothing(value)))
 }

@@ -309,54 +309,53 @@ export function defineAggregate(definition: AnyAggregate): AnyAggregate {
 
 /** Throws INVALID_ARGUMENT unless `value` has the form of an aggregate. */
 export function checkAggregate(value: unknown): asserts value is AnyAggregate {
-  const complain = (field: string, found: unknown, allowed: string): never => {
+  const refuse = (field: string, found: unknown, allowed: string): never => {
     throw new GlynError(
       'INVALID_ARGUMENT',
       `aggregate: ${field} is ${describeValue(found)}; allowed: ${allowed}`,
     )
   }
-  if (typeof value !== 'object' || value === null) return complain('the definition', value, 'an object')
+  if (typeof value !== 'object' || value === null) return refuse('the definition', value, 'an object')
   const { type, handle, apply, snapshotEvery, grouped, commands, subject, forgotten, claims, claimsOnce } =
     value as Record<string, unknown>
   if (typeof type !== 'string' || !namePattern.test(type)) {
-    complain('type', type, 'letters, digits, _ . -, starting with a letter, at most 128')
+    refuse('type', type, 'letters, digits, _ . -, starting with a letter, at most 128')
   } else if (isSystemType(type)) {
-    complain(
+    refuse(
       'type',
       type,
       `a name that does not begin with ${systemPrefix}, which is kept for glyn-node itself`,
     )
   }
-  if (!('emptyState' in value)) complain('emptyState', undefined, 'the state before any event')
+  if (!('emptyState' in value)) refuse('emptyState', undefined, 'the state before any event')
   checkSynchronous({ handle, apply, subject, forgotten, claims }, (field, found, allowed) =>
-    complain(`${String(type)}: ${field}`, found, allowed),
+    refuse(`${String(type)}: ${field}`, found, allowed),
   )
-  if (typeof handle !== 'function')
-    complain('handle', handle, 'a function (state, command, context) => events')
-  if (typeof apply !== 'function') complain('apply', apply, 'a function (state, event) => state')
+  if (typeof handle !== 'function') refuse('handle', handle, 'a function (state, command, context) => events')
+  if (typeof apply !== 'function') refuse('apply', apply, 'a function (state, event) => state')
   if (subject !== undefined && typeof subject !== 'function')
-    complain('subject', subject, 'a function (event, aggregateId) => subject or undefined')
+    refuse('subject', subject, 'a function (event, aggregateId) => subject or undefined')
   if (forgotten !== undefined && typeof forgotten !== 'function')
-    complain('forgotten', forgotten, 'a function (state, eventType) => state')
+    refuse('forgotten', forgotten, 'a function (state, eventType) => state')
   if (claims !== undefined && typeof claims !== 'function')
-    complain('claims', claims, 'a function (state, aggregateId) => a list of texts')
+    refuse('claims', claims, 'a function (state, aggregateId) => a list of texts')
   if (claims !== undefined && grouped === true)
-    complain('claims', claims, 'none together with `grouped: true`; give them to a type of its own')
+    refuse('claims', claims, 'none together with `grouped: true`; give them to a type of its own')
   if (claimsOnce !== undefined && typeof claimsOnce !== 'boolean')
-    complain('claimsOnce', claimsOnce, 'true or false')
+    refuse('claimsOnce', claimsOnce, 'true or false')
   if (claimsOnce === true && claims === undefined)
-    complain('claims', claims, 'a function (state, aggregateId) => a list of texts, because of `claimsOnce`')
+    refuse('claims', claims, 'a function (state, aggregateId) => a list of texts, because of `claimsOnce`')
   if (snapshotEvery !== undefined && !(Number.isInteger(snapshotEvery) && (snapshotEvery as number) > 0)) {
     throw new GlynError(
       'NON_POSITIVE_ARGUMENT',
       `aggregate ${String(type)}: snapshotEvery is ${describeValue(snapshotEvery)}; allowed: a positive integer`,
     )
   }
-  if (grouped !== undefined && typeof grouped !== 'boolean') complain('grouped', grouped, 'true or false')
+  if (grouped !== undefined && typeof grouped !== 'boolean') refuse('grouped', grouped, 'true or false')
   if (commands !== undefined && (typeof commands !== 'object' || commands === null))
-    complain('commands', commands, 'an object by type')
+    refuse('commands', commands, 'an object by type')
   for (const check of [checkEventSchemas, checkChains, checkRetentions])
-    check(value, (field, found, allowed) => complain(`${String(type)}: ${field}`, found, allowed))
+    check(value, (field, found, allowed) => refuse(`${String(type)}: ${field}`, found, allowed))
 }
 
 export const namePattern = /^[A-Za-z][A-Za-z0-9_.-]{0,127}$/

@@ -30,25 +30,25 @@ export function isPromise(value: unknown): boolean {
 /** Refuses async functions. Inside a decision or a transaction, the promise would be mistaken for the result. */
 export function checkSynchronous(
   fields: Readonly<Record<string, unknown>>,
-  complain: (field: string, found: unknown, allowed: string) => never,
+  refuse: (field: string, found: unknown, allowed: string) => never,
 ): void {
   for (const [field, value] of Object.entries(fields))
-    if (isAsync(value)) complain(field, value, 'a synchronous one, which returns its result and no promise')
+    if (isAsync(value)) refuse(field, value, 'a synchronous one, which returns its result and no promise')
 }
 
 /** Validates the `eventSchemas` field of an aggregate definition. */
 export function checkEventSchemas(
   { events, eventSchemas }: { readonly events?: unknown; readonly eventSchemas?: unknown },
-  complain: (field: string, found: unknown, allowed: string) => never,
+  refuse: (field: string, found: unknown, allowed: string) => never,
 ): void {
   if (eventSchemas === undefined) return
   if (typeof eventSchemas !== 'object' || eventSchemas === null)
-    complain('eventSchemas', eventSchemas, 'an object of schemas by event type')
+    refuse('eventSchemas', eventSchemas, 'an object of schemas by event type')
   for (const [type, schema] of Object.entries(eventSchemas as object)) {
     const standard = (schema as Partial<StandardSchemaV1> | null | undefined)?.['~standard']
     if (typeof standard?.validate !== 'function')
-      complain(`eventSchemas.${type}`, schema, 'a schema, such as z.object({ … })')
+      refuse(`eventSchemas.${type}`, schema, 'a schema, such as z.object({ … })')
     if (Array.isArray(events) && !events.includes(type))
-      complain('eventSchemas, a key', type, `one of events: ${events.join(', ')}`)
+      refuse('eventSchemas, a key', type, `one of events: ${events.join(', ')}`)
   }
 }

@@ -208,46 +208,45 @@ function record(
   command: Command,
   event: unknown,
 ): { readonly recorded: RecordedEvent; readonly data: unknown } {
-  const complain = (what: string): never => {
+  const refuse = (what: string): never => {
     throw new GlynError('AGGREGATE_FAILED', `${aggregate.type}: handle(${command.type}) yielded ${what}`)
   }
   if (typeof event !== 'object' || event === null) {
     // A `switch` without a case for this command returns undefined.
     const hint = event === undefined ? `. Does ${aggregate.type} have a command ${command.type}?` : ''
-    return complain(`${String(event)}; allowed: { type, data }, a list of them, or reject(…)${hint}`)
+    return refuse(`${String(event)}; allowed: { type, data }, a list of them, or reject(…)${hint}`)
   }
   const { type, data } = event as Partial<DomainEvent>
   if (isPromise(event)) {
-    return complain('a promise; allowed: events, because handle is synchronous')
+    return refuse('a promise; allowed: events, because handle is synchronous')
   }
-  if (typeof type !== 'string' || type === '') return complain('an event without a type')
+  if (typeof type !== 'string' || type === '') return refuse('an event without a type')
   // A UTF-16 code unit takes at most three bytes, so most strings need not be encoded.
   if (type.length * 3 > limits.nameBytesMax && bytesOf(type) > limits.nameBytesMax) {
-    return complain(`an event type of ${bytesOf(type)} bytes; allowed: ${limits.nameBytesMax}`)
+    return refuse(`an event type of ${bytesOf(type)} bytes; allowed: ${limits.nameBytesMax}`)
   }
-  if (isOwnEvent(type)) return complain(`${type}, which only glyn-node itself writes`)
+  if (isOwnEvent(type)) return refuse(`${type}, which only glyn-node itself writes`)
   const newest = currentVersion(aggregate, type)
   const { version = newest } = event as Partial<DomainEvent>
-  if (!Number.isSafeInteger(version) || version < 1)
-    return complain(`${type} with version ${String(version)}`)
+  if (!Number.isSafeInteger(version) || version < 1) return refuse(`${type} with version ${String(version)}`)
   const misfit = misfitOf(aggregate, { type, version })
   if (misfit === 'unknown-type')
-    return complain(`${type}; its events allow: ${(aggregate.events ?? []).join(', ')}`)
+    return refuse(`${type}; its events allow: ${(aggregate.events ?? []).join(', ')}`)
   if (misfit === 'unknown-version') {
     const allowed =
       newest === 1 ? '1, because it has no upcast chain' : `1 to ${newest}, as its upcast chain says`
-    return complain(`${type} with version ${version}; allowed: ${allowed}`)
+    return refuse(`${type} with version ${version}; allowed: ${allowed}`)
   }
   let read: unknown
   try {
     read = data === undefined ? {} : toJson(data, 'data')
   } catch (cause) {
-    return complain(`${type} with data that is not JSON: ${messageOf(cause)}`)
+    return refuse(`${type} with data that is not JSON: ${messageOf(cause)}`)
   }
-  if (read === undefined) return complain(`${type} with data that is not JSON`)
+  if (read === undefined) return refuse(`${type} with data that is not JSON`)
   const text = JSON.stringify(read)
   if (isLikeSealed(text))
-    return complain(`${type} with the data ${sealedField}, a name that is kept for glyn-node`)
+    return refuse(`${type} with the data ${sealedField}, a name that is kept for glyn-node`)
   if (text.length * 3 > limits.dataBytesMax && bytesOf(text) > limits.dataBytesMax) {
     throw new GlynError(
       'MESSAGE_TOO_LARGE',
@@ -255,7 +254,7 @@ function record(
     )
   }
   const issues = eventIssues(aggregate, { type, version, data: read })
-  if (issues !== null) return complain(`${type} with data that its schema refuses: ${issues}`)
+  if (issues !== null) return refuse(`${type} with data that its schema refuses: ${issues}`)
   return { recorded: { type, version, data: text }, data: read }
 }
 

@@ -118,7 +118,7 @@ const pathOf = (parentPath: string, key: Key): string => {
 export function fromJson(text: string, where: string): unknown {
   if (!mayBeRounded(text)) return JSON.parse(text) as unknown
   const value = parseWith(text, source => new Rounded(source))
-  complainOfRounded(value, where, '')
+  refuseRounded(value, where, '')
   return value
 }
 
@@ -201,7 +201,7 @@ const digitsOf = (number: string): string =>
     .replace(/[-.]/g, '')
     .replace(/^0+|0+$/g, '')
 
-function complainOfRounded(value: unknown, where: string, path: string): void {
+function refuseRounded(value: unknown, where: string, path: string): void {
   if (typeof value !== 'object' || value === null) return
   if (value instanceof Rounded) {
     const { source } = value
@@ -212,5 +212,5 @@ function complainOfRounded(value: unknown, where: string, path: string): void {
     )
   }
   for (const [key, part] of Array.isArray(value) ? value.entries() : Object.entries(value))
-    complainOfRounded(part, where, pathOf(path, key))
+    refuseRounded(part, where, pathOf(path, key))
 }

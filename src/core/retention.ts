@@ -19,7 +19,7 @@ export const keepForAllowed = 'a whole number with s, m, h or d, such as "90d"'
 /** Validates the `ends` and `carry` fields of an aggregate definition. */
 export function checkRetentions(
   definition: { readonly events?: unknown; readonly ends?: unknown; readonly carry?: unknown },
-  complain: (field: string, found: unknown, allowed: string) => never,
+  refuse: (field: string, found: unknown, allowed: string) => never,
 ): void {
   const known = Array.isArray(definition.events) ? (definition.events as readonly unknown[]) : undefined
   const taken = new Set<unknown>()
@@ -27,18 +27,18 @@ export function checkRetentions(
     const rule = definition[field]
     if (rule === undefined) continue
     if (typeof rule !== 'object' || rule === null || Array.isArray(rule))
-      complain(field, rule, `{ events: ['Closed'], keepFor: '90d' }`)
+      refuse(field, rule, `{ events: ['Closed'], keepFor: '90d' }`)
     const { events, keepFor, ...others } = rule as Record<string, unknown>
-    for (const other of Object.keys(others)) complain(`${field}, a key`, other, 'events, keepFor')
+    for (const other of Object.keys(others)) refuse(`${field}, a key`, other, 'events, keepFor')
     if (!Array.isArray(events) || events.length === 0)
-      complain(`${field}.events`, events, 'a list of one type of events at least')
+      refuse(`${field}.events`, events, 'a list of one type of events at least')
     for (const type of events as readonly unknown[]) {
       if (typeof type !== 'string' || isOwnEvent(type) || known?.includes(type) === false)
-        complain(`${field}.events, one`, type, known?.join(', ') ?? 'a type of its own events')
-      if (taken.has(type)) complain(`${field}.events, one`, type, 'each type once, in ends or in carry')
+        refuse(`${field}.events, one`, type, known?.join(', ') ?? 'a type of its own events')
+      if (taken.has(type)) refuse(`${field}.events, one`, type, 'each type once, in ends or in carry')
       taken.add(type)
     }
-    if (Number.isNaN(durationMs(keepFor))) complain(`${field}.keepFor`, keepFor, keepForAllowed)
+    if (Number.isNaN(durationMs(keepFor))) refuse(`${field}.keepFor`, keepFor, keepForAllowed)
   }
 }
 

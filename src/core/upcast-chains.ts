@@ -44,52 +44,52 @@ export const isRename = (entry: object): entry is EventRename => 'to' in entry
 export const isSplit = (entry: object): entry is EventSplit => 'into' in entry
 
 /**
- * Calls `complain` with the event type and the step unless every chain consists of functions, starts at version 1 and
+ * Calls `refuse` with the event type and the step unless every chain consists of functions, starts at version 1 and
  * has no gaps.
  */
 export function checkChains(
   definition: { readonly events?: unknown; readonly upcast?: unknown },
-  complain: Complain,
+  refuse: Refuse,
 ): void {
   const { events, upcast } = definition
   if (events !== undefined) {
-    if (!Array.isArray(events)) complain('events', events, 'a list of event types')
+    if (!Array.isArray(events)) refuse('events', events, 'a list of event types')
     for (const [index, type] of [...(events as unknown[])].entries())
-      if (typeof type !== 'string' || type === '') complain(`events[${index}]`, type, 'the type of an event')
+      if (typeof type !== 'string' || type === '') refuse(`events[${index}]`, type, 'the type of an event')
   }
   if (upcast === undefined) return
   if (typeof upcast !== 'object' || upcast === null)
-    complain('upcast', upcast, 'an object: a list of functions for each type of event')
+    refuse('upcast', upcast, 'an object: a list of functions for each type of event')
   const entries = new Map(Object.entries(upcast as object) as [string, unknown][])
   for (const [type, entry] of entries) {
     const field = `upcast.${type}`
     if (isReplaced(entry)) {
-      if (isSplit(entry)) checkSplit(field, entry, complain)
-      checkNames(type, entries, complain)
-      checkSteps(`${field}.steps`, entry.steps, complain)
+      if (isSplit(entry)) checkSplit(field, entry, refuse)
+      checkNames(type, entries, refuse)
+      checkSteps(`${field}.steps`, entry.steps, refuse)
       continue
     }
     if (Array.isArray(events) && !events.includes(type))
-      complain(
+      refuse(
         field,
         `a chain of a type that is not in events`,
         `chains of ${events.join(', ')}, and { to: '<one of them>' } for a type that was renamed`,
       )
-    checkSteps(field, entry, complain)
+    checkSteps(field, entry, refuse)
   }
   if (!Array.isArray(events)) return
   for (const [type, entry] of entries) {
     if (!isReplaced(entry)) continue
     const names = namesOf(entry)
     if (events.includes(type))
-      complain(
+      refuse(
         'events',
         `a list with ${type}, which upcast ${isSplit(entry) ? `splits into ${inEnglish(names)}` : `renames to ${names.join()}`}`,
         `the names of now only${isSplit(entry) ? `; an event that is written from now on needs another name than ${type}` : ''}`,
       )
     for (const name of names)
       if (!events.includes(name) && !entries.has(name))
-        complain(
+        refuse(
           `upcast.${type}.${isSplit(entry) ? 'into' : 'to'}`,
           name,
           `one of events: ${events.join(', ')}`,
@@ -97,7 +97,7 @@ export function checkChains(
   }
 }
 
-type Complain = (field: string, found: unknown, allowed: string) => never
+type Refuse = (field: string, found: unknown, allowed: string) => never
 
 /** Returns true if the type was renamed, split or dropped. */
 const isReplaced = (entry: unknown): entry is EventRename | EventSplit =>
@@ -113,59 +113,59 @@ export const inEnglish = (names: readonly string[]): string => names.join(' and 
 function checkNames(
   type: string,
   entries: ReadonlyMap<string, unknown>,
-  complain: Complain,
+  refuse: Refuse,
   path: readonly string[] = [type],
 ): void {
   const entry = entries.get(path.at(-1) ?? '')
   if (!isReplaced(entry)) return
   if (!isSplit(entry) && (typeof entry.to !== 'string' || (entry.to as string) === ''))
-    complain(`upcast.${type}.to`, entry.to, 'the name that the type of the event has now')
+    refuse(`upcast.${type}.to`, entry.to, 'the name that the type of the event has now')
   if (!Array.isArray(namesOf(entry))) return
   for (const name of namesOf(entry)) {
     if (path.includes(name))
-      complain(`upcast.${type}`, [...path, name].join(' to '), 'names that end at the one of now')
-    checkNames(type, entries, complain, [...path, name])
+      refuse(`upcast.${type}`, [...path, name].join(' to '), 'names that end at the one of now')
+    checkNames(type, entries, refuse, [...path, name])
   }
 }
 
-function checkSplit(field: string, entry: EventSplit, complain: Complain): void {
+function checkSplit(field: string, entry: EventSplit, refuse: Refuse): void {
   const { into, split } = entry as { readonly into: unknown; readonly split?: unknown }
   const isName = (name: unknown): boolean => typeof name === 'string' && name !== ''
   if (!Array.isArray(into) || !into.every(isName))
-    complain(`${field}.into`, into, 'a list of the types that its events can become, [] to leave them out')
+    refuse(`${field}.into`, into, 'a list of the types that its events can become, [] to leave them out')
   for (const key of Object.keys(entry))
-    if (!['into', 'split', 'steps'].includes(key)) complain(`${field}, a key`, key, 'into, split, steps')
-  checkSynchronous({ [`${field}.split`]: split }, complain)
+    if (!['into', 'split', 'steps'].includes(key)) refuse(`${field}, a key`, key, 'into, split, steps')
+  checkSynchronous({ [`${field}.split`]: split }, refuse)
   if (split === undefined && (into as unknown[]).length === 0) return
   if (typeof split !== 'function')
-    complain(`${field}.split`, split, 'a function (data) => a list of { type, data }')
+    refuse(`${field}.split`, split, 'a function (data) => a list of { type, data }')
 }
 
-function checkSteps(field: string, chain: unknown, complain: Complain): void {
+function checkSteps(field: string, chain: unknown, refuse: Refuse): void {
   if (chain === undefined) return
   if (typeof chain !== 'object' || chain === null)
-    complain(
+    refuse(
       field,
       chain,
       "a list of functions, an object of functions by the version they lift, or { to: '<new name>' }",
     )
-  const steps = Array.isArray(chain) ? [...(chain as unknown[])] : stepsByVersion(chain, field, complain)
+  const steps = Array.isArray(chain) ? [...(chain as unknown[])] : stepsByVersion(chain, field, refuse)
   for (const [index, step] of steps.entries()) {
     const where = Array.isArray(chain) ? `${field}[${index}]` : `${field}[${index + 1}]`
-    checkSynchronous({ [where]: step }, complain)
+    checkSynchronous({ [where]: step }, refuse)
     if (typeof step === 'function') continue
     const gap = step === undefined ? ', or the chain has a gap' : ''
-    complain(`${where} (version ${index + 1} to ${index + 2})`, step, `a function (data) => data${gap}`)
+    refuse(`${where} (version ${index + 1} to ${index + 2})`, step, `a function (data) => data${gap}`)
   }
 }
 
 /** `{ 1: f, 3: g }` has a gap at 2. */
-function stepsByVersion(chain: object, field: string, complain: Complain): unknown[] {
+function stepsByVersion(chain: object, field: string, refuse: Refuse): unknown[] {
   const steps = Object.entries(chain)
   let newest = 0
   for (const [key] of steps) {
     if (!/^[1-9]\d{0,5}$/.test(key))
-      complain(`${field}, a key`, key, 'the version that the function lifts, from 1')
+      refuse(`${field}, a key`, key, 'the version that the function lifts, from 1')
     newest = Math.max(newest, Number(key))
   }
   // A huge version number must not allocate an array of that length.

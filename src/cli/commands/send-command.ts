@@ -63,7 +63,7 @@ export function createSendCommandCommand(context: CommandContext): Command {
       if (flags.batch !== undefined) {
         const { retry: _, ...ofOne } = executeOptions
         if (
-          [type, flags.data, ...Object.values(readFlags(ofOne, flags))].some(given => given !== undefined)
+          [type, flags.data, ...Object.values(readFlags(ofOne, flags))].some(value => value !== undefined)
         ) {
           const names = ['<type>', '--data', ...flagsOf(ofOne).map(({ flag }) => flag.long)]
           throw new GlynError(
@@ -91,7 +91,7 @@ export function createSendCommandCommand(context: CommandContext): Command {
 
 async function sendOne(
   io: Io,
-  given: {
+  value: {
     readonly type: string
     readonly id: string
     readonly name: string
@@ -99,7 +99,7 @@ async function sendOne(
     readonly flags: SendFlags
   },
 ): Promise<Outcome> {
-  const { type, id, name, pairs, flags } = given
+  const { type, id, name, pairs, flags } = value
   const data = await readData(io, { data: flags.data, pairs })
   const metadata = parseMetadata(flags.metadata ?? [])
   const timeoutMs = flags.timeout === undefined ? defaultTimeoutMs : parseDuration('--timeout', flags.timeout)
@@ -119,8 +119,8 @@ async function sendOne(
     void writeLine(io.stderr, `trying for ${timeoutMs / 1000} s: ${showText(error.message)}`)
   }
   const send = async (client: PeerClient): Promise<void> => {
-    const given = { ...options, commandId, retry, metadata, timeoutMs }
-    const sent = client.execute(type, id, { type: name, data }, given)
+    const value = { ...options, commandId, retry, metadata, timeoutMs }
+    const sent = client.execute(type, id, { type: name, data }, value)
     outcome = await suggesting(
       { UNKNOWN_AGGREGATE_TYPE: type, UNKNOWN_COMMAND: name },
       withId(sent, commandId),
