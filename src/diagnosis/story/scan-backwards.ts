@@ -1,0 +1,115 @@
+// Scans the log of a partition from its end towards its start, and remembers the range that earlier scans covered.
+import type { Clock } from '../../core/clock.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { pastIdPrefix } from '../../core/system-types.ts'
+import { type Feed, readPage } from '../../pubsub/feed.ts'
+import { scanPages } from '../../store/scan-pages.ts'
+
+/** The number of entries per step of the backward scan. */
+const chunkEntries = 2000
+const pageEvents = 500
+/**
+ * If more entries than this were added since the last scan, the scan restarts at the end instead of reading them all.
+ */
+const newEntriesMax = 20_000
+
+export interface ScanNeeds {
+  readonly feed: Pick<Feed, 'heads' | 'read'>
+  readonly clock: Clock
+  readonly closed: AbortSignal
+}
+
+export interface ScannedRange {
+  /** The entries after `low` and up to `high` are scanned. */
+  low: number
+  high: number
+  /** The time of the oldest scanned event. */
+  lowMs: number
+}
+
+/** Thrown when no replica of the partition is readable. */
+export class PartitionUnreadable extends Error {}
+
+async function readOne(
+  { feed, closed }: ScanNeeds,
+  partition: number,
+  range: { readonly afterIndex: number; readonly limit: number },
+) {
+  const page = await readPage(feed, { partition, ...range, signal: closed })
+  if (page === undefined) throw new PartitionUnreadable()
+  return page
+}
+
+/** Visits the rows of these entries, and yields between pages. */
+async function read(
+  needs: ScanNeeds,
+  partition: number,
+  { after, through }: { readonly after: number; readonly through: number },
+  visit: (row: StoredEvent) => void,
+): Promise<void> {
+  const pages = scanPages(afterIndex => readOne(needs, partition, { afterIndex, limit: pageEvents }), {
+    partition,
+    afterIndex: after,
+    throughIndex: through,
+    onStall: 'stop',
+    clock: needs.clock,
+  })
+  for await (const { events } of pages) for (const row of events) if (row.index <= through) visit(row)
+}
+
+/**
+ * Scans the entries that are new since the last scan, up to `through`, and then backwards until `isEnough` or the
+ * deadline. Returns the time reached, or 0 if the scan is complete.
+ */
+export async function scanBackwards(
+  needs: ScanNeeds,
+  scanned: Map<number, ScannedRange>,
+  partition: number,
+  options: {
+    readonly through: number
+    readonly untilMs: number
+    readonly isEnough: (oldestMs: number) => boolean
+    readonly visit: (row: StoredEvent) => void
+  },
+): Promise<number> {
+  const { clock } = needs
+  const { through, untilMs, isEnough, visit } = options
+  const last = scanned.get(partition)
+  const before = last !== undefined && through - last.high <= newEntriesMax ? last : undefined
+  let { low, lowMs } = before ?? { low: through, lowMs: clock.wallTime() }
+  try {
+    if (before !== undefined) await read(needs, partition, { after: before.high, through }, visit)
+    while (low > 0 && !isEnough(lowMs) && clock.now() < untilMs) {
+      const after = Math.max(0, low - chunkEntries)
+      await read(needs, partition, { after, through: low }, row => {
+        // Imported records have old times regardless of their position.
+        if (!row.commandId.startsWith(pastIdPrefix)) lowMs = Math.min(lowMs, row.timeMs)
+        visit(row)
+      })
+      low = after
+    }
+  } catch (error) {
+    if (!(error instanceof PartitionUnreadable)) throw error
+    return clock.wallTime()
+  }
+  scanned.set(partition, { low, lowMs, high: Math.max(through, before?.high ?? 0) })
+  return low === 0 || isEnough(lowMs) ? 0 : lowMs
+}
+
+/** Finds the log's index at this time, or a slightly later one, by binary search. */
+export async function indexAt(
+  needs: ScanNeeds,
+  partition: number,
+  head: number,
+  timeMs: number,
+): Promise<number> {
+  let low = 0
+  let high = head
+  while (high - low > chunkEntries) {
+    const middle = Math.floor((low + high) / 2)
+    const { events } = await readOne(needs, partition, { afterIndex: middle, limit: 1 })
+    if ((events[0]?.timeMs ?? Number.POSITIVE_INFINITY) > timeMs) high = middle
+    else low = middle
+  }
+  return high
+}
