@@ -17,6 +17,7 @@ import { createOffloadBounds } from '../features/archive/offload/offload-bounds.
 import type { OffloadedHistory } from '../features/archive/offload/offloaded-history.ts'
 import { startArchiveServices } from '../features/archive/start-archive.ts'
 import type { FinalCopy } from '../features/archive/writer/final-copy.ts'
+import { createBackupApi } from '../features/backup/backup-api.ts'
 import { createNoteBackup } from '../features/backup/note-backup.ts'
 import { claimsSubject } from '../features/claims/claim-registers.ts'
 import { createAggregateApi } from '../features/commands/aggregate-api.ts'
@@ -32,7 +33,7 @@ import { startRetention } from '../features/retention/index.ts'
 import { createRunningCopies } from '../features/retention/running-copies.ts'
 import { createResumeReactions } from '../features/shared-store/resume-reactions.ts'
 import type { StoreGate } from '../features/shared-store/store-gate.ts'
-import { createLogApi } from '../features/subscriptions/log-api.ts'
+import { createSubscriptionsApi } from '../features/subscriptions/index.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import { createReaderView, type ReaderView } from '../readers/reader-view.ts'
@@ -103,8 +104,9 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
 
   const commands = createAggregateApi({ ...node, counts })
   const copies = createRunningCopies(node)
-  const subscriptions = createLogApi({ ...node, followed, copies })
-  const consumers = startConsumers({ ...node, commands, heads: subscriptions.heads })
+  const subscriptions = createSubscriptionsApi({ ...node, followed, copies })
+  const backup = createBackupApi({ ...node, copies })
+  const consumers = startConsumers({ ...node, commands, heads: backup.heads })
   // The view covers consumers, so it exists only for the features that start after them.
   const readers = createReaderView({
     queries: node.queries.host,
@@ -163,6 +165,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       ...commands,
       ...queries.api,
       ...subscriptions,
+      ...backup,
       ...consumers.api,
       ...deadLetters.api,
       leftBehind: startLeftBehind({ ...context, ...commands, leaders: consumers.leaders }),

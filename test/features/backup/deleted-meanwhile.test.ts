@@ -1,10 +1,11 @@
 import t from 'tap'
 import type { MemberCalls } from '../../../src/cluster/member-calls.ts'
 import { silentLog } from '../../../src/core/log.ts'
+import { createBackupApi } from '../../../src/features/backup/backup-api.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { backupFrom, createRunningCopies } from '../../../src/features/retention/running-copies.ts'
 import { startRetention } from '../../../src/features/retention/start-retention.ts'
-import { createLogApi, type LogApi } from '../../../src/features/subscriptions/log-api.ts'
+import { createSubscriptionsApi } from '../../../src/features/subscriptions/index.ts'
 import type { NodeParts } from '../../../src/node/node-parts.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { noConsumers } from '../../../src/readers/consumer/consumer.ts'
@@ -20,6 +21,15 @@ const membersOf = ({ members }: NodeParts): MemberCalls => ({
   ...members,
   method: (name, ...rest) => members.method(`test.${name}`, ...rest),
 })
+
+/** Returns the two calls that copy the log: `backup`, and `subscribe` for an export. */
+const createLogApi = (
+  needs: Parameters<typeof createBackupApi>[0] & Parameters<typeof createSubscriptionsApi>[0],
+) => ({
+  ...createBackupApi(needs),
+  ...createSubscriptionsApi(needs),
+})
+type LogApi = ReturnType<typeof createLogApi>
 
 /** `gone` is deleted by its leader `a`. In the gap, `through` begins to read a copy; the rest of it is read afterwards. */
 async function copyInGap<Part>(
@@ -61,7 +71,10 @@ async function copyInGap<Part>(
     })
     // This is what happens if the copy cannot reach the deleting node and stops waiting for it.
     const known = isUnnoticed ? {} : { copies }
-    apis.set(self, createLogApi({ ...init, ...known, settings, sharedLocation: null, followed: new Set() }))
+    apis.set(
+      self,
+      createLogApi({ ...parts, ...init, ...known, settings, sharedLocation: null, followed: new Set() }),
+    )
     return startRetention({
       ...init,
       store,
@@ -212,7 +225,7 @@ for (const what of ['backup', 'export'] as const)
       void copies.deleting(() => new Promise(() => {}))
       const closed = new AbortController().signal
       const api = createLogApi({
-        parts,
+        ...parts,
         clock: world.clock,
         closed,
         copies,

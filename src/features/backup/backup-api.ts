@@ -1,0 +1,53 @@
+// Implements `backup` and `heads` of the node API. Both end when the node closes.
+import type { NodeApi } from '../../api/node-api.ts'
+import type { ClusterSettings, ClusterState } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import { formatToken } from '../../core/token.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import type { LogCopy } from '../../readers/log-copy.ts'
+import { backupFrom, type RunningCopies, refusingOverlap } from '../retention/index.ts'
+import type { RestorePoints } from './restore-points.ts'
+import { readHeads, writeBackup } from './write-backup.ts'
+
+export interface BackupApiNeeds {
+  readonly clock: Clock
+  readonly feed: Pick<Feed, 'heads'>
+  readonly logCopy: LogCopy
+  readonly restorePoints: RestorePoints
+  readonly dataPartitions: () => readonly number[]
+  readonly state: () => Pick<ClusterState, 'settings'>
+  readonly settings: ClusterSettings
+  /** The location of the shared store, or null if the nodes store the events. */
+  readonly sharedLocation: string | null
+  /** Deletions wait for the backups that are registered here. */
+  readonly copies?: Pick<RunningCopies, 'begin' | 'end'> | undefined
+  readonly closed: AbortSignal
+}
+
+export function createBackupApi(needs: BackupApiNeeds): Pick<NodeApi, 'heads' | 'backup'> {
+  const { clock, settings, sharedLocation: sharedStoreLocation, closed } = needs
+  const untilClosed = (signal: AbortSignal | undefined): AbortSignal =>
+    signal === undefined ? closed : AbortSignal.any([closed, signal])
+
+  return {
+    heads: async ({ signal } = {}) =>
+      formatToken(await readHeads(needs.logCopy, needs.dataPartitions(), untilClosed(signal))),
+    async *backup({ signal } = {}) {
+      const copy = backupFrom(needs.feed.heads())
+      const ended = untilClosed(signal)
+      try {
+        await needs.copies?.begin(copy, ended)
+        yield* writeBackup({
+          sharedStoreLocation,
+          copy: refusingOverlap(needs.logCopy),
+          restorePoints: needs.restorePoints,
+          settings: () => ({ ...settings, ...needs.state().settings }),
+          timeMs: clock.wallTime(),
+          signal: ended,
+        })
+      } finally {
+        needs.copies?.end(copy)
+      }
+    },
+  }
+}

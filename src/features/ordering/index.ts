@@ -1,0 +1,10 @@
+// The global order of events: one sequence across all partitions that is the same on every node and in every rebuild.
+export type { Unordered } from './cut-waits.ts'
+export { createEventOrder, type EventOrder } from './event-order.ts'
+export {
+  checkTokenOrder,
+  createOrderedPages,
+  type OrderedPages,
+  type OrderSource,
+  type ReadEvents,
+} from './ordered-pages.ts'

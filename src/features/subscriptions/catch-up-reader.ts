@@ -1,0 +1,174 @@
+// Reads the batches of one subscription from the store, in rounds, while the subscription is not on the live tail.
+import type { Clock } from '../../core/clock.ts'
+import { hasCode } from '../../core/errors.ts'
+import { formatOpen, type PositionInEntry } from '../../core/event-cursor.ts'
+import type { SubscriptionFilter } from '../../core/event-filter.ts'
+import { isArchiveFailure } from '../../core/history-offloaded.ts'
+import type { Positions } from '../../core/position.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { type Feed, readPage } from '../../pubsub/feed.ts'
+import {
+  createFeedBatch,
+  type FeedBatch,
+  type FollowedAggregate,
+  isEventOf,
+} from '../../pubsub/feed-batch.ts'
+import type { Turns } from '../../pubsub/turns.ts'
+import {
+  createOrderedPages,
+  type OrderedPages,
+  type OrderSource,
+  type ReadEvents,
+} from '../ordering/index.ts'
+import { checkPositionExists, type FeedRange, restrictTo } from './feed-range.ts'
+
+/** The page size per partition. Processing a page takes about half a millisecond. */
+const pageEvents = 50
+/** A bounded reader fails after stalling this long on a missing key or an unavailable archive. */
+const stallMsMax = 10_000
+
+export interface CatchUpInit {
+  readonly feed: Feed
+  readonly clock: Clock
+  readonly turns: Turns
+  readonly range: FeedRange
+  readonly filter: SubscriptionFilter | undefined
+  readonly followed: FollowedAggregate | undefined
+  readonly order: OrderSource | undefined
+  readonly isPacked: () => boolean
+  readonly hasParts: () => boolean
+  /** Aborted when the subscription ends for any reason. */
+  readonly ended: AbortSignal
+  /** Whether the subscriber has ended the subscription, which is not an error. */
+  readonly isCancelled: () => boolean
+  readonly closed: AbortSignal | undefined
+}
+
+/** What happened in one round of reading. */
+interface Round {
+  hasRead: boolean
+  /** A partition has more than a page left, so joining the tail would be premature. */
+  isFarBehind: boolean
+  /** A failure that may last: a missing key or an unavailable archive. */
+  stallError: unknown
+}
+
+const newRound = (): Round => ({ hasRead: false, isFarBehind: false, stallError: undefined })
+
+export class CatchUpReader {
+  /** The positions delivered so far, from the store or the tail. The map is never mutated, because batches refer to it. */
+  positions: Positions
+  readonly #init: CatchUpInit
+  readonly #open: Map<number, PositionInEntry>
+  readonly #ordered: OrderedPages | undefined
+  #filter: CatchUpInit['filter']
+  #round = newRound()
+  #stalledSince: number | undefined
+
+  constructor(init: CatchUpInit) {
+    const { feed, range, order, ended: signal } = init
+    this.#init = init
+    this.positions = range.start
+    this.#open = new Map(range.open)
+    this.#filter = init.filter
+    this.#ordered =
+      order &&
+      createOrderedPages(order, {
+        from: range.token,
+        signal,
+        yieldTurn: () => this.#yieldTurn(),
+        onFailure: this.#onFailure,
+        read: (partition, page) => feed.read(partition, { ...page, filter: this.#filter }, { signal }),
+      })
+  }
+
+  /** Whether the last round read anything. */
+  get hasRead(): boolean {
+    return this.#round.hasRead
+  }
+
+  /** Whether the last round came close enough to the end of the log to join the tail. */
+  get isNearEnd(): boolean {
+    return !this.#round.isFarBehind && this.#ordered?.isInOrder() !== false
+  }
+
+  /** Whether the subscription is exactly at these positions, with no partly delivered entry. */
+  isAt(target: Positions): boolean {
+    if (this.#open.size > 0) return false
+    const wanted = [...restrictTo(this.#init.followed, target)]
+    return wanted.every(([partition, index]) => (this.positions.get(partition) ?? 0) === index)
+  }
+
+  /** Starts a round, and yields the pages that are available now, up to `goal`. Pass each to `deliver`. */
+  readRound(goal: Positions | undefined): AsyncIterable<ReadEvents> {
+    this.#round = newRound()
+    return this.#ordered?.pages(this.positions, goal) ?? this.#readPartitions(goal)
+  }
+
+  /** Moves past the page, and returns its batch without the events that the subscriber already has. */
+  deliver({ events, after, order }: ReadEvents): FeedBatch {
+    const { followed, isPacked, hasParts } = this.#init
+    const before = this.positions
+    this.positions = after
+    this.#round.hasRead = true
+    const rows = events.filter(row => !isSeen(row, this.#open.get(row.partition)))
+    for (const [partition, { index }] of this.#open)
+      if (index <= (after.get(partition) ?? 0)) this.#open.delete(partition)
+    // With a sequence, a store that indexes by sequence need not search for the position.
+    const last = followed && rows.findLast(row => isEventOf(followed, row))
+    if (last !== undefined) this.#filter = { ...this.#filter, fromSequence: last.sequence + 1 }
+    const open = formatOpen(this.#open)
+    return createFeedBatch({ rows, before, after, open, order, isPacked: isPacked(), hasParts: hasParts() })
+  }
+
+  /** Call it after each round. It throws the cause once rounds have been stalled for `stallMsMax`. */
+  throwIfStalled(): void {
+    const { hasRead, stallError } = this.#round
+    if (hasRead || stallError === undefined) {
+      this.#stalledSince = undefined
+      return
+    }
+    const now = this.#init.clock.now()
+    this.#stalledSince ??= now
+    if (now - this.#stalledSince >= stallMsMax) throw stallError
+  }
+
+  close(): void {
+    this.#ordered?.close()
+  }
+
+  /** Reads one page of each partition, after its position and up to its goal. */
+  async *#readPartitions(goal: Positions | undefined): AsyncGenerator<ReadEvents> {
+    const { feed, followed, ended, isCancelled, closed } = this.#init
+    for (const [partition, head] of restrictTo(followed, feed.heads())) {
+      const afterIndex = this.positions.get(partition) ?? 0
+      if (head < afterIndex) await checkPositionExists(feed, partition, afterIndex)
+      /** The last index to deliver. A page may extend beyond the head that was read earlier. */
+      const endIndex = goal === undefined ? Number.POSITIVE_INFINITY : (goal.get(partition) ?? 0)
+      if (Math.min(head, endIndex) <= afterIndex) continue
+      await this.#yieldTurn()
+      const range = { partition, afterIndex, limit: pageEvents, filter: this.#filter, signal: ended }
+      const page = await readPage(feed, range, this.#onFailure)
+      if (isCancelled()) return
+      closed?.throwIfAborted()
+      if (page === undefined || page.throughIndex <= afterIndex) continue
+      this.#round.isFarBehind ||= page.throughIndex < head
+      const after = new Map(this.positions).set(partition, Math.min(page.throughIndex, endIndex))
+      yield { events: page.events.filter(({ index }) => index <= endIndex), after, order: '' }
+    }
+  }
+
+  async #yieldTurn(): Promise<void> {
+    const { turns, isCancelled } = this.#init
+    while (turns.isOver() && !isCancelled()) await turns.next()
+  }
+
+  readonly #onFailure = (error: unknown): void => {
+    if (hasCode(error, 'KEY_UNAVAILABLE') || isArchiveFailure(error)) this.#round.stallError = error
+  }
+}
+
+/** Whether the event precedes the resume position within its entry. */
+const isSeen = ({ index, offset, part = 1 }: StoredEvent, resumeAt: PositionInEntry | undefined): boolean =>
+  index === resumeAt?.index &&
+  (offset < resumeAt.seen || (offset === resumeAt.seen && part <= resumeAt.parts))

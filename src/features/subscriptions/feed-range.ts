@@ -1,0 +1,97 @@
+// Resolves and checks where a subscription starts and ends.
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { type PositionInEntry, parseCursor } from '../../core/event-cursor.ts'
+import type { Positions } from '../../core/position.ts'
+import { formatToken, parseToken } from '../../core/token.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import type { FollowedAggregate } from '../../pubsub/feed-batch.ts'
+import { describeTruncation, type Truncation } from '../../store/shared-log.ts'
+
+export interface RangeRequest {
+  /** `start`, `now`, a position token, or a position within an entry as batches report it. */
+  readonly from: string
+  /**
+   * With `now`, the feed ends after the events that this node knew to be committed at the time of the call. With a
+   * token, it ends exactly there, so that another subscription can continue from that token.
+   */
+  readonly until?: 'now' | (string & {}) | undefined
+  readonly partitions: readonly number[]
+}
+
+export interface FeedRange {
+  readonly start: Positions
+  /** The token that the subscription resumes from. It is empty for `start` and `now`. */
+  readonly token: string
+  /** The entries after `start` that the subscriber has received in part, by partition. */
+  readonly open: ReadonlyMap<number, PositionInEntry>
+  /** Null for an unbounded subscription. */
+  readonly ends: Positions | null
+}
+
+/** `heads` are the positions that `now` stands for. Throws INVALID_ARGUMENT for a bad token. */
+export function resolveRange(
+  { from, until, partitions }: RangeRequest,
+  heads: Positions,
+  followed: FollowedAggregate | undefined,
+): FeedRange {
+  const resolve = (position: string): Positions =>
+    restrictTo(followed, position === 'now' ? heads : parseKnownToken(position, partitions))
+  const cursor = from === 'start' || from === 'now' ? undefined : parseCursor(from)
+  const open = new Map(cursor?.open)
+  checkPartitions(from, open, partitions)
+  for (const partition of open.keys()) if (!heads.has(partition)) open.delete(partition)
+  return {
+    start: from === 'start' ? restrictTo(followed, new Map()) : resolve(cursor?.token ?? from),
+    token: cursor?.token ?? '',
+    open,
+    ends: until === undefined ? null : resolve(until),
+  }
+}
+
+/** A subscription to one aggregate reads only the partition of that aggregate. */
+export const restrictTo = (followed: FollowedAggregate | undefined, positions: Positions): Positions =>
+  followed === undefined ? positions : new Map([[followed.partition, positions.get(followed.partition) ?? 0]])
+
+function parseKnownToken(token: string, partitions: readonly number[]): Positions {
+  const positions = parseToken(token)
+  checkPartitions(formatToken(positions), positions, partitions)
+  return positions
+}
+
+function checkPartitions(
+  token: string,
+  named: ReadonlyMap<number, unknown>,
+  partitions: readonly number[],
+): void {
+  const unknown = [...named.keys()].filter(partition => !partitions.includes(partition))
+  if (unknown.length === 0) return
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `token ${token} names partition ${unknown.join(', ')}; allowed: 1 to ${partitions.length}`,
+  )
+}
+
+export function truncatedError(truncation: Truncation): GlynError {
+  const { partition, keptIndex, lostIndex } = truncation
+  return new GlynError(
+    'HISTORY_TRUNCATED',
+    `${describeTruncation(truncation)}, which this subscription has read. What came in their place follows the token ${partition}:${keptIndex}`,
+    { details: { partition, keptIndex, lostIndex } },
+  )
+}
+
+/**
+ * A token can be ahead of this node. Throws HISTORY_TRUNCATED if it is also ahead of a freshly queried shared store.
+ */
+export async function checkPositionExists(feed: Feed, partition: number, index: number): Promise<void> {
+  const found = await feed.refresh?.().catch((error: unknown) => {
+    if (!hasCode(error, 'UNAVAILABLE')) throw error
+  })
+  const head = found?.get(partition) ?? 0
+  if (!found || head >= index) return
+  throw new GlynError(
+    'HISTORY_TRUNCATED',
+    `there is no entry ${partition}:${index}: the store ends at ${partition}:${head}. It has lost events, or the token is of another history. Subscribe from start, now or a token of what is there`,
+    { details: { partition, index, head } },
+  )
+}

@@ -1,0 +1,106 @@
+// Implements `subscribe` of the node API. It sets up what all subscriptions of a node share: the decrypted and the upcast
+// feed, their live tails, and one time budget.
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import { GlynError } from '../../core/errors.ts'
+import { partsLevel } from '../../core/event-cursor.ts'
+import type { SubscriptionFilter } from '../../core/event-filter.ts'
+import { noOrder } from '../../core/event-order.ts'
+import { showValue } from '../../core/format.ts'
+import { packedLevel } from '../../core/token.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import { createLiveTail, type LiveTail } from '../../pubsub/live-tail.ts'
+import { createTurns } from '../../pubsub/turns.ts'
+import { decryptingFeed } from '../../readers/decrypt-events.ts'
+import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
+import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import type { OrderSource } from '../ordering/index.ts'
+import { type ExportGuardNeeds, guardExport } from './export-guard.ts'
+import { subscribeToFeed } from './subscription.ts'
+
+export interface SubscriptionsNeeds extends ExportGuardNeeds {
+  readonly clock: Clock
+  readonly feed: Feed
+  readonly host: Pick<AggregateHost, 'pendingCount'>
+  readonly erasure: { readonly cipher: SubjectCipher; onForgotten(listener: () => void): void }
+  readonly upcaster: EventUpcaster
+  /** Undefined with a shared store, which has no global order. */
+  readonly order: Pick<OrderSource, 'name' | 'readCuts' | 'findPassed'> | undefined
+  readonly state: () => Pick<ClusterState, 'level'>
+  readonly dataPartitions: () => readonly number[]
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  /** Receives the filters of the active subscriptions. */
+  readonly followed: Set<SubscriptionFilter>
+  /** Aborted when the node closes, which ends all subscriptions. */
+  readonly closed: AbortSignal
+}
+
+export function createSubscriptionsApi(needs: SubscriptionsNeeds): Pick<NodeApi, 'subscribe'> {
+  const { clock, closed } = needs
+
+  /** All readers of this node share one time budget. */
+  const turns = createTurns(clock, () => needs.host.pendingCount() > 0)
+  const isPacked = (): boolean => needs.state().level >= packedLevel
+  const hasParts = (): boolean => needs.state().level >= partsLevel
+  const shareFeed = (feed: Feed) => ({
+    feed,
+    options: {
+      clock,
+      turns,
+      isPacked,
+      hasParts,
+      renamed: needs.upcaster.renamed,
+      tail: createLiveTail({ feed, clock, turns, isPacked, hasParts }),
+    },
+    /** The tail for subscriptions in the global order. */
+    ordered: needs.order && createLiveTail({ feed, clock, turns, isPacked, hasParts, order: needs.order }),
+  })
+  const decrypted = decryptingFeed(needs.feed, needs.erasure.cipher)
+  const stored = shareFeed(decrypted)
+  const current = needs.upcaster.isNeeded ? shareFeed(upcastingFeed(decrypted, needs.upcaster)) : stored
+  const readingAhead = new Set<() => void>()
+  needs.erasure.onForgotten(() => {
+    for (const { options, ordered } of [stored, current]) {
+      options.tail.forget()
+      ordered?.forget()
+    }
+    for (const forget of readingAhead) forget()
+  })
+
+  function orderFor(order: 'cluster' | undefined, tail: LiveTail | undefined): OrderSource | undefined {
+    if (order === undefined) return undefined
+    if (order !== 'cluster')
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `order is ${showValue(order, 80)}; allowed: cluster, or nothing`,
+      )
+    if (needs.order === undefined || tail === undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
+    return {
+      ...needs.order,
+      tail,
+      onForgotten(listener) {
+        readingAhead.add(listener)
+        return () => readingAhead.delete(listener)
+      },
+    }
+  }
+
+  return {
+    subscribe({ upcast = false, order, ...options }) {
+      const { feed, options: shared, ordered } = upcast ? current : stored
+      return subscribeToFeed(feed, {
+        ...options,
+        ...shared,
+        inOrder: orderFor(order, ordered),
+        closed,
+        followed: needs.followed,
+        guardExport: range => guardExport(needs, range),
+        partitions: needs.dataPartitions(),
+        partitionOf: needs.partitionOf,
+      })
+    },
+  }
+}
