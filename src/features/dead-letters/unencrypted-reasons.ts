@@ -11,6 +11,7 @@ import {
   type StoredParkedEvent,
 } from '../../readers/dead-letters/parked-events.ts'
 import { type RefusedCommand, refusedType } from '../../readers/dead-letters/refused-commands.ts'
+import { readerOfKey } from '../../readers/reactions/checkpoint-keys.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 /** The page size for reads. */
@@ -35,7 +36,7 @@ export function findUnencryptedReasons(
     const reasons = eventsOf(store, key, partition).flatMap(
       data => ((data as ParkedChange).set ?? []) as readonly StoredParkedEvent[],
     )
-    const [kind, name] = owner.split('/')
+    const { kind, name } = readerOfKey(owner)
     if (reasons.some(isPlain)) found.add(`${kind} ${name}`)
   }
   for (const key of listsOf(store, refusedType)) {
