@@ -22,6 +22,7 @@ import {
   type QueryReads,
 } from './define-query.ts'
 import { type AskOptions, nearestFirst } from './host/ask-queue.ts'
+import { haveCommonName, NameClaims } from './host/name-claims.ts'
 import {
   type ClaimedPaths,
   createQueryLifecycle,
@@ -122,10 +123,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const notes = openQueryNotes(realFolder)
   const headHistory = createHeadHistory({ clock, heads: () => source.heads() })
   const lifecycles = new Set<QueryLifecycle>()
-  /** The names that each query claimed last. */
-  const names = new Map<QueryLifecycle, QueryNames>()
-  /** The queries that are waiting for a name which another query has. */
-  const wanted = new Map<QueryLifecycle, QueryNames>()
+  const names = new NameClaims()
   /** The queries that the host started with. Null once all of them have loaded or failed to load. */
   let starting: ReadonlySet<QueryLifecycle> | null = new Set()
   let notifyLoaded = (): void => {}
@@ -139,8 +137,8 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     clock,
     log,
     graceMs: limits.graceMs,
-    claimed: () => new Set([...names.values()].map(({ formerly }) => formerly)),
-    isEveryNameKnown: () => [...lifecycles].every(lifecycle => names.has(lifecycle)),
+    claimed: () => names.storedNames(),
+    isEveryNameKnown: () => [...lifecycles].every(lifecycle => names.of(lifecycle) !== undefined),
   })
 
   /** Files always keep the original name of the query. */
@@ -150,56 +148,19 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     return { path, nextPath: realFolder === null ? null : nextPath }
   }
 
-  /**
-   * Resolves name conflicts. If both queries were present at startup, both fail. Otherwise the running query continues
-   * and the newcomer fails.
-   */
   const claim = (lifecycle: QueryLifecycle, { name, formerly }: QueryNames): ClaimedPaths => {
-    const own = { name, formerly }
     // During startup, the listener is notified only once at the end, because it scans all files.
     if (starting === null) notifyLoaded()
-    const conflicts = [...names].filter(
-      ([other, theirs]) => other !== lifecycle && haveCommonName(own, theirs),
-    )
-    const shared = conflicts.some(([, theirs]) => haveCommonName({ name, formerly: name }, theirs))
-      ? name
-      : formerly
-    const isInitial = (one: QueryLifecycle): boolean => starting?.has(one) === true
-    const incumbent = conflicts.find(
-      ([rival]) => rival.isEstablished() && !(isInitial(lifecycle) && isInitial(rival)),
-    )?.[0]
-    if (incumbent !== undefined) {
-      wanted.set(lifecycle, own)
-      throw new Error(
-        `query ${shared} is also defined by ${originOf(incumbent)}, which was there first and goes on; this one does not run`,
-      )
-    }
-    const before = names.get(lifecycle)
-    names.set(lifecycle, own)
-    if (before !== undefined && !haveCommonName(before, own)) retryWaitingFor(before)
-    if (conflicts.length > 0) {
-      const files = conflicts.map(([rival]) => originOf(rival)).join(', ')
-      for (const [rival] of conflicts)
-        rival.fail(`query ${shared} is also defined by ${originOf(lifecycle)}; none of them runs`)
-      throw new Error(`query ${shared} is also defined by ${files}; none of them runs`)
-    }
-    wanted.delete(lifecycle)
+    names.claim(lifecycle, { name, formerly }, starting)
     sweeper.unretire(formerly)
     // Run the sweep that was postponed while this query's name was unknown.
     if (starting === null) sweeper.schedule(0)
-    return pathsOf(own)
-  }
-
-  /** Retries the queries that failed because these names were taken. */
-  const retryWaitingFor = (free: QueryNames): void => {
-    for (const [lifecycle, theirs] of [...names, ...wanted])
-      if (haveCommonName(theirs, free)) lifecycle.retryNow()
+    return pathsOf({ name, formerly })
   }
 
   const retire = (old: QueryNames): void => {
-    retryWaitingFor(old)
-    if ([...names.values()].some(({ formerly }) => formerly === old.formerly)) return
-    sweeper.retire(old.formerly)
+    names.retryWaitingFor(old)
+    if (!names.storedNames().has(old.formerly)) sweeper.retire(old.formerly)
   }
 
   const begin = (hosted: HostedQuery): QueryLifecycle => {
@@ -228,7 +189,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         }),
       claim: requested => claim(lifecycle, requested),
       retire(old) {
-        if (names.get(lifecycle)?.formerly === old.formerly) names.delete(lifecycle)
+        if (names.of(lifecycle)?.formerly === old.formerly) names.release(lifecycle)
         retire(old)
       },
       isPaused: ({ formerly }) => notes.isPaused(formerly),
@@ -261,12 +222,12 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   }
 
   const end = async (lifecycle: QueryLifecycle): Promise<void> => {
-    const own = names.get(lifecycle)
+    const own = names.of(lifecycle)
     const { name } = own ?? lifecycle
     lifecycles.delete(lifecycle)
-    wanted.delete(lifecycle)
+    names.stopWaiting(lifecycle)
     await lifecycle.close('its file is gone')
-    names.delete(lifecycle)
+    names.release(lifecycle)
     const file = lifecycle.file === null ? '' : basename(lifecycle.file)
     const kept =
       own === undefined ? '' : `; its read model is kept for ${Math.round(limits.graceMs / 3_600_000)} h`
@@ -302,7 +263,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       own.length > 0
         ? own
         : [...lifecycles].filter(lifecycle =>
-            haveCommonName({ name, formerly: name }, names.get(lifecycle) ?? lifecycle),
+            haveCommonName({ name, formerly: name }, names.of(lifecycle) ?? lifecycle),
           )
     const [first] = found
     if (first !== undefined) return found.find(lifecycle => lifecycle.isEstablished()) ?? first
@@ -363,7 +324,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     unclaimedReadModels() {
       if (realFolder === null) return []
       // A closing query still has its entry in `names`, but no longer appears in `status`.
-      const claimed = new Set([...lifecycles].map(lifecycle => names.get(lifecycle)?.formerly))
+      const claimed = new Set([...lifecycles].map(lifecycle => names.of(lifecycle)?.formerly))
       const unclaimed = listReadModels(realFolder).filter(name => !claimed.has(name))
       return unclaimed.map(name => readModelPaths(realFolder, name).path)
     },
@@ -412,11 +373,6 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     },
   }
 }
-
-const haveCommonName = (own: QueryNames, theirs: QueryNames): boolean =>
-  [own.name, own.formerly].some(name => name === theirs.name || name === theirs.formerly)
-
-const originOf = (lifecycle: QueryLifecycle): string => lifecycle.file ?? 'a definition given in code'
 
 function missingPlan(): never {
   throw new InvariantError('a query has a file or a definition')
