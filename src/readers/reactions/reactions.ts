@@ -1,12 +1,9 @@
-// Runs all handlers and process managers of a node, on the partitions that it currently leads.
+// The node's view of its handlers and process managers. It joins their definitions with the partitions that it leads.
 
 import { GlynError } from '../../core/errors.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import type { PluginFile } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
-import type { Truncation } from '../../store/shared-log.ts'
-import { createHeadHistory } from '../../time/head-history.ts'
-import { within } from '../../time/waiting.ts'
 import type { StoredConsumer } from '../consumer/consumer.ts'
 import { type ConsumerHost, createConsumerHost } from '../consumer/consumer-host.ts'
 import type { ConsumerPartition } from '../consumer/consumer-partition.ts'
@@ -21,6 +18,7 @@ import {
   type HostedProcess,
   type HostedReactions,
 } from './hosted-reactions.ts'
+import { createLeaderships, type Leadership, type LeadershipEvents } from './leaderships.ts'
 import { handleLeft, type LeftBehindRequest } from './left-behind.ts'
 import { processKeys, withLeftBehind } from './names.ts'
 import { createPartitionReactions, type LastReader, type PartitionReactions } from './partition-reactions.ts'
@@ -45,28 +43,10 @@ export interface ReactionsInit {
 
 export interface Reactions
   extends Pick<
-    HostedReactions,
-    'aggregates' | 'start' | 'reads' | 'ending' | 'timings' | 'sentByHandlers' | 'instancesOf'
-  > {
-  /** Called when this node begins to serve the partition in this term, at `commitIndex`. */
-  lead(
-    partition: number,
-    info: {
-      readonly term: number
-      readonly commitIndex: number
-      /** The last loss of events that this node has noticed, on a shared store. */
-      readonly truncation?: Truncation | undefined
-    },
-  ): void
-  /** Called when this node no longer leads the partition. */
-  leave(partition: number): void
-  /** Called when entries up to this index are committed and durable on this node. */
-  committed(partition: number, index: number): void
-  /**
-   * Pauses reactions to new commits in this partition for a restore point, until the returned function is called.
-   * Throws UNAVAILABLE unless this node leads the partition.
-   */
-  hold(partition: number): () => void
+      HostedReactions,
+      'aggregates' | 'start' | 'reads' | 'ending' | 'timings' | 'sentByHandlers' | 'instancesOf'
+    >,
+    LeadershipEvents {
   /** Resolves when all progress so far is in the log. */
   logPositions(partition: number): Promise<void>
   /**
@@ -123,29 +103,10 @@ export interface Reactions
   leftBehind(order: LeftBehindRequest): ReturnType<typeof handleLeft>
 }
 
-interface Leadership {
-  readonly term: number
-  /** The commit index when the leadership began. */
-  readonly firstIndex: number
-  commitIndex: number
-  /** While true, reactions are not notified of new commits. */
-  isHeld: boolean
-  readonly truncation: Truncation | undefined
-}
-
-/** How long a shutdown waits for current work, and then for the checkpoints. */
-const finishMsMax = 1000
-const flushMsMax = 1000
-
 /** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
 export function createReactions(init: ReactionsInit): Reactions {
   const { environment } = init
   const { clock } = environment
-  const leading = new Map<number, Leadership>()
-  const led = new Map<number, PartitionReactions>()
-  const heads = (): ReadonlyMap<number, number> =>
-    new Map([...leading].map(([partition, { commitIndex }]) => [partition, commitIndex]))
-  const headHistory = createHeadHistory({ clock, heads })
   /** The commit indexes at which each handler file was added or changed while the node ran. */
   const headsOfFile = new Map<string, ReadonlyMap<number, number>>()
   /** The commit indexes at which each reaction was first loaded, or undefined if it was there at startup. */
@@ -153,7 +114,6 @@ export function createReactions(init: ReactionsInit): Reactions {
   /** The errors by reaction key. See `onMisnamed`. */
   const misnamed = new Map<string, LastError>()
   let unloadedProcesses: readonly string[] = []
-  let isDraining = false
   const hosted = createHostedReactions({
     ...init,
     onHandlerLoaded(info, file) {
@@ -162,11 +122,16 @@ export function createReactions(init: ReactionsInit): Reactions {
       clock.soon(refresh)
     },
   })
-  const { passedOver } = hosted
-  const statusOf = createStatusOf({ clock, led, heads, headHistory, misnamed, passedOver })
-
-  /** Without handlers and processes, nothing starts until a client uses a consumer. */
-  let isNeeded = init.handlers.length + init.processes.length > 0
+  const leaderships = createLeaderships({
+    clock,
+    isNeeded: init.handlers.length + init.processes.length > 0,
+    // A process without a file may have timers here, which would otherwise go unnoticed.
+    hasOrphans: () => init.stepsOf?.().some(name => !hosted.hasProcess(name)) === true,
+    begin,
+    onCommitted: () => consumers.notify(),
+  })
+  const { led, need, heads, headHistory } = leaderships
+  const statusOf = createStatusOf({ clock, led, heads, headHistory, misnamed, passedOver: hosted.passedOver })
   const consumers = createConsumerHost({
     clock,
     led() {
@@ -175,16 +140,8 @@ export function createReactions(init: ReactionsInit): Reactions {
     },
   })
 
-  function need(): void {
-    if (isNeeded || isDraining) return
-    isNeeded = true
-    for (const [partition, leadership] of leading) begin(partition, leadership)
-  }
-
-  function begin(partition: number, leadership: Leadership): void {
-    const { term, firstIndex, commitIndex, truncation, isHeld } = leadership
-    led.get(partition)?.stop()
-    const created = createPartitionReactions({
+  function begin(partition: number, { term, firstIndex, truncation }: Leadership): PartitionReactions {
+    return createPartitionReactions({
       environment,
       partition,
       term,
@@ -200,13 +157,6 @@ export function createReactions(init: ReactionsInit): Reactions {
       },
       onConsumerChange: consumers.notify,
     })
-    led.set(partition, created)
-    if (commitIndex > firstIndex && !isHeld) created.committed(commitIndex)
-  }
-
-  function notifyCommitted(partition: number, { commitIndex }: Leadership): void {
-    led.get(partition)?.committed(commitIndex)
-    consumers.notify()
   }
 
   /**
@@ -227,43 +177,14 @@ export function createReactions(init: ReactionsInit): Reactions {
     sentByHandlers: hosted.sentByHandlers,
     instancesOf: hosted.instancesOf,
     start: hosted.start,
-    lead(partition, { term, commitIndex, truncation }) {
-      if (isDraining || leading.get(partition)?.term === term) return
-      const leadership = { term, firstIndex: commitIndex, commitIndex, isHeld: false, truncation }
-      leading.set(partition, leadership)
-      headHistory.advance()
-      if (isNeeded) begin(partition, leadership)
-      // A process without a file may have timers here, which would otherwise go unnoticed.
-      else if (init.stepsOf?.().some(name => !hosted.hasProcess(name)) === true) need()
-    },
-    leave(partition) {
-      leading.delete(partition)
-      led.get(partition)?.stop()
-      led.delete(partition)
-    },
-    committed(partition, index) {
-      const leadership = leading.get(partition)
-      if (leadership === undefined) return
-      leadership.commitIndex = index
-      headHistory.advance()
-      if (!leadership.isHeld) notifyCommitted(partition, leadership)
-    },
-    hold(partition) {
-      const leadership = leading.get(partition)
-      // A stopping node starts no reactions for a partition that it takes over, so there is nothing to hold.
-      if (leadership === undefined && isDraining) return () => {}
-      if (leadership === undefined)
-        throw new GlynError('UNAVAILABLE', `nothing reacts to partition ${partition} on this node yet`)
-      leadership.isHeld = true
-      return () => {
-        leadership.isHeld = false
-        if (leading.get(partition) === leadership) notifyCommitted(partition, leadership)
-      }
-    },
+    lead: leaderships.lead,
+    leave: leaderships.leave,
+    committed: leaderships.committed,
+    hold: leaderships.hold,
     logPositions: async partition => await led.get(partition)?.logPositions(),
     progressOf(process, partition) {
       const position = led.get(partition)?.cursor(processKeys(process).in)?.status().position
-      const commitIndex = leading.get(partition)?.commitIndex
+      const commitIndex = leaderships.commitIndexOf(partition)
       return position === undefined || commitIndex === undefined ? undefined : { position, commitIndex }
     },
     lastReader(partition) {
@@ -349,16 +270,9 @@ export function createReactions(init: ReactionsInit): Reactions {
     setUnloadedProcesses(files) {
       unloadedProcesses = files
     },
-    async drain() {
-      isDraining = true
-      const draining = [...led.values()].map(partition => partition.drain({ timeoutMs: finishMsMax }))
-      await within(clock, finishMsMax + flushMsMax, Promise.all(draining))
-    },
+    drain: leaderships.drain,
     async close() {
-      isDraining = true
-      for (const partition of led.values()) partition.stop()
-      led.clear()
-      leading.clear()
+      leaderships.close()
       await hosted.close()
     },
   }
