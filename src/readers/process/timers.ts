@@ -86,7 +86,7 @@ export function createTimers(init: {
     const now = { wallMs: clock.wallTime(), ms: clock.now() }
     for (const queue of queues.values()) {
       if (!init.isKnown(queue.process)) continue
-      const mustCatchUp = queue.isDated && environment.whenTold !== undefined
+      const mustCatchUp = queue.isDated && environment.whenCaughtUp !== undefined
       if (!mustCatchUp) waitMs = Math.min(waitMs, queue.fireDue(now, firing))
       else {
         if (queue.caughtUpAt !== undefined) queue.fireDue(queue.caughtUpAt, firing)
@@ -103,7 +103,7 @@ export function createTimers(init: {
     if (queue.isCatchingUp) return
     queue.isCatchingUp = true
     try {
-      await environment.whenTold?.(queue.process, signal)
+      await environment.whenCaughtUp?.(queue.process, signal)
       queue.caughtUpAt = now
       queue.isCatchingUp = false
       failing.delete(`${queue.process} dated`)

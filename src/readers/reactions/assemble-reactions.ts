@@ -103,7 +103,7 @@ export function assembleReactions(init: {
         ? {}
         : { checkpointsPerPartMax: init.checkpointsPerPartMax }),
       whenReached: (position, signal) => init.order()?.whenReached(position, signal),
-      whenTold: createProcessProgressWait({ ...init, reactions: () => reactions }),
+      whenCaughtUp: createProcessProgressWait({ ...init, reactions: () => reactions }),
       readEvent: (...event) => readEvent({ ...init, host: host() }, ...event),
       // The function is async so that it rejects instead of throwing while the partitions are unknown.
       send: async (command, options) =>

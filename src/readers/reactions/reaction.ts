@@ -160,7 +160,7 @@ export interface ReactionEnvironment {
    * Resolves once the process has received all events stored so far, on all partitions. If omitted, timers do not wait
    * for that.
    */
-  whenTold?(process: string, signal: AbortSignal): Promise<void>
+  whenCaughtUp?(process: string, signal: AbortSignal): Promise<void>
   /** Reads the upcast event from its partition's leader. The result is empty if there is no such event. */
   readEvent(
     position: EventLocator,

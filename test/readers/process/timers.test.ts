@@ -12,7 +12,10 @@ const minuteMs = 60_000
 /** `fired`: the ids of commands that were accepted, in order. */
 function start(
   t: Test,
-  { failures = 0, whenTold }: { failures?: number; whenTold?: ReactionEnvironment['whenTold'] } = {},
+  {
+    failures = 0,
+    whenCaughtUp,
+  }: { failures?: number; whenCaughtUp?: ReactionEnvironment['whenCaughtUp'] } = {},
 ) {
   const manual = createManualClock()
   let aheadMs = 0
@@ -24,7 +27,7 @@ function start(
       clock: { ...manual, wallTime: () => manual.wallTime() + aheadMs },
       log: silentLog,
       store: { readAggregate: () => [] },
-      whenTold,
+      whenCaughtUp,
       execute(_partition: number, { commandId }: { commandId: string }) {
         if (commandId.includes('/full-'))
           return Promise.reject(new GlynError('AGGREGATE_FAILED', 'a thousand events wait already'))
@@ -164,12 +167,12 @@ t.test('those that do not fire are told: of a process without a file, and those 
 
 t.test('one for a date waits until its process was told of all events, and holds up no other', async t => {
   const asked: PromiseWithResolvers<void>[] = []
-  const whenTold = () => {
+  const whenCaughtUp = () => {
     const ask = Promise.withResolvers<void>()
     asked.push(ask)
     return ask.promise
   }
-  const { manual, timers, timer, fired } = start(t, { whenTold })
+  const { manual, timers, timer, fired } = start(t, { whenCaughtUp })
   const dated = (name: string, delayMs: number): PendingTimer => ({ ...timer(name, delayMs), dated: true })
   timers.set(dated('paid', 0))
   timers.set(dated('unpaid', 0))
