@@ -1,6 +1,5 @@
 // RPC with deadlines over the `rpc` channel of a mesh. It behaves the same on every adapter.
 import type { Clock } from '../core/clock.ts'
-import { decodeJson, encodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
 import type { StallDetector } from '../core/stall-detector.ts'
 import type { Mesh } from './mesh.ts'
@@ -23,27 +22,6 @@ export interface Rpc {
   request(peerId: string, method: string, body: Uint8Array, options: RequestOptions): Promise<Uint8Array>
   serve(method: string, handler: RpcHandler): void
   close(): void
-}
-
-/** Sends a JSON request whose answer is optional. On any failure it logs `silence` at debug level and returns null. */
-export async function answerOf<Answer>(
-  { rpc, log }: { readonly rpc: Pick<Rpc, 'request'>; readonly log: Log },
-  peerId: string,
-  question: {
-    readonly method: string
-    readonly body?: unknown
-    readonly timeoutMs: number
-    readonly silence: string
-  },
-): Promise<Answer | null> {
-  const { method, body, timeoutMs, silence } = question
-  try {
-    const bytes = body === undefined ? new Uint8Array() : encodeJson(body)
-    return decodeJson<Answer>(await rpc.request(peerId, method, bytes, { timeoutMs }))
-  } catch (error) {
-    log.debug({ peer: peerId, error: String(error) }, silence)
-    return null
-  }
 }
 
 export interface RpcInit {
