@@ -3,14 +3,14 @@
 import { otherKindOf } from '../../api/decode-text.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
-import { checkAggregateKey, checkName } from '../../core/names.ts'
-import { eventIdOf, isBefore, type PartPosition, parseEventId, partIn } from '../../core/record.ts'
 import { parseToken } from '../../core/token.ts'
 import { createContentHash } from '../../store/content-hash.ts'
+import { type ByteLine, readByteLines } from './byte-lines.ts'
 import type { ControlName, ExportFormat, Fields } from './export-format.ts'
 import { formatOfFirstLine } from './export-formats.ts'
 import { type ExportHeader, parseHeader } from './export-header.ts'
 import { type ExportProgress, hashedControlLine, lineChecksum, newProgress } from './export-writer.ts'
+import { toRecordedCommands } from './recorded-commands.ts'
 
 export type ExportPart =
   | { readonly type: 'header'; readonly header: ExportHeader; readonly format: ExportFormat }
@@ -41,73 +41,93 @@ export async function* readExport(
   source: AsyncIterable<Uint8Array | string>,
   name: string,
 ): AsyncGenerator<ExportPart, void, undefined> {
-  let format: ExportFormat | null = null
-  let isUpcast = false
-  let block: ByteLine[] = []
-  let blockBytesRead = 0
-  let isEnded = false
-  let progress = newProgress(new Map())
-
-  const damaged = (line: number, why: string, cause?: unknown): GlynError =>
-    new GlynError('FILE_DAMAGED', `${name}, line ${line}: ${why}`, {
-      ...(cause === undefined ? {} : { cause }),
-      details: { file: name, line },
-    })
-  const attempt = <T>(line: number, action: () => T): T => {
-    try {
-      return action()
-    } catch (cause) {
-      throw damaged(line, messageOf(cause), cause)
+  const parser = new ExportParser(name)
+  for await (const lines of readByteLines(source))
+    for (const line of lines) {
+      const part = parser.take(line)
+      if (part !== null) yield part
     }
+  yield parser.finish()
+}
+
+interface InBlock {
+  readonly type: 'block'
+  readonly format: ExportFormat
+  readonly isUpcast: boolean
+  /** The event lines since the last control line. They are not verified yet. */
+  readonly lines: ByteLine[]
+  bytes: number
+}
+
+/** A file has a header, then blocks. The control line of the last block ends the export. */
+type ParserState = { readonly type: 'header' } | InBlock | { readonly type: 'ended' }
+
+class ExportParser {
+  readonly #name: string
+  /** Covers the verified lines only. */
+  readonly #progress = newProgress(new Map())
+  #state: ParserState = { type: 'header' }
+
+  constructor(name: string) {
+    this.#name = name
   }
 
-  /** Verifies a control line against the bytes before it, and returns its fields. */
-  function verifyControlLine(line: ByteLine, kind: ControlName, lines: ExportFormat): Fields {
-    const at = progress.lines + block.length + 1
-    const { sha256, ...fields } = attempt(at, () => lines.parseControl(line.text))
-    const before = progress.sha256.copy()
-    for (const { bytes } of block) before.update(bytes)
-    if (typeof sha256 === 'string' && line.text === hashedControlLine(lines, kind, { fields, before }))
-      return fields
-    throw damaged(...findFirstDamagedLine(fields, at))
+  /** Returns the part that this line completes, if any. */
+  take(line: ByteLine): ExportPart | null {
+    const state = this.#state
+    const at = this.#linesRead() + 1
+    if (state.type === 'ended') {
+      if (line.text.trim() === '') return null
+      throw this.#damaged(at, 'it follows the end of the export')
+    }
+    const other = state.type === 'header' ? otherKindOf(line.bytes) : undefined
+    if (other !== undefined) throw this.#damaged(at, other)
+    if (!line.isWhole) throw this.#damaged(at, 'the file is cut off within it')
+    if (state.type === 'header') return this.#takeHeader(line)
+    const kind = state.format.controlOf(line.text)
+    if (kind !== null) return this.#closeBlock(state, line, kind)
+    state.lines.push(line)
+    state.bytes += line.bytes.length
+    if (state.lines.length > blockLinesMax || state.bytes > blockBytesMax)
+      throw this.#damaged(this.#progress.lines + 1, 'no line follows that proves it and those after it')
+    return null
   }
 
-  /** Locates the first damaged line, using the per-line checksums in the control line. */
-  function findFirstDamagedLine(fields: Fields, at: number): [line: number, why: string] {
-    const notAsWritten = 'it is not as it was written'
-    const { lines: sums, block: count, line } = fields
-    if (typeof sums !== 'string' || typeof count !== 'number' || sums.length !== count * 8)
-      return [at, notAsWritten]
-    // A damaged earlier control line looks like an event line of this block.
-    const ahead = block.length - count
-    if (
-      ahead > 0 &&
-      block.slice(ahead).every(({ text }, index) => sums.startsWith(lineChecksum(text), index * 8))
+  /** Called at the end of the file. */
+  finish(): ExportPart {
+    if (this.#state.type === 'ended') return { type: 'end', progress: this.#progress }
+    const last = this.#linesRead()
+    if (last === 0) throw this.#damaged(1, 'the file is empty')
+    throw this.#damaged(last, 'the file is cut off after it: the line that says the end is missing')
+  }
+
+  #takeHeader(line: ByteLine): ExportPart {
+    const rewritten = describeReencoding(line.text)
+    if (rewritten !== null) throw this.#damaged(1, rewritten)
+    const format = this.#atLine(1, () => formatOfFirstLine(line.text))
+    if (format === null)
+      throw this.#damaged(1, 'it does not begin an export of glyn-node; records of your own need --records')
+    const header = this.#atLine(1, () => parseHeader(format.parseControl(line.text)))
+    const block: InBlock = { type: 'block', format, isUpcast: header.upcast === true, lines: [], bytes: 0 }
+    this.#verifyControlLine(block, line, 'export')
+    this.#progress.positions = this.#atLine(1, () => new Map(parseToken(header.from)))
+    this.#accept(line)
+    this.#state = block
+    return { type: 'header', header, format }
+  }
+
+  #closeBlock(block: InBlock, line: ByteLine, kind: ControlName): ExportPart | null {
+    const progress = this.#progress
+    const firstLine = progress.lines + 1
+    const at = firstLine + block.lines.length
+    const fields = this.#verifyControlLine(block, line, kind)
+    const events = block.lines.map(({ text }, index) =>
+      this.#atLine(firstLine + index, () => block.format.parseEvent(text)),
     )
-      return line === at ? [at - count - 1, notAsWritten] : [at - count, 'a line before it is missing']
-    for (const [index, { text }] of block.entries())
-      if (!sums.startsWith(lineChecksum(text), index * 8) || index >= count)
-        return [progress.lines + index + 1, notAsWritten]
-    if (count > block.length) return [at, `${count - block.length} lines before it are missing`]
-    if (line !== at) return [at, `it was line ${String(line)}: lines before it are missing or too many`]
-    return [at, notAsWritten]
-  }
-
-  function note({ bytes }: ByteLine): void {
-    progress.sha256.update(bytes)
-    progress.bytes += bytes.length
-    progress.lines += 1
-  }
-
-  function takeBlock(line: ByteLine, kind: ControlName, lines: ExportFormat): ExportPart[] {
-    const at = progress.lines + block.length + 1
-    const fields = verifyControlLine(line, kind, lines)
-    const first = progress.lines + 1
-    const events = block.map(({ text }, index) => attempt(first + index, () => lines.parseEvent(text)))
-    const commands = toRecordedCommands(events, isUpcast, (index, why) => damaged(first + index, why))
-    for (const one of [...block, line]) note(one)
-    block = []
-    blockBytesRead = 0
+    const commands = toRecordedCommands(events, block.isUpcast, (index, why) =>
+      this.#damaged(firstLine + index, why),
+    )
+    for (const verified of [...block.lines, line]) this.#accept(verified)
     for (const event of events) progress.content.add(event)
     progress.events += events.length
     progress.commands += commands.length
@@ -115,59 +135,74 @@ export async function* readExport(
       fields['events'] === progress.events &&
       fields['commands'] === progress.commands &&
       fields['hash'] === progress.content.text()
-    if (!isSame) throw damaged(at, 'its counts or its hash do not fit the events before it')
-    progress.positions = attempt(at, () => new Map(parseToken(String(fields['token']))))
-    isEnded = kind === 'end'
-    const parts: ExportPart[] =
-      commands.length === 0 ? [] : [{ type: 'block', commands, firstLine: first, progress, isLast: isEnded }]
-    return parts
+    if (!isSame) throw this.#damaged(at, 'its counts or its hash do not fit the events before it')
+    progress.positions = this.#atLine(at, () => new Map(parseToken(String(fields['token']))))
+    const isLast = kind === 'end'
+    this.#state = isLast ? { type: 'ended' } : { ...block, lines: [], bytes: 0 }
+    return commands.length === 0 ? null : { type: 'block', commands, firstLine, progress, isLast }
   }
 
-  function takeFirst(line: ByteLine): ExportPart {
-    const rewritten = describeReencoding(line.text)
-    if (rewritten !== null) throw damaged(1, rewritten)
-    const found = attempt(1, () => formatOfFirstLine(line.text))
-    if (found === null)
-      throw damaged(1, 'it does not begin an export of glyn-node; records of your own need --records')
-    const header = attempt(1, () => parseHeader(found.parseControl(line.text)))
-    format = found
-    isUpcast = header.upcast === true
-    verifyControlLine(line, 'export', format)
-    progress = { ...progress, positions: attempt(1, () => new Map(parseToken(header.from))) }
-    note(line)
-    return { type: 'header', header, format }
+  /** Verifies a control line against the bytes before it, and returns its fields. */
+  #verifyControlLine({ format, lines }: InBlock, line: ByteLine, kind: ControlName): Fields {
+    const at = this.#progress.lines + lines.length + 1
+    const { sha256, ...fields } = this.#atLine(at, () => format.parseControl(line.text))
+    const before = this.#progress.sha256.copy()
+    for (const { bytes } of lines) before.update(bytes)
+    if (typeof sha256 === 'string' && line.text === hashedControlLine(format, kind, { fields, before }))
+      return fields
+    throw this.#damaged(...findFirstDamagedLine(lines, fields, at))
   }
 
-  for await (const lines of readByteLines(source)) {
-    for (const line of lines) {
-      const at = progress.lines + block.length + 1
-      if (isEnded && line.text.trim() === '') continue
-      if (isEnded) throw damaged(at, 'it follows the end of the export')
-      const other = format === null ? otherKindOf(line.bytes) : undefined
-      if (other !== undefined) throw damaged(at, other)
-      if (!line.isWhole) throw damaged(at, 'the file is cut off within it')
-      if (format === null) {
-        yield takeFirst(line)
-        continue
-      }
-      const kind = (format as ExportFormat).controlOf(line.text)
-      if (kind !== null) {
-        yield* takeBlock(line, kind, format)
-        continue
-      }
-      block.push(line)
-      blockBytesRead += line.bytes.length
-      if (block.length > blockLinesMax || blockBytesRead > blockBytesMax)
-        throw damaged(progress.lines + 1, 'no line follows that proves it and those after it')
+  #accept({ bytes }: ByteLine): void {
+    this.#progress.sha256.update(bytes)
+    this.#progress.bytes += bytes.length
+    this.#progress.lines += 1
+  }
+
+  #linesRead(): number {
+    return this.#progress.lines + (this.#state.type === 'block' ? this.#state.lines.length : 0)
+  }
+
+  /** Reports a failure of the action as damage in this line. */
+  #atLine<T>(line: number, action: () => T): T {
+    try {
+      return action()
+    } catch (cause) {
+      throw this.#damaged(line, messageOf(cause), cause)
     }
   }
-  if (isEnded) {
-    yield { type: 'end', progress }
-    return
+
+  #damaged(line: number, why: string, cause?: unknown): GlynError {
+    return new GlynError('FILE_DAMAGED', `${this.#name}, line ${line}: ${why}`, {
+      ...(cause === undefined ? {} : { cause }),
+      details: { file: this.#name, line },
+    })
   }
-  const last = progress.lines + block.length
-  if (last === 0) throw damaged(1, 'the file is empty')
-  throw damaged(last, 'the file is cut off after it: the line that says the end is missing')
+}
+
+/** Locates the first damaged line, using the per-line checksums in the control line that closes the block at line `at`. */
+function findFirstDamagedLine(
+  block: readonly ByteLine[],
+  fields: Fields,
+  at: number,
+): [line: number, why: string] {
+  const notAsWritten = 'it is not as it was written'
+  const { lines: sums, block: count, line } = fields
+  if (typeof sums !== 'string' || typeof count !== 'number' || sums.length !== count * 8)
+    return [at, notAsWritten]
+  // A damaged earlier control line looks like an event line of this block.
+  const ahead = block.length - count
+  if (
+    ahead > 0 &&
+    block.slice(ahead).every(({ text }, index) => sums.startsWith(lineChecksum(text), index * 8))
+  )
+    return line === at ? [at - count - 1, notAsWritten] : [at - count, 'a line before it is missing']
+  for (const [index, { text }] of block.entries())
+    if (!sums.startsWith(lineChecksum(text), index * 8) || index >= count)
+      return [at - block.length + index, notAsWritten]
+  if (count > block.length) return [at, `${count - block.length} lines before it are missing`]
+  if (line !== at) return [at, `it was line ${String(line)}: lines before it are missing or too many`]
+  return [at, notAsWritten]
 }
 
 /**
@@ -193,136 +228,4 @@ export function toProgress(read: Readonly<ExportProgress>): ExportProgress {
     content: createContentHash(read.content.text()),
     positions: new Map(read.positions),
   }
-}
-
-// Splits a byte stream into lines and keeps their terminators, because the hash must cover the exact bytes.
-
-interface ByteLine {
-  /** The line without its terminator. */
-  readonly text: string
-  /** The line with its terminator. */
-  readonly bytes: Buffer
-  /** False if the stream ends in the middle of the line. */
-  readonly isWhole: boolean
-}
-
-/** This is far above the size of a 1 MiB event with doubly escaped metadata, and of a control line. */
-const lineBytesMax = 16 * 1024 * 1024
-
-const newline = 0x0a
-
-/** Stops after a line of more than {@link lineBytesMax} bytes, and yields that line as incomplete. */
-async function* readByteLines(source: AsyncIterable<Uint8Array | string>): AsyncGenerator<ByteLine[]> {
-  let rest: Buffer[] = []
-  let restBytes = 0
-  for await (const part of source) {
-    const chunk =
-      typeof part === 'string'
-        ? Buffer.from(part)
-        : Buffer.from(part.buffer, part.byteOffset, part.byteLength)
-    const lines: ByteLine[] = []
-    let from = 0
-    for (let end = chunk.indexOf(newline); end !== -1; end = chunk.indexOf(newline, from)) {
-      const piece = chunk.subarray(from, end + 1)
-      lines.push(lineOf(rest.length === 0 ? piece : Buffer.concat([...rest, piece]), true))
-      rest = []
-      restBytes = 0
-      from = end + 1
-    }
-    if (from < chunk.length) {
-      rest.push(chunk.subarray(from))
-      restBytes += chunk.length - from
-    }
-    if (lines.length > 0) yield lines
-    if (restBytes > lineBytesMax) break
-  }
-  if (restBytes > 0) yield [lineOf(Buffer.concat(rest), false)]
-}
-
-const lineOf = (bytes: Buffer, isWhole: boolean): ByteLine => ({
-  text: bytes.toString('utf8', 0, isWhole ? bytes.length - 1 : bytes.length),
-  bytes,
-  isWhole,
-})
-
-// Validates the events of an export and groups them as they were stored, with one entry per command.
-
-/** `errorAt` creates the error for the event at an index. */
-function toRecordedCommands(
-  events: readonly EventEnvelope[],
-  isUpcast: boolean,
-  errorAt: (index: number, why: string) => Error,
-): EventEnvelope[][] {
-  const commands: EventEnvelope[][] = []
-  let last: EventEnvelope | undefined
-  for (const [index, event] of events.entries()) {
-    try {
-      checkEvent(event)
-    } catch (cause) {
-      throw errorAt(index, messageOf(cause))
-    }
-    if (last !== undefined && isSameEntry(last, event)) {
-      const why = whyNotNext(last, event, isUpcast)
-      if (why !== null) throw errorAt(index, why)
-      commands.at(-1)?.push(event)
-    } else commands.push([event])
-    last = event
-  }
-  return commands
-}
-
-const isSameEntry = (a: EventEnvelope, b: EventEnvelope): boolean =>
-  a.position.partition === b.position.partition && a.position.index === b.position.index
-
-/**
- * Returns why an event cannot follow `last` in its command, or null. An upcast may have split or dropped a stored
- * event.
- */
-function whyNotNext(last: EventEnvelope, event: EventEnvelope, isUpcast: boolean): string | null {
-  const isSameAggregate =
-    last.aggregate.type === event.aggregate.type && last.aggregate.id === event.aggregate.id
-  if (!isSameAggregate || last.commandId !== event.commandId)
-    return 'it has the position of the event before it, and another aggregate or command'
-  const isNext = isUpcast
-    ? isBefore(partPositionOf(last), partPositionOf(event))
-    : event.sequence === last.sequence + 1
-  if (!isNext) return `its sequence is ${event.sequence} after ${last.sequence} of the same command`
-  return null
-}
-
-const partPositionOf = ({ id, sequence }: EventEnvelope): PartPosition => parseEventId(id) ?? { sequence }
-
-function checkEvent(event: EventEnvelope): void {
-  if (typeof event !== 'object' || event === null) throw new Error('it is no event')
-  const { id, aggregate, sequence, position, type, version, metadata, commandId, time } = event
-  if (typeof aggregate !== 'object' || aggregate === null) throw new Error('it has no aggregate')
-  checkAggregateKey(aggregate)
-  if (typeof type !== 'string' || type === '')
-    throw new Error(`type is ${JSON.stringify(type)}; allowed: a text`)
-  checkName('commandId', commandId)
-  for (const [field, value] of Object.entries({
-    sequence,
-    version,
-    index: position?.index,
-    partition: position?.partition,
-  }))
-    if (!Number.isSafeInteger(value) || (value as number) < 1)
-      throw new Error(`${field} is ${JSON.stringify(value)}; allowed: a positive whole number`)
-  const { part } = parseEventId(String(id)) ?? {}
-  const identity = { aggregateType: aggregate.type, aggregateId: aggregate.id, sequence, ...partIn({ part }) }
-  if (id !== eventIdOf(identity))
-    throw new Error(`id is ${JSON.stringify(id)}; allowed: that of its aggregate and sequence`)
-  if (typeof time !== 'string' || !isIsoTime(time))
-    throw new Error(`time is ${JSON.stringify(time)}; allowed: ISO 8601 in UTC`)
-  const texts =
-    typeof metadata === 'object' && metadata !== null && !Array.isArray(metadata)
-      ? Object.values(metadata)
-      : [0]
-  if (texts.some(text => typeof text !== 'string')) throw new Error('metadata is no flat object of texts')
-  if (event.data === undefined) throw new Error('it has no data')
-}
-
-const isIsoTime = (text: string): boolean => {
-  const ms = Date.parse(text)
-  return !Number.isNaN(ms) && new Date(ms).toISOString() === text
 }
