@@ -41,51 +41,92 @@ export async function* readBackup(
   name: string,
   { onBytes = async () => {} }: ReadBackupOptions = {},
 ): AsyncGenerator<BackupPart, void, undefined> {
-  const sha256 = createHash('sha256').update(backupMagic)
-  const chainEnds = new Map<number, ChainEnd>()
-  const content = createContentHash()
-  const lost = createLostRanges()
-  const counts = { entries: 0, events: 0, commands: 0 }
-  let header: BackupHeader | null = null
-  let heads: ReadonlyMap<number, number> = new Map()
-  let current = 1
-  let isEnded = false
-  let readBytes = backupMagic.length
-
-  const damaged = (
-    offset: number,
-    why: string,
-    at: { partition?: number; index?: number } = {},
-  ): GlynError => {
-    const where = at.partition === undefined ? '' : `, partition ${at.partition}, index ${at.index}`
-    return new GlynError('FILE_DAMAGED', `${name}, byte ${offset}${where}: ${why}`, {
-      details: { file: name, offset, ...at },
-    })
+  const parser = new BackupParser(name)
+  const frames = readFrames(source)
+  for (let step = await frames.next(); ; step = await frames.next()) {
+    if (step.done === true) return parser.finish(step.value)
+    const frame = step.value
+    const part = parser.take(frame)
+    await onBytes(part.type === 'header' ? Buffer.concat([backupMagic, frame.bytes]) : frame.bytes)
+    yield part
   }
-  const chainEndOf = (partition: number): ChainEnd =>
-    chainEnds.get(partition) ?? { index: 0, hash: genesisHash }
-  /** Returns the expected position of the next entry, as far as it is known. */
-  const next = (): { partition?: number; index?: number } => {
-    if (header === null) return {}
-    while (current < header.cluster.partitions && chainEndOf(current).index >= (heads.get(current) ?? 0))
-      current += 1
-    return { partition: current, index: chainEndOf(current).index + 1 }
+}
+
+/** Empty if the position is not known. */
+interface EntryPosition {
+  readonly partition?: number
+  readonly index?: number
+}
+
+interface InBody {
+  /** `ended`: the end frame has been read, and nothing may follow. */
+  readonly type: 'body' | 'ended'
+  readonly header: BackupHeader
+  /** The last index of each partition, as the header announces it. */
+  readonly heads: ReadonlyMap<number, number>
+}
+
+class BackupParser {
+  readonly #name: string
+  readonly #sha256 = createHash('sha256').update(backupMagic)
+  readonly #chainEnds = new Map<number, ChainEnd>()
+  readonly #content = createContentHash()
+  readonly #lost = createLostRanges()
+  readonly #counts = { entries: 0, events: 0, commands: 0 }
+  #state: { readonly type: 'header' } | InBody = { type: 'header' }
+  /** All partitions before this one are complete. */
+  #partition = 1
+  #bytesRead = backupMagic.length
+
+  constructor(name: string) {
+    this.#name = name
   }
 
-  function parse<T>(frame: Frame): T {
+  take(frame: Frame): BackupPart {
+    const part = this.#dispatch(frame)
+    if (part.type !== 'end') this.#sha256.update(frame.bytes)
+    this.#bytesRead += frame.bytes.length
+    return part
+  }
+
+  /** Called after the last frame, with the reason why no further one could be read, if any. */
+  finish(error: FramingError | null): void {
+    if (error !== null) throw this.#damaged(error.offset, reasons[error.type], this.#nextPosition())
+    if (this.#state.type !== 'ended')
+      throw this.#damaged(this.#bytesRead, 'the backup is cut off: its end is missing', this.#nextPosition())
+  }
+
+  #dispatch(frame: Frame): BackupPart {
+    const state = this.#state
+    if (state.type === 'ended') throw this.#damaged(frame.offset, 'it follows the end of the backup')
+    if (!frame.isChecksumValid)
+      throw this.#damaged(
+        frame.offset,
+        'its checksum is another',
+        state.type === 'header' ? {} : this.#findFault(frame),
+      )
+    if (frame.kind === 'error') throw fromErrorBody(this.#parse<ErrorBody>(frame))
+    if (state.type === 'header' && frame.kind === 'header') return this.#takeHeader(frame)
+    if (state.type === 'body' && frame.kind === 'entries') return this.#takeEntries(frame, state)
+    if (state.type === 'body' && frame.kind === 'gap') return this.#takeGap(frame, state)
+    if (state.type === 'body' && frame.kind === 'end') return this.#takeEnd(frame, state)
+    throw this.#damaged(frame.offset, 'it is no frame that belongs there', this.#nextPosition())
+  }
+
+  #parse<T>(frame: Frame): T {
     try {
       return JSON.parse(frame.body.toString('utf8')) as T
     } catch (cause) {
-      throw damaged(frame.offset, `it is not readable: ${(cause as Error).message}`)
+      throw this.#damaged(frame.offset, `it is not readable: ${(cause as Error).message}`)
     }
   }
 
   /** Finds the first entry of a frame that breaks the chain. A frame with a wrong checksum may be undecodable. */
-  function findFault(frame: Frame): { partition?: number; index?: number } {
+  #findFault(frame: Frame): EntryPosition {
     try {
       const { partition, entries } = decodeEntries(frame.body)
-      if (partition !== next().partition) return next()
-      let { index, hash } = chainEndOf(partition)
+      if (partition !== this.#nextPosition().partition) return this.#nextPosition()
+      let { index, hash } = this.#chainEndOf(partition)
       for (const entry of entries) {
         if (entry.index !== index + 1 || !isSame(hashEntry(hash, entry), entry.hash))
           return { partition, index: index + 1 }
@@ -95,117 +136,111 @@ export async function* readBackup(
       return { partition, index }
     } catch {
       // The frame cannot be decoded, so the damage is reported right after the last valid entry.
-      return next()
+      return this.#nextPosition()
     }
   }
 
-  function takeEntries(frame: Frame): BackupPart {
-    const expected = next()
+  #takeEntries(frame: Frame, { header }: InBody): BackupPart {
+    const expected = this.#nextPosition()
     let group: ReturnType<typeof decodeEntries>
     try {
       group = decodeEntries(frame.body)
     } catch (cause) {
-      throw damaged(frame.offset, (cause as Error).message, expected)
+      throw this.#damaged(frame.offset, (cause as Error).message, expected)
     }
     const { partition, entries } = group
-    if (partition !== expected.partition && header?.isMixed !== true)
-      throw damaged(frame.offset, `partition ${partition} stands in its place`, expected)
+    if (partition !== expected.partition && header.isMixed !== true)
+      throw this.#damaged(frame.offset, `partition ${partition} stands in its place`, expected)
     for (const entry of entries) {
-      const { index, hash } = chainEndOf(partition)
+      const { index, hash } = this.#chainEndOf(partition)
       const at = { partition, index: index + 1 }
       if (entry.index !== index + 1)
-        throw damaged(frame.offset, `index ${entry.index} stands in its place`, at)
+        throw this.#damaged(frame.offset, `index ${entry.index} stands in its place`, at)
       if (!isSame(hashEntry(hash, entry), entry.hash))
-        throw damaged(frame.offset, 'its content, or the entry before it, does not fit its hash', at)
-      chainEnds.set(partition, { index: entry.index, hash: entry.hash })
-      counts.entries += 1
-      addContent(partition, entry)
+        throw this.#damaged(frame.offset, 'its content, or the entry before it, does not fit its hash', at)
+      this.#chainEnds.set(partition, { index: entry.index, hash: entry.hash })
+      this.#counts.entries += 1
+      this.#addContent(partition, entry)
     }
     return { type: 'entries', partition, entries }
   }
 
-  function addContent(partition: number, { kind, index, payload }: Entry): void {
+  #addContent(partition: number, { kind, index, payload }: Entry): void {
     if (kind !== 'command') return
     const record = decodeRecord(payload)
-    lost.addCommand(partition, record.timeMs)
+    this.#lost.addCommand(partition, record.timeMs)
     if (isSystemType(record.aggregate.type)) return
-    counts.commands += 1
+    this.#counts.commands += 1
     for (const row of toStoredEvents(record, { partition, index })) {
-      content.add(toExactEnvelope(row))
-      counts.events += 1
+      this.#content.add(toExactEnvelope(row))
+      this.#counts.events += 1
     }
   }
 
-  function takeGap(frame: Frame): BackupPart {
-    const gap = parse<Gap>(frame)
+  #takeGap(frame: Frame, { heads }: InBody): BackupPart {
+    const gap = this.#parse<Gap>(frame)
     const { partition, firstIndex, lastIndex } = gap
-    const index = chainEndOf(partition).index + 1
+    const index = this.#chainEndOf(partition).index + 1
     if (firstIndex !== index || !(lastIndex >= firstIndex && lastIndex <= (heads.get(partition) ?? 0)))
-      throw damaged(frame.offset, `a gap from ${firstIndex} to ${lastIndex} does not fit there`, {
+      throw this.#damaged(frame.offset, `a gap from ${firstIndex} to ${lastIndex} does not fit there`, {
         partition,
         index,
       })
-    chainEnds.set(partition, { index: lastIndex, hash: Buffer.from(gap.hash, 'hex') })
-    lost.addGap(gap)
+    this.#chainEnds.set(partition, { index: lastIndex, hash: Buffer.from(gap.hash, 'hex') })
+    this.#lost.addGap(gap)
     return { type: 'gap', gap }
   }
 
-  function takeHeader(frame: Frame): BackupPart {
-    const found = parse<BackupHeader>(frame)
+  #takeHeader(frame: Frame): BackupPart {
+    const found = this.#parse<BackupHeader>(frame)
     if (found.version !== backupVersion) {
-      const text = `${name} is a backup of version ${String(found.version)}; this glyn-node reads ${backupVersion}`
+      const text = `${this.#name} is a backup of version ${String(found.version)}; this glyn-node reads ${backupVersion}`
       throw new GlynError('STORE_FORMAT', text)
     }
-    header = found
-    heads = parseToken(found.token)
+    this.#state = { type: 'body', header: found, heads: parseToken(found.token) }
     return { type: 'header', header: found }
   }
 
-  function takeEnd(frame: Frame, known: BackupHeader): BackupPart {
-    const end = parse<BackupEnd>(frame)
+  #takeEnd(frame: Frame, body: InBody): BackupPart {
+    const { header } = body
+    const end = this.#parse<BackupEnd>(frame)
     for (const { partition, index, hash } of end.partitions) {
-      const chainEnd = chainEndOf(partition)
+      const chainEnd = this.#chainEndOf(partition)
       const at = { partition, index: chainEnd.index + 1 }
       if (chainEnd.index !== index || (index > 0 && Buffer.from(chainEnd.hash).toString('hex') !== hash))
-        throw damaged(frame.offset, `the partition ends there, and should end at ${index}`, at)
+        throw this.#damaged(frame.offset, `the partition ends there, and should end at ${index}`, at)
     }
     const token = formatToken(new Map(end.partitions.map(({ partition, index }) => [partition, index])))
-    if (token !== known.token)
-      throw damaged(frame.offset, `it ends at ${token}, and should end at ${known.token}`)
-    if (end.sha256 !== sha256.digest('hex'))
-      throw damaged(frame.offset, 'the hash of the whole file is another')
-    isEnded = true
+    if (token !== header.token)
+      throw this.#damaged(frame.offset, `it ends at ${token}, and should end at ${header.token}`)
+    if (end.sha256 !== this.#sha256.digest('hex'))
+      throw this.#damaged(frame.offset, 'the hash of the whole file is another')
+    this.#state = { ...body, type: 'ended' }
     const bytes = frame.offset + frame.bytes.length
-    const summary = { ...known, bytes, ...counts, hash: content.text() }
-    const lostRanges = lost.all(known.takenAt)
+    const summary = { ...header, bytes, ...this.#counts, hash: this.#content.text() }
+    const lostRanges = this.#lost.all(header.takenAt)
     return { type: 'end', summary: lostRanges.length === 0 ? summary : { ...summary, lostRanges } }
   }
 
-  function take(frame: Frame): BackupPart {
-    if (isEnded) throw damaged(frame.offset, 'it follows the end of the backup')
-    if (!frame.isChecksumValid)
-      throw damaged(frame.offset, 'its checksum is another', header === null ? {} : findFault(frame))
-    if (frame.kind === 'error') throw fromErrorBody(parse<ErrorBody>(frame))
-    if (header === null && frame.kind === 'header') return takeHeader(frame)
-    if (header !== null && frame.kind === 'entries') return takeEntries(frame)
-    if (header !== null && frame.kind === 'gap') return takeGap(frame)
-    if (header !== null && frame.kind === 'end') return takeEnd(frame, header)
-    throw damaged(frame.offset, 'it is no frame that belongs there', next())
+  #chainEndOf(partition: number): ChainEnd {
+    return this.#chainEnds.get(partition) ?? { index: 0, hash: genesisHash }
   }
 
-  const frames = readFrames(source)
-  for (let step = await frames.next(); ; step = await frames.next()) {
-    if (step.done === true) {
-      if (step.value !== null) throw damaged(step.value.offset, reasons[step.value.type], next())
-      if (!isEnded) throw damaged(readBytes, 'the backup is cut off: its end is missing', next())
-      return
-    }
-    const frame = step.value
-    const part = take(frame)
-    if (part.type !== 'end') sha256.update(frame.bytes)
-    readBytes += frame.bytes.length
-    await onBytes(part.type === 'header' ? Buffer.concat([backupMagic, frame.bytes]) : frame.bytes)
-    yield part
+  /** Returns the expected position of the next entry. */
+  #nextPosition(): EntryPosition {
+    if (this.#state.type === 'header') return {}
+    const { header, heads } = this.#state
+    const isComplete = (partition: number): boolean =>
+      this.#chainEndOf(partition).index >= (heads.get(partition) ?? 0)
+    while (this.#partition < header.cluster.partitions && isComplete(this.#partition)) this.#partition += 1
+    return { partition: this.#partition, index: this.#chainEndOf(this.#partition).index + 1 }
+  }
+
+  #damaged(offset: number, why: string, at: EntryPosition = {}): GlynError {
+    const where = at.partition === undefined ? '' : `, partition ${at.partition}, index ${at.index}`
+    return new GlynError('FILE_DAMAGED', `${this.#name}, byte ${offset}${where}: ${why}`, {
+      details: { file: this.#name, offset, ...at },
+    })
   }
 }
 
