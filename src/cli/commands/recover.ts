@@ -40,7 +40,7 @@ export function createRecoverCommand({ io }: CommandContext): Command {
     .option('--json', 'the plan as one JSON object')
     .addHelpText('after', examples)
     .action(async (flags: RecoverFlags) => {
-      const { recoverDirectories } = await import('../../features/recovery/recover.ts')
+      const { recoverDirectories } = await import('../../features/recovery/recover-directories.ts')
       const { plan, isDone } = await recoverDirectories(
         flags.dataDir.map(path => resolve(io.cwd, path)),
         {

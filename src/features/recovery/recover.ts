@@ -1,15 +1,9 @@
-// Applies a recovery plan to the stores of stopped nodes. This is an unsafe Raft configuration change: anything that
-// only the lost nodes had may be lost, so it requires explicit confirmation.
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
 import type { ControllerCommand } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { recoveredHistoryRow } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { replicaId } from '../../core/replica-id.ts'
-import { type DataDirectory, openDataDirectory } from '../../platform/data-directory.ts'
 import { bootstrapEntry } from '../../raft/bootstrap-entry.ts'
 import { encodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, genesisHash } from '../../raft/entry.ts'
@@ -20,7 +14,7 @@ import { encodeRecord } from '../../store/record-codec.ts'
 import type { LocalStore, PartitionWrite } from '../../store/store.ts'
 import { verifyLog } from '../../store/verify-log.ts'
 import { chainEntries, restoredPayload } from '../backup/appended-entries.ts'
-import { type GroupPlan, planRecovery, type RecoveryPlan, type Survivor } from './recovery-plan.ts'
+import type { GroupPlan, RecoveryPlan, Survivor } from './recovery-plan.ts'
 
 /** The number of bytes of the controller's log that are read at a time. */
 const pageBytesMax = 1024 * 1024
@@ -182,46 +176,4 @@ function recoveryCommands(
       events: [{ type: command.type, version: 1, data: JSON.stringify(command) }],
     })
   })
-}
-
-// Opens the data directories of stopped nodes, plans a recovery, and applies it after confirmation.
-
-/**
- * Calls `confirm` with the plan before writing anything, and changes nothing if it returns false. Throws what
- * `planRecovery` throws, ALREADY_RUNNING for the directory of a running node, and ENTITY_NOT_FOUND for a directory
- * without a database.
- */
-export async function recoverDirectories(
-  paths: readonly string[],
-  options: {
-    readonly log: Log
-    readonly confirm: (plan: RecoveryPlan) => Promise<boolean>
-    readonly timeMs: () => number
-    /** The operator's identity, for the audit. */
-    readonly caller: string
-  },
-): Promise<{ readonly plan: RecoveryPlan; readonly isDone: boolean }> {
-  for (const path of paths) {
-    if (existsSync(join(path, 'glyn.db')) && existsSync(join(path, 'identity.key'))) continue
-    throw new GlynError(
-      'ENTITY_NOT_FOUND',
-      `${path} is no data directory of a node: it has no glyn.db and identity.key`,
-    )
-  }
-  const opened: DataDirectory[] = []
-  try {
-    const survivors: Survivor[] = []
-    for (const path of paths) {
-      const directory = await openDataDirectory(path, options.log)
-      opened.push(directory)
-      survivors.push({ path, peerId: directory.identity.peerId, store: directory.store })
-    }
-    const plan = planRecovery(survivors)
-    const isNeeded = plan.groups.some(({ action }) => action !== 'keep')
-    if (!isNeeded || !(await options.confirm(plan))) return { plan, isDone: false }
-    await recover(plan, survivors, { timeMs: options.timeMs(), caller: options.caller })
-    return { plan, isDone: true }
-  } finally {
-    await Promise.all(opened.map(directory => directory.close()))
-  }
 }
