@@ -7,9 +7,14 @@ import { subscribeOptions } from '../../api/subscribe-options.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { noOrder } from '../../core/event-order.ts'
 import { parseToken } from '../../core/token.ts'
-import { type EventSource, runningSource } from '../../features/export/event-source.ts'
 import { type ExportFormatName, exportFormats } from '../../features/export/export-format.ts'
-import { type ExportSummary, exportToFile, exportToStream } from '../../features/export/run-export.ts'
+import {
+  type EventSource,
+  type ExportSummary,
+  exportToFile,
+  exportToStream,
+  runningSource,
+} from '../../features/export/index.ts'
 import { openStoppedSource } from '../../features/export/stopped-source.ts'
 import { addStoreOptions, type StoreFlags, withDirectStore } from '../direct-store.ts'
 import { type CommandContext, createPaint, type Io, writeData, writeJson, writeLine } from '../io.ts'

@@ -16,7 +16,7 @@ import {
   type ImportTarget,
   importCommands,
   runImport,
-} from '../../features/export/run-import.ts'
+} from '../../features/export/index.ts'
 import { toFileError } from '../../platform/file-error.ts'
 import { checkRecord } from '../check-records.ts'
 import { addStoreOptions, type StoreFlags, withDirectStore } from '../direct-store.ts'

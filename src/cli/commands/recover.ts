@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
-import type { GroupPlan, RecoveryPlan } from '../../features/recovery/recovery-plan.ts'
+import type { GroupPlan, RecoveryPlan } from '../../features/recovery/index.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
 import { createStderrLog } from '../stderr-log.ts'
 import { formatTable } from '../table.ts'
@@ -40,7 +40,7 @@ export function createRecoverCommand({ io }: CommandContext): Command {
     .option('--json', 'the plan as one JSON object')
     .addHelpText('after', examples)
     .action(async (flags: RecoverFlags) => {
-      const { recoverDirectories } = await import('../../features/recovery/recover-directories.ts')
+      const { recoverDirectories } = await import('../../features/recovery/index.ts')
       const { plan, isDone } = await recoverDirectories(
         flags.dataDir.map(path => resolve(io.cwd, path)),
         {

@@ -1,0 +1,22 @@
+// The archive: a continuous copy of the history outside of the cluster, to which nodes can also offload old events.
+export { sortObjects } from './format/archive-names.ts'
+export { oldEventsOf } from './health/full-copy.ts'
+export type { ArchiveHealthSources } from './health/health-sources.ts'
+export {
+  archiveCheck,
+  archiveRestorableCheck,
+  fullCopyCheck,
+  oldEventsCheck,
+  sameArchiveCheck,
+} from './health-checks.ts'
+export { decodeKeyObject } from './keys/key-objects.ts'
+export { openKeyLocation } from './keys/node-key-copy.ts'
+export { loadKeyCopy } from './keys/read-key-copy.ts'
+export { deletionForbidden, type ObjectStore } from './locations/object-store.ts'
+export { archiveLocations, isArchiveLocation, openObjectStore } from './locations/open-object-store.ts'
+export { checkKeepLocal, checkNothingOffloaded, openArchive } from './node-archive.ts'
+export { createOffloadBounds, oldEventsOfNode } from './offload/offload-bounds.ts'
+export { connectOffloadedHistory, type OffloadedHistory } from './offload/offloaded-history.ts'
+export { archiveAsBackup } from './restore/read-archive.ts'
+export { startArchiveServices } from './start-archive.ts'
+export type { FinalCopy } from './writer/final-copy.ts'

@@ -1,0 +1,10 @@
+// Exports of events as verifiable text files, and imports of such files.
+export { type EventSource, runningSource } from './event-source.ts'
+export { type ExportSummary, exportToFile, exportToStream } from './run-export.ts'
+export {
+  checkExport,
+  type ImportSummary,
+  type ImportTarget,
+  importCommands,
+  runImport,
+} from './run-import.ts'
