@@ -3,6 +3,8 @@ export { type EventSource, runningSource } from './event-source.ts'
 export { type ExportSummary, exportToFile, exportToStream } from './run-export.ts'
 export {
   checkExport,
+  type ExportContents,
+  type ImportOptions,
   type ImportSummary,
   type ImportTarget,
   importCommands,

@@ -6,7 +6,7 @@ import type { LogCopy } from '../../../src/readers/log-copy.ts'
 import { gather } from '../../support/gather.ts'
 import { added, type Draft, logOf, noop } from './some-log.ts'
 
-export const signal = new AbortController().signal
+export const signal: AbortSignal = new AbortController().signal
 export const cluster = { clusterId: 'old', topic: 'test', scope: 'default', partitions: 3, replicas: 3 }
 
 /** Ids of counters that belong there. */
@@ -38,7 +38,12 @@ export const copyOf = ({ page = 40, failing = false } = {}): LogCopy => ({
 })
 
 const none: RestorePoints = { make: async () => ({ type: 'none', why: 'nobody leads' }) }
-export const init = { restorePoints: none, settings: () => cluster, timeMs: 0, signal }
+export const init: Omit<Parameters<typeof writeBackup>[0], 'copy'> = {
+  restorePoints: none,
+  settings: () => cluster,
+  timeMs: 0,
+  signal,
+}
 
 export const bytesOf = async (options: Parameters<typeof copyOf>[0] = {}): Promise<Buffer> =>
   Buffer.concat(await gather(writeBackup({ ...init, copy: copyOf(options) })))
