@@ -166,7 +166,7 @@ export {
   sqliteStore,
 } from './features/glyn-store/inner-store.ts'
 export { createNode } from './node/create-node.ts'
-export type { HttpOptions, NodeOptions } from './node/node-options.ts'
+export type { HttpOptions, NodeOptions } from './options/node-options.ts'
 export type { LastError } from './plugin/error-text.ts'
 export type { RefusedCommand } from './readers/dead-letters/refused-commands.ts'
 export {

@@ -17,3 +17,6 @@ export const limits = {
   partitionsMax: 1024,
   replicasMax: 7,
 } as const
+
+/** The defaults of a new cluster. An import into an empty shared store needs them too, and runs without a node. */
+export const clusterDefaults = { scope: 'default', partitions: 32 } as const

@@ -9,11 +9,11 @@ import type { Clock } from '../core/clock.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { watchCode } from '../features/reload/watch-code.ts'
 import { checkShareable } from '../features/shared-store/index.ts'
+import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reactions/hosted-reactions.ts'
 import { loadReactions } from '../readers/reactions/load-reactions.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
-import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodeParts } from './node-parts.ts'
 
 export interface ApplicationCode {

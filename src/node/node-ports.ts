@@ -8,6 +8,7 @@ import { openObjectStore } from '../features/archive/locations/open-object-store
 import type { NodeQueries } from '../features/queries/start-queries.ts'
 import { parseContactAddress } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
+import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import { type DataDirectory, openDataDirectory } from '../platform/data-directory.ts'
 import { waitForDiskSpace } from '../platform/disk-reserve.ts'
 import { systemClock } from '../platform/system-clock.ts'
@@ -15,7 +16,6 @@ import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import type { ConnectReadModel } from '../readers/query/thread/read-model.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
 import type { PackingOptions } from '../store/sqlite/packer.ts'
-import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodeParts, NodePartsInit } from './node-parts.ts'
 
 export interface DirectoryRequest {

@@ -5,9 +5,9 @@ import { waitUntil } from '../cluster/enter-cluster.ts'
 import type { Clock } from '../core/clock.ts'
 import type { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
+import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import { closeInReverse } from '../platform/close-in-reverse.ts'
 import { pause } from '../time/waiting.ts'
-import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodeParts } from './node-parts.ts'
 
 export interface NodeShutdown {

@@ -35,12 +35,12 @@ import { createResumeReactions } from '../features/shared-store/resume-reactions
 import type { StoreGate } from '../features/shared-store/store-gate.ts'
 import { createSubscriptionsApi } from '../features/subscriptions/index.ts'
 import type { Mesh } from '../mesh/mesh.ts'
+import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import { createReaderView, type ReaderView } from '../readers/reader-view.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { ApplicationCode } from './application-code.ts'
-import type { CompleteNodeOptions } from './node-options.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeTuning } from './node-tuning.ts'
 

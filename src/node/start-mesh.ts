@@ -6,8 +6,8 @@ import { GlynError } from '../core/errors.ts'
 import { createLibp2pMesh } from '../mesh/libp2p/libp2p-mesh.ts'
 import { isLoopbackAddress, parseListenAddress } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
+import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
-import type { CompleteNodeOptions } from './node-options.ts'
 
 export async function startMesh(init: {
   readonly options: CompleteNodeOptions

@@ -2,8 +2,9 @@
 import { GlynError } from '../core/errors.ts'
 import { type GlynStore, isGlynStore } from '../features/glyn-store/glyn-store.ts'
 import type { InnerStore, LocalStoreChoice } from '../features/glyn-store/inner-store.ts'
+import { type CompleteNodeOptions, nodeDefaults } from '../options/node-defaults.ts'
+import type { NodeOptions } from '../options/node-options.ts'
 import type { SharedStore } from '../store/shared-store.ts'
-import { type CompleteNodeOptions, type NodeOptions, nodeDefaults } from './node-options.ts'
 
 export interface ChosenStore {
   readonly options: CompleteNodeOptions

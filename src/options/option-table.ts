@@ -2,7 +2,7 @@
 // GLYN_* variables, the keys of glyn.yaml and docs/settings.md are all derived from it.
 import { existsSync } from 'node:fs'
 import { GlynError } from '../core/errors.ts'
-import { limits } from '../core/limits.ts'
+import { clusterDefaults, limits } from '../core/limits.ts'
 import { silentLog } from '../core/log.ts'
 import type { NodeOptions } from './node-options.ts'
 import type { SettingValue, ValueKinds } from './setting-values.ts'
@@ -47,7 +47,7 @@ export const optionTable = {
     },
   },
   scope: {
-    default: 'default',
+    default: clusterDefaults.scope,
     setting: {
       flag: ['--scope <scope>', 'the namespace of the registry; nodes of two scopes never meet'],
       value: ({ identifier }) => identifier,
@@ -138,7 +138,7 @@ export const optionTable = {
     },
   },
   partitions: {
-    default: 32,
+    default: clusterDefaults.partitions,
     setting: {
       flag: ['--partitions <count>', 'fixed when the cluster forms'],
       value: ({ wholeNumber }) => ({

@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import { createStartCommand } from '../../src/cli/commands/start.ts'
-import type { NodeOptions } from '../../src/node/node-options.ts'
+import type { NodeOptions } from '../../src/options/node-options.ts'
 import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { customer, note } from '../features/archive/customers.ts'
 import { createFolder, createMemoryIo } from '../support/memory-io.ts'

@@ -1,6 +1,6 @@
 // The bank example on a node on virtual time, which the parity tests start from.
 import type { GlynNode } from '../../src/api/glyn-node.ts'
-import type { NodeOptions } from '../../src/node/node-options.ts'
+import type { NodeOptions } from '../../src/options/node-options.ts'
 import { bankAccount } from '../support/bank.ts'
 import type { World } from '../support/virtual-cluster.ts'
 

@@ -6,7 +6,7 @@ import type { Test } from 'tap'
 import type { NodeApi } from '../../src/api/node-api.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createNode } from '../../src/node/create-node.ts'
-import type { NodeOptions } from '../../src/node/node-options.ts'
+import type { NodeOptions } from '../../src/options/node-options.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { createFolder, type Ran, runCli } from './memory-io.ts'
 

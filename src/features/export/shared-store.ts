@@ -2,10 +2,10 @@
 
 import { checkAppend } from '../../api/check-append.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
+import { clusterDefaults } from '../../core/limits.ts'
 import { partitionOf } from '../../core/partition-of.ts'
 import { isSystemType } from '../../core/system-types.ts'
 import { parseToken } from '../../core/token.ts'
-import { nodeDefaults } from '../../node/node-options.ts'
 import { storeFromText } from '../../platform/store-from-text.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
 import type { SharedStore, StoreBinding } from '../../store/shared-store.ts'
@@ -34,8 +34,7 @@ export async function openBoundSharedStore(
       // The message omits the URL, which may contain a password.
       'the store is of no known kind; allowed: postgres://user@host/database',
     )
-  const { scope, partitions } = nodeDefaults
-  const binding = { scope, partitions, ...wanted }
+  const binding = { ...clusterDefaults, ...wanted }
   try {
     return await open(url, binding)
   } catch (error) {

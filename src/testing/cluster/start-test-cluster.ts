@@ -2,7 +2,7 @@
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { parseDelay } from '../../core/delay.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
-import type { NodeOptions } from '../../node/node-options.ts'
+import type { NodeOptions } from '../../options/node-options.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
 import { checkOptions, invalid } from './check-options.ts'
 import { createConsumerActivity } from './consumer-activity.ts'

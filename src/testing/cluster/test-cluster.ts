@@ -1,6 +1,6 @@
 // The public types of the test cluster.
 import type { GlynNode } from '../../api/glyn-node.ts'
-import type { NodeOptions } from '../../node/node-options.ts'
+import type { NodeOptions } from '../../options/node-options.ts'
 
 /** The name of a node in a test cluster. A cluster of one node has only `a`. */
 export type TestNodeName = 'a' | 'b' | 'c'

@@ -4,7 +4,7 @@ import type { Test } from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { defineAggregate } from '../../../src/core/aggregate.ts'
 import { createNode } from '../../../src/node/create-node.ts'
-import type { NodeOptions } from '../../../src/node/node-options.ts'
+import type { NodeOptions } from '../../../src/options/node-options.ts'
 import type { World } from '../../support/virtual-cluster.ts'
 
 export const archive = 's3://archive'

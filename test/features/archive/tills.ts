@@ -5,7 +5,7 @@ import { archiveAsBackup } from '../../../src/features/archive/restore/read-arch
 import { planLoss } from '../../../src/features/backup/plan-loss.ts'
 import { fillStore } from '../../../src/features/backup/restore-backup.ts'
 import { defineHandler } from '../../../src/index.ts'
-import type { NodeOptions } from '../../../src/node/node-options.ts'
+import type { NodeOptions } from '../../../src/options/node-options.ts'
 import type { World } from '../../support/virtual-cluster.ts'
 
 export const till = defineAggregate({

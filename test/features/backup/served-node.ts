@@ -5,7 +5,7 @@ import type { NodeApi } from '../../../src/api/node-api.ts'
 import type { AnyAggregate } from '../../../src/core/aggregate.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createNode } from '../../../src/node/create-node.ts'
-import type { NodeOptions } from '../../../src/node/node-options.ts'
+import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
 import { counter } from '../../support/counter.ts'
 

@@ -9,7 +9,7 @@ import type { Command } from '../../../src/core/command.ts'
 import type { DomainEvent } from '../../../src/core/event.ts'
 import type { Accepted } from '../../../src/core/outcome.ts'
 import { createNode } from '../../../src/node/create-node.ts'
-import type { NodeOptions } from '../../../src/node/node-options.ts'
+import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { testTiming } from '../../support/test-timing.ts'
 

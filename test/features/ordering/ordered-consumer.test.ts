@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { PulledEvents } from '../../../src/api/consumers-api.ts'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import type { NodeOptions } from '../../../src/node/node-options.ts'
+import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { createMemorySharedStore } from '../../../src/store/memory/memory-shared-store.ts'
 import { startMember } from '../../support/steering.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'

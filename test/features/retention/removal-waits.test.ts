@@ -3,7 +3,7 @@ import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { defineAggregate } from '../../../src/core/aggregate.ts'
 import { after, again, defineHandler, defineProcess, defineQuery } from '../../../src/index.ts'
-import type { NodeOptions } from '../../../src/node/node-options.ts'
+import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { orderKeptFor } from '../../node/shop.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 

@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
 import { GlynError } from '../../../src/core/errors.ts'
-import type { NodeOptions } from '../../../src/node/node-options.ts'
+import type { NodeOptions } from '../../../src/options/node-options.ts'
 import {
   createMemorySharedStore,
   createSharedMemory,

@@ -1,6 +1,6 @@
 // One node with the counter aggregate on virtual time, for tests that restart it with other handlers and processes.
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
-import type { NodeOptions } from '../../../src/node/node-options.ts'
+import type { NodeOptions } from '../../../src/options/node-options.ts'
 import { counter } from '../../support/counter.ts'
 import type { World } from '../../support/virtual-cluster.ts'
 
