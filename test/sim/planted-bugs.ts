@@ -1189,9 +1189,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     world: endingWorld,
     changes: [
       {
-        file: 'src/features/retention/sweeper.ts',
-        find: '(scan.blocked[0]?.event.index ?? scan.scanned + 1) - 1',
-        replace: 'scan.scanned',
+        file: 'src/features/retention/rule-scan.ts',
+        find: '(this.#blocked[0]?.event.index ?? this.#scanned + 1) - 1',
+        replace: 'this.#scanned',
       },
     ],
   },

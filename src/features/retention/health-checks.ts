@@ -9,7 +9,7 @@ import type { AnyAggregate } from '../../core/aggregate.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import type { QueryReads } from '../../readers/query/define-query.ts'
 import type { EventKind } from '../../store/store.ts'
-import type { BlockedRemoval } from './sweeper.ts'
+import type { BlockedRemoval } from './blocked-removals.ts'
 
 /**
  * A query that reads aggregate types with `ends` or `carry`, and does not declare that it tolerates the removal of

@@ -1,4 +1,6 @@
 // Retention: removes the events of aggregates that have ended, have closed their books, or are deleted.
+
+export type { BlockedRemoval } from './blocked-removals.ts'
 export { checkExport, type ExportCheck, findDeletionAfter, refusingOverlap } from './deletion-overlap.ts'
 export {
   endsAllowedCheck,
@@ -10,4 +12,3 @@ export { createRemovalMarks, type RemovalMarks } from './removal-marks.ts'
 export { retentionAggregate } from './retention-aggregate.ts'
 export { backupFrom, createRunningCopies, type RunningCopies, type RunningCopy } from './running-copies.ts'
 export { startRetention } from './start-retention.ts'
-export type { BlockedRemoval } from './sweeper.ts'

@@ -1,12 +1,14 @@
 // Starts deletion and retention on a node, and returns their part of the node API.
+
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { type BlockedRemoval, blockedBySharedStore } from './blocked-removals.ts'
 import { createDeleteAggregate, type DeletionNeeds } from './delete-aggregate.ts'
 import { type BlockerFinderNeeds, createBlockerFinder } from './find-blockers.ts'
 import { createRetentionRules, type RetentionRulesNeeds } from './retention-rules.ts'
-import { type BlockedRemoval, blockedBySharedStore, type SweeperNeeds, startSweeper } from './sweeper.ts'
+import { type SweeperNeeds, startSweeper } from './sweeper.ts'
 
 const deleteTimeoutMs = 10_000
 
