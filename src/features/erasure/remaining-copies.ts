@@ -21,6 +21,8 @@ import type { LocalStore } from '../../store/store.ts'
 
 /** A member that does not answer within this time is reported as unknown. */
 const askTimeoutMs = 5000
+/** A query gets less time than its member, so that a stuck query is named instead of the member. */
+const queryTimeoutMs = askTimeoutMs / 2
 /** Only the names and filters of consumers are needed, so leaders that are slow to report their progress are not waited for. */
 const consumersTimeoutMs = 1000
 
@@ -82,12 +84,16 @@ export async function listLocalRemainingCopies({
   const lines: string[] = []
   const notified: string[] = []
 
-  for (const query of readers.queries()) {
-    // The read model of a query that has not loaded is listed below.
-    if (query.serving === undefined || !reads(query.serving.filter)) continue
-    const kept = await describeKept(query, aggregates)
+  // The read model of a query that has not loaded is listed below.
+  const queries = readers.queries().filter(({ serving }) => serving !== undefined && reads(serving.filter))
+  // The queries are asked at once, so that several stuck ones fit into the member's time.
+  const found = queries.map(async query => ({
+    name: query.name,
+    kept: await describeKept(query, aggregates),
+  }))
+  for (const { name, kept } of await Promise.all(found)) {
     lines.push(...kept)
-    if (kept.length === 0) notified.push(query.name)
+    if (kept.length === 0) notified.push(name)
   }
   if (notified.length > 0)
     lines.push(
@@ -144,7 +150,15 @@ async function describeKept(
     return [
       `the read model of query ${name} keeps what it has until the query goes on: it is ${status.state}`,
     ]
-  const parked = await query.parkedAggregates({ among: aggregates, timeoutMs: askTimeoutMs })
+  let parked: readonly AggregateKey[]
+  try {
+    parked = await query.parkedAggregates({ among: aggregates, timeoutMs: queryTimeoutMs })
+  } catch (error) {
+    if (!isGlynError(error)) throw error
+    return [
+      `query ${name} has parked entries and cannot list them (${error.message}). It keeps its data of those aggregates until you retry or drop them: glyn-node queries parked ${name}`,
+    ]
+  }
   return [...new Set(parked.map(aggregateName))].map(
     aggregate =>
       `query ${name} has parked entries of ${aggregate}, and keeps what it has of it until you decide: glyn-node queries retry ${name} ${aggregate}, or drop`,

@@ -1,0 +1,29 @@
+// The report of `forget` must name every reader that may keep a subject's data, also one that is in trouble.
+import t from 'tap'
+import { GlynError } from '../../../src/core/errors.ts'
+import { listLocalRemainingCopies } from '../../../src/features/erasure/remaining-copies.ts'
+import { viewOver } from '../../support/reader-stubs.ts'
+
+const copiesWith = (sources: Parameters<typeof viewOver>[0]): Promise<string[]> =>
+  listLocalRemainingCopies({
+    aggregates: [{ type: 'customer', id: '1' }],
+    ended: async () => [],
+    readers: viewOver(sources),
+    plainReasons: () => [],
+  })
+const running = (name: string, parked = 0) => ({ name, state: 'running', parked, held: 0 })
+
+t.test('a query that cannot list its parked entries is named, and hides no other copy', async t => {
+  const queries = {
+    status: () => [running('busy', 1), running('list')],
+    reads: () => ['busy', 'list'].map(name => ({ name, filter: {} })),
+    async ask(_name: string, _question: string, _parameters: object, { timeoutMs }: { timeoutMs: number }) {
+      throw new GlynError('TIMEOUT', `no answer within ${timeoutMs} ms`)
+    },
+  }
+  t.match(await copiesWith({ queries }), [
+    /^query busy has parked entries and cannot list them \(no answer within 2500 ms\)/,
+    /^read models of list: each gets/,
+    /^logs, traces/,
+  ])
+})
