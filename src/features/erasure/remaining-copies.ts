@@ -13,6 +13,7 @@ import { isGlynError, messageOf } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
+import type { QueryReads } from '../../readers/query/define-query.ts'
 import { isQueryStalled } from '../../readers/query/host/version-status.ts'
 import { readsType } from '../../readers/reader.ts'
 import type { QueryReader, ReaderView } from '../../readers/reader-view.ts'
@@ -85,7 +86,7 @@ export async function listLocalRemainingCopies({
   const notified: string[] = []
 
   // The read model of a query that has not loaded is listed below.
-  const queries = readers.queries().filter(({ serving }) => serving !== undefined && reads(serving.filter))
+  const queries = readers.queries().filter(query => versionsReading(query, aggregates).length > 0)
   // The queries are asked at once, so that several stuck ones fit into the member's time.
   const found = queries.map(async query => ({
     name: query.name,
@@ -134,15 +135,25 @@ export async function listLocalRemainingCopies({
 const receivesForgotten = ({ eventTypes }: EventFilter): boolean =>
   eventTypes === undefined || eventTypes.includes(forgottenEventType)
 
+/** A version that is being built has a read model of its own, and may have another filter than the serving one. */
+const versionsReading = (
+  { serving, next }: QueryReader,
+  aggregates: readonly AggregateKey[],
+): readonly QueryReads[] =>
+  [serving, next].flatMap(version =>
+    version !== undefined && aggregates.some(one => readsType(version.filter, one)) ? version : [],
+  )
+
 /** Returns why a query keeps data of these aggregates. It returns nothing if the query will receive `glyn.Forgotten` for all. */
 async function describeKept(
   query: QueryReader,
   aggregates: readonly AggregateKey[],
 ): Promise<readonly string[]> {
-  const { name, serving, status } = query
-  if (serving?.form === 'function')
+  const { name, status } = query
+  const versions = versionsReading(query, aggregates)
+  if (versions.some(({ form }) => form === 'function'))
     return [`query ${name} is a function: what it wrote anywhere is for it to delete, or for you`]
-  if (serving !== undefined && !receivesForgotten(serving.filter))
+  if (versions.some(({ filter }) => !receivesForgotten(filter)))
     return [
       `the read model of query ${name} keeps what it has: the filter leaves ${forgottenEventType} out. Add that to its eventTypes, and delete on it`,
     ]

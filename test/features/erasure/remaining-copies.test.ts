@@ -27,3 +27,24 @@ t.test('a query that cannot list its parked entries is named, and hides no other
     /^logs, traces/,
   ])
 })
+
+t.test('a version that is being built is reported by its own filter', async t => {
+  const copiesOf = (filter: object, next: object): Promise<string[]> =>
+    copiesWith({
+      queries: {
+        status: () => [running('list')],
+        reads: () => [{ name: 'list', filter, next: { filter: next } }],
+      },
+    })
+  const orders = { aggregateTypes: ['order'] }
+  const withoutForgotten = { eventTypes: ['Registered'] }
+  const keeps = /^the read model of query list keeps what it has: the filter leaves glyn\.Forgotten out/
+  t.match(
+    await copiesOf(orders, {}),
+    [/^read models of list: each gets/],
+    'only the new version reads customers',
+  )
+  t.match(await copiesOf({}, withoutForgotten), [keeps], 'the new version will not delete')
+  t.match(await copiesOf(withoutForgotten, {}), [keeps], 'the serving version will not delete')
+  t.match(await copiesOf(orders, orders), [/^logs, traces/], 'neither reads customers')
+})
