@@ -32,7 +32,10 @@ interface Sources {
   readonly aggregates: readonly AggregateKey[]
   /** Returns those that are deleted or have ended, according to their leaders. */
   readonly ended: (aggregates: readonly AggregateKey[]) => Promise<readonly AggregateKey[]>
-  readonly readers: Pick<ReaderView, 'queries' | 'reactions' | 'reportedConsumers' | 'unclaimedReadModels'>
+  readonly readers: Pick<
+    ReaderView,
+    'queries' | 'reactions' | 'reportedConsumers' | 'unclaimedReadModels' | 'unloadedFiles'
+  >
   /** Returns the readers that have stored unencrypted failure reasons about these aggregates. */
   readonly plainReasons: (aggregates: ReadonlySet<string>) => readonly string[]
 }
@@ -108,6 +111,10 @@ export async function listLocalRemainingCopies({
   for (const path of readers.unclaimedReadModels())
     lines.push(
       `${path}, the read model of a query that is not loaded: delete the file, or wait until the node does`,
+    )
+  for (const file of readers.unloadedFiles())
+    lines.push(
+      `${file} has not loaded, so it is not known what it has stored or sent to other systems. Correct the file, and ask again`,
     )
   for (const { kind, name, formerly, filter } of readers.reactions()) {
     if (!reads(filter)) continue

@@ -48,3 +48,10 @@ t.test('a version that is being built is reported by its own filter', async t =>
   t.match(await copiesOf(withoutForgotten, {}), [keeps], 'the serving version will not delete')
   t.match(await copiesOf(orders, orders), [/^logs, traces/], 'neither reads customers')
 })
+
+t.test('a handler whose file does not load is named', async t => {
+  t.match(await copiesWith({ reactions: { unloadedFiles: () => ['handlers/mail.js'] } }), [
+    /^handlers\/mail\.js has not loaded/,
+    /^logs, traces/,
+  ])
+})
