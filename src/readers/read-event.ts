@@ -13,7 +13,7 @@ import type { EventUpcaster } from './upcast-events.ts'
  */
 export async function readEvent(
   parts: {
-    readonly router: Router
+    readonly router: Pick<Router, 'route'>
     readonly host: Pick<AggregateHost, 'loadEvents'>
     readonly remote: Pick<RemoteAggregates, 'loadEvents'>
     readonly partitionOf: (aggregate: AggregateKey) => number
