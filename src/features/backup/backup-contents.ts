@@ -2,6 +2,9 @@
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { Entry } from '../../raft/entry.ts'
+import type { Gap } from '../../readers/log-replicas.ts'
+
+export type { Gap }
 
 export const backupVersion = 1
 
@@ -54,17 +57,6 @@ export interface RequestedTime {
    * show it.
    */
   readonly missingEvents: number | null
-}
-
-/** Entries that could not be read, because their only copy is damaged. */
-export interface Gap {
-  readonly partition: number
-  readonly firstIndex: number
-  readonly lastIndex: number
-  /** The hash that the next entry is chained to, in hex. */
-  readonly hash: string
-  /** Any number of entries may be lost here, including none. */
-  readonly isLengthUnknown?: true
 }
 
 /** The next entries of a partition, or a gap that replaces them. */
