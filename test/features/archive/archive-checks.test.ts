@@ -18,7 +18,7 @@ const minuteMs = 60_000
 
 /** An idle node whose archive has a merged object and some single ones, with 12 events. */
 async function startIdle(world: World) {
-  const node = await world.start('a', withArchive)
+  const node = await world.start('a', { ...withArchive, timing: slowTiming })
   await payInRounds(world, node, 12)
   await world.advance(minuteMs)
   return { node, bucket: world.bucket(location), names: incrementNames(world) }

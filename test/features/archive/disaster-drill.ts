@@ -40,7 +40,8 @@ export interface DrillCounts {
   readonly offloadedEntries: number
 }
 
-export async function runDrill(t: Test, seed: number): Promise<DrillCounts> {
+/** The disaster strikes between 40 seconds and `durationMsMax` after the load begins. */
+export async function runDrill(t: Test, seed: number, durationMsMax = 120_000): Promise<DrillCounts> {
   const folder = directoryOf(t)
   const ledger: Ledger = {
     events: [],
@@ -54,7 +55,7 @@ export async function runDrill(t: Test, seed: number): Promise<DrillCounts> {
   await onVirtualTime(
     t,
     async world => {
-      await runUntilDisaster(world, ledger)
+      await runUntilDisaster(world, ledger, durationMsMax)
       t.same(
         [...ledger.forgotten.values()].flat().filter(text => isInKeyCopy(world, text)),
         [],
@@ -120,7 +121,7 @@ async function textOf(node: GlynNode, id: string, sequence: number): Promise<unk
   }
 }
 
-async function runUntilDisaster(world: World, ledger: Ledger): Promise<void> {
+async function runUntilDisaster(world: World, ledger: Ledger, durationMsMax: number): Promise<void> {
   const { random, clock } = world
   const pick = <Item>(items: readonly Item[]): Item => items[Math.floor(random() * items.length)] as Item
   for (const name of names) await world.start(name, optionsOf(name), pace)
@@ -185,7 +186,7 @@ async function runUntilDisaster(world: World, ledger: Ledger): Promise<void> {
     for (await world.advance(30_000); !isOver; await world.advance(15_000 * random())) await injectFault()
   }
   await Promise.race([
-    world.advance(40_000 + 80_000 * random()),
+    world.advance(40_000 + (durationMsMax - 40_000) * random()),
     ...[1, 2, 3].map(() => keepCalling(300, write)),
     keepCalling(3000, node => erase(node, 'forget')),
     keepCalling(5000, node => erase(node, 'delete')),
