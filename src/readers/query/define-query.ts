@@ -107,6 +107,9 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   if (version !== undefined && !(Number.isSafeInteger(version) && (version as number) > 0)) {
     throw invalid('version', version, 'a positive integer')
   }
+  const { rebuildOn } = value as Record<string, unknown>
+  if (rebuildOn !== undefined && rebuildOn !== 'code' && rebuildOn !== 'version')
+    throw invalid('rebuildOn', rebuildOn, 'code, version')
   if (order !== undefined && order !== 'cluster') throw invalid('order', order, "'cluster', or nothing")
   if (needsEnded !== undefined && typeof needsEnded !== 'boolean')
     throw invalid('needsEnded', needsEnded, 'true or false')
@@ -160,6 +163,7 @@ export interface QueryNames {
 /** A query of either form. The function form takes the name of its file, or the name of the function. */
 export interface NormalQuery extends QueryNames {
   readonly version: number
+  readonly rebuildOn: 'code' | 'version'
   readonly form: QueryReads['form']
   readonly definition: AnyQuery | null
   readonly call: AnyQueryFunction | null
@@ -180,6 +184,7 @@ export function normalizeQuery(value: unknown, name?: string): NormalQuery {
       name: own,
       formerly: own,
       version: 1,
+      rebuildOn: 'code',
       form: 'function',
       definition: null,
       call,
@@ -194,6 +199,7 @@ export function normalizeQuery(value: unknown, name?: string): NormalQuery {
     name: value.name,
     formerly: value.formerly ?? value.name,
     version: value.version ?? 1,
+    rebuildOn: value.rebuildOn ?? 'code',
     form: 'definition',
     definition: value,
     call: null,

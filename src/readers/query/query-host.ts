@@ -1,7 +1,6 @@
 // Hosts all queries (projections) of a node. Each runs independently, is addressed by name, and can be replaced while
 // the node runs.
 
-import { createHash } from 'node:crypto'
 import { basename, join, resolve } from 'node:path'
 import { InvariantError } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -16,7 +15,6 @@ import { within } from '../../time/waiting.ts'
 import {
   type AnyQuery,
   type AnyQueryFunction,
-  type NormalQuery,
   normalizeQuery,
   type QueryNames,
   type QueryReads,
@@ -37,6 +35,7 @@ import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runne
 import type { QueryPlugin } from './load-queries.ts'
 import type { EventSource, QueryStatus } from './query.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
+import { hashFunctions } from './rebuild-rule.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
 import { listReadModels, readModelPaths } from './thread/read-model-files.ts'
 
@@ -218,7 +217,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const inlinePlan = (hosted: AnyQuery | AnyQueryFunction): Plan => {
     const query = normalizeQuery(hosted)
     const spawn = spawnInline(query, clock, init.connect)
-    return { name: query.name, file: null, contentHash: codeHash(query), spawn }
+    return { name: query.name, file: null, contentHash: hashFunctions(query), spawn }
   }
 
   const end = async (lifecycle: QueryLifecycle): Promise<void> => {
@@ -383,18 +382,4 @@ interface Plan {
   readonly file: string | null
   readonly contentHash: string
   readonly spawn: SpawnRunner
-}
-
-/**
- * Hashes the code of a query that was passed as an object and so has no file. The result is the hex SHA-256 of the
- * source text of everything that fills the read model. Captured variables are not covered, so authors must raise
- * `version` when those change.
- */
-function codeHash({ formerly, definition, call }: NormalQuery): string {
-  const { filter = null, init, handle, onMessage, order } = definition ?? {}
-  // These fields were added in a later release. A query without them must keep its hash.
-  const later = [onMessage, order].filter(part => part !== undefined)
-  const parts = [formerly, filter, init, handle, call, ...later]
-  const texts = parts.map(part => (typeof part === 'function' ? String(part) : JSON.stringify(part ?? null)))
-  return createHash('sha256').update(JSON.stringify(texts)).digest('hex')
 }

@@ -45,6 +45,14 @@ export interface QueryDefinition<
   readonly formerly?: string
   /** The author's version of the read model. Defaults to 1. */
   readonly version?: number
+  /**
+   * Which changes rebuild the read model from the first event:
+   * - `code` (the default): any change of the query's file, or of a project file that it imports.
+   * - `version`: only a new `version`. Changed code continues with the existing read model.
+   *
+   * A changed `filter` or `order` always rebuilds it. Adding this field does not.
+   */
+  readonly rebuildOn?: 'code' | 'version'
   readonly filter?: { readonly aggregateTypes?: readonly string[]; readonly eventTypes?: readonly string[] }
   /**
    * `cluster` delivers the events of all aggregates in one global order, which is the same on every node and in every

@@ -1,7 +1,7 @@
 // The identity of one query version: its name, its code, and whether it is the serving version.
-import { hashBytes, hashLinked, hashParts } from '../../../plugin/plugin-parts.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
+import { hashFiles } from '../rebuild-rule.ts'
 
 export interface QueryIdentityInit {
   /** A provisional name, used until the file is loaded. */
@@ -113,8 +113,9 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       kept = loaded.code
       if (loaded.code === null) return
       learnParts(loaded.code.parts)
-      contentHash = hashParts(underFirstName(loaded.code, loaded))
-      linkedHash = hashLinked(loaded.code.parts)
+      const hashes = hashFiles(loaded.code.parts, loaded)
+      contentHash = hashes.contentHash
+      linkedHash = hashes.linkedHash
     },
     follow(other) {
       name = other.name
@@ -136,24 +137,4 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
     label: () => `${isServing ? '' : 'the new version of '}query ${name}`,
     fields: () => ({ query: name, file }),
   }
-}
-
-/**
- * Returns the parts of the code as they were before the query was renamed. If only `name` and `formerly` changed, the
- * hash stays the same and the read model is not rebuilt.
- */
-export function underFirstName(
-  { parts }: Pick<KeptCode, 'parts'>,
-  { name, formerly }: QueryNames,
-): KeptCode['parts'] {
-  const [own, ...others] = parts
-  if (own === undefined || name === formerly) return parts
-  const text = Buffer.from(own.source).toString('utf8')
-  const quoted = (value: string): string => `(['"\`])${value}\\1`
-  const source = Buffer.from(
-    text
-      .replace(new RegExp(`\\s*\\bformerly\\s*:\\s*${quoted(formerly)}\\s*,?`), '')
-      .replace(new RegExp(`(?<=\\bname\\s*:\\s*)${quoted(name)}`), `$1${formerly}$1`),
-  )
-  return [{ ...own, source, hash: hashBytes(source) }, ...others]
 }

@@ -1,0 +1,100 @@
+// Decides whether a read model must be rebuilt for the code of a query. Nodes and `glyn-node check` share this rule.
+import { createHash } from 'node:crypto'
+import { hashBytes, hashLinked, hashParts, type PluginPart } from '../../plugin/plugin-parts.ts'
+import type { NormalQuery, QueryNames, QueryReads } from './define-query.ts'
+
+/** The properties of a query that its read model depends on. */
+export interface QueryFingerprint {
+  readonly version: number
+  /** The hash of the query's file and its relative imports, or of the functions of a query that is passed in code. */
+  readonly contentHash: string
+  /** The hash of the project files that it imports by name. Older read models have none, and are assumed to match. */
+  readonly linkedHash?: string | undefined
+  /** Its `filter` and `order`. Read models of 0.4.0 have none. See {@link selectionOf}. */
+  readonly selection?: string | undefined
+  /** Defaults to `code`. Only the value of the new code matters. */
+  readonly rebuildOn?: NormalQuery['rebuildOn'] | undefined
+}
+
+/** Returns why the query `next` cannot continue with the read model of `built`, or null if it can. */
+export function whyRebuilt(built: QueryFingerprint, next: QueryFingerprint): string | null {
+  if (built.version !== next.version) return `version ${next.version} replaces version ${built.version}`
+  // Without a recorded selection, only unchanged code proves that the filter and the order are the same.
+  const isSelectionKnown = built.selection !== undefined && next.selection !== undefined
+  if (next.rebuildOn !== 'version' || !isSelectionKnown) {
+    if (built.contentHash !== next.contentHash) return 'the code of the query has changed'
+    if (built.linkedHash !== undefined && built.linkedHash !== (next.linkedHash ?? ''))
+      return 'code that the query imports by a name has changed'
+  }
+  return isSelectionKnown && built.selection !== next.selection
+    ? 'the filter or the order of the query has changed'
+    : null
+}
+
+/** `parts` are the files that the query was loaded from, its own file first. Pass null for a query that is given in code. */
+export function fingerprintOf(query: NormalQuery, parts: readonly PluginPart[] | null): QueryFingerprint {
+  const { version, rebuildOn, definition } = query
+  const hashes =
+    parts === null ? { contentHash: hashFunctions(query), linkedHash: '' } : hashFiles(parts, query)
+  return { version, ...hashes, selection: selectionOf(definition ?? {}), rebuildOn }
+}
+
+/** Encodes which events a query receives, and in which order. The order of the names in a filter does not count. */
+export function selectionOf({ filter = {}, order }: Partial<Pick<QueryReads, 'filter' | 'order'>>): string {
+  const sorted = (names: readonly string[] | undefined) => names && [...new Set(names)].sort()
+  return JSON.stringify([sorted(filter.aggregateTypes), sorted(filter.eventTypes), order])
+}
+
+/** Hashes the files of a query. Renaming the query or declaring `rebuildOn` does not change the result. */
+export function hashFiles(
+  parts: readonly PluginPart[],
+  names: QueryNames,
+): { readonly contentHash: string; readonly linkedHash: string } {
+  const contentHash = hashParts(withoutRebuildOn(underFirstName({ parts }, names)))
+  return { contentHash, linkedHash: hashLinked(parts) }
+}
+
+/**
+ * Hashes the code of a query that was passed as an object and so has no file. The result is the hex SHA-256 of the
+ * source text of everything that fills the read model. Captured variables are not covered, so authors must raise
+ * `version` when those change.
+ */
+export function hashFunctions({ formerly, definition, call }: NormalQuery): string {
+  const { filter = null, init, handle, onMessage, order } = definition ?? {}
+  // These fields were added in a later release. A query without them must keep its hash.
+  const later = [onMessage, order].filter(part => part !== undefined)
+  const parts = [formerly, filter, init, handle, call, ...later]
+  const texts = parts.map(part => (typeof part === 'function' ? String(part) : JSON.stringify(part ?? null)))
+  return createHash('sha256').update(JSON.stringify(texts)).digest('hex')
+}
+
+/**
+ * Returns the parts of the code as they were before the query was renamed. If only `name` and `formerly` changed, the
+ * hash stays the same and the read model is not rebuilt.
+ */
+export function underFirstName(
+  { parts }: { readonly parts: readonly PluginPart[] },
+  { name, formerly }: QueryNames,
+): readonly PluginPart[] {
+  if (name === formerly) return parts
+  const quoted = (value: string): string => `(['"\`])${value}\\1`
+  return editOwnPart(parts, text =>
+    text
+      .replace(new RegExp(`\\s*\\bformerly\\s*:\\s*${quoted(formerly)}\\s*,?`), '')
+      .replace(new RegExp(`(?<=\\bname\\s*:\\s*)${quoted(name)}`), `$1${formerly}$1`),
+  )
+}
+
+const withoutRebuildOn = (parts: readonly PluginPart[]): readonly PluginPart[] =>
+  editOwnPart(parts, text => text.replace(/\s*\brebuildOn\s*:\s*(['"`])(?:version|code)\1(?:\s*,)?/, ''))
+
+function editOwnPart(parts: readonly PluginPart[], edit: (text: string) => string): readonly PluginPart[] {
+  const [own, ...others] = parts
+  if (own === undefined) return parts
+  const text = Buffer.from(own.source).toString('utf8')
+  const edited = edit(text)
+  // A file that is not UTF-8 would not survive the round trip, and must keep its hash.
+  if (edited === text) return parts
+  const source = Buffer.from(edited)
+  return [{ ...own, source, hash: hashBytes(source) }, ...others]
+}
