@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildPackage } from '../test/support/build-package.ts'
-import { endUsage, parseFlags } from '../test/support/parse-flags.ts'
+import { exitWithUsageError, parseFlags } from '../test/support/parse-flags.ts'
 import { postgresIsMissing } from '../test/support/postgres-server.ts'
 import type { CostsResult } from './costs.ts'
 import type { FailoverResult } from './failover.ts'
@@ -85,18 +85,18 @@ const flags = parseFlags(usage, {
 })
 for (const name of flags.only) {
   if (!partNames.includes(name))
-    endUsage(`--only ${name}: there is no such part; allowed: ${partNames.join(', ')}`)
+    exitWithUsageError(`--only ${name}: there is no such part; allowed: ${partNames.join(', ')}`)
 }
 const roundsMax = 99
 /** Fewer fill no blocks. */
 const historyEventsMin = 100_000
 const rounds = Number(flags.rounds ?? (flags.quick ? 1 : 3))
 if (!Number.isInteger(rounds) || rounds < 1 || rounds > roundsMax)
-  endUsage(`--rounds ${flags.rounds}: not a number of rounds; allowed: 1 to ${roundsMax}`)
+  exitWithUsageError(`--rounds ${flags.rounds}: not a number of rounds; allowed: 1 to ${roundsMax}`)
 
 const historyEvents = Number(flags.events)
 if (!Number.isInteger(historyEvents) || historyEvents < historyEventsMin)
-  endUsage(`--events ${flags.events}: not a number of events; allowed: ${historyEventsMin} or more`)
+  exitWithUsageError(`--events ${flags.events}: not a number of events; allowed: ${historyEventsMin} or more`)
 
 /** What was measured until then is still reported. */
 let isInterrupted = false

@@ -6,7 +6,7 @@ import { partitionOf } from '../src/core/partition-of.ts'
 import { instanceType } from '../src/readers/process/process-aggregate.ts'
 import {
   type CheckpointChange,
-  checkpointKey,
+  checkpointPartKey,
   type PendingTimer,
 } from '../src/readers/reactions/checkpoint-aggregate.ts'
 import { findMissed } from '../src/readers/reactions/missed-events.ts'
@@ -118,7 +118,7 @@ function* checkpoints(timers: number, lastIndex: number): Generator<FilledEvent>
     const positions = { [input]: place, [own]: place, [out]: place, ...notesOfFilter(input) }
     const change: CheckpointChange = sequence < entries ? { set } : { positions }
     const event = { type: 'Checkpointed', version: 1, data: JSON.stringify(change) }
-    yield { partition, aggregate: checkpointKey(partition, 1), sequence, event }
+    yield { partition, aggregate: checkpointPartKey(partition, 1), sequence, event }
   }
 }
 

@@ -1,8 +1,8 @@
 // The cluster view: problems with advice, members, activity and partitions.
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { describeProblems } from '../api/describe-problems.ts'
 import type { MemberStatus, NodeStatus, PlacementStatus } from '../api/node-api.ts'
-import { problemWords } from '../api/problem-words.ts'
 import { formatDuration } from '../core/format.ts'
 import { Activity } from './activity.tsx'
 import { call, usePolled } from './calls.ts'
@@ -45,7 +45,7 @@ export function ClusterView({ status }: { readonly status: NodeStatus }): JSX.El
 }
 
 function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | null {
-  const problems = problemWords(status, Date.now())
+  const problems = describeProblems(status, Date.now())
   if (problems.length + status.notes.length === 0) return null
   return (
     <section class="wide" aria-labelledby="problems">

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type ControlClient, createControlClient } from '../../src/client/control-client.ts'
 import { executable } from '../support/executable.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import type { ChaosArchive } from './chaos-archive.ts'
 import { createLateLink } from './late-link.ts'
 import type { Network } from './network.ts'
@@ -128,7 +128,7 @@ export async function createChaosNode(init: ChaosNodeInit): Promise<ChaosNode> {
             ...['--archive', archive.store.location, '--compress-after', '0'],
             ...(keepsAll ? [] : ['--keep-local', '2s']),
           ]
-    const [file, args] = plainly(process.execPath, [...program, ...settings])
+    const [file, args] = withoutTapHooks(process.execPath, [...program, ...settings])
     const inside = [
       ...(leash ? ['setpriv', '--pdeathsig', 'KILL'] : []),
       ...network.enter(name),

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { createNetwork, missingForNetwork, type Network } from './network.ts'
 import { namePrefixOf, sweep } from './sweep.ts'
 
@@ -23,7 +23,7 @@ interface Host {
 
 async function startHost(network: Network, name: string, children: ChildProcess[]): Promise<Host> {
   await network.add(name)
-  const [file, args] = plainly(process.execPath, [probe])
+  const [file, args] = withoutTapHooks(process.execPath, [probe])
   const [enter = '', ...rest] = [...network.enter(name), file, ...args]
   const child = spawn(enter, rest, { stdio: ['pipe', 'pipe', 'inherit'] })
   children.push(child)

@@ -8,7 +8,7 @@ import type { NodeStatus } from '../../src/api/node-api.ts'
 import type { Random } from '../../src/core/clock.ts'
 import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
 import { gather } from '../support/gather.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { pairCalls } from './calls.ts'
 import { type ChaosArchive, createChaosArchive } from './chaos-archive.ts'
 import type { ChaosNode } from './chaos-node.ts'
@@ -246,7 +246,7 @@ async function prepareFiles(
   cpSync(fileURLToPath(new URL('config', import.meta.url)), config, { recursive: true })
   const secretFile = join(folder, 'swarm.key')
   const executable = join(repository, 'bin', 'glyn-node.js')
-  const [file, args] = plainly(process.execPath, [executable, 'keygen', secretFile])
+  const [file, args] = withoutTapHooks(process.execPath, [executable, 'keygen', secretFile])
   await shell(file, ...args)
   return { config, secretFile }
 }

@@ -1,6 +1,6 @@
 // `npm run chaos -- --minutes 30 --seed 7`: the long run.
 
-import { endUsage, parseFlags } from '../support/parse-flags.ts'
+import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { type FaultKind, faultKinds } from './nemesis.ts'
 import { missingForNetwork } from './network.ts'
 import { forSoLong, once, split, withArchiveFaults } from './plans.ts'
@@ -88,13 +88,13 @@ async function main(): Promise<number> {
 function number(name: 'split' | 'seed' | 'minutes' | 'nodes' | 'clients'): number {
   const value = Number(values[name])
   if (Number.isFinite(value) && value > 0) return value
-  return endUsage(`--${name} is ${values[name]}; allowed: a number above 0`)
+  return exitWithUsageError(`--${name} is ${values[name]}; allowed: a number above 0`)
 }
 
 function faultKind(name: string): FaultKind {
   const kind = faultKinds.find(known => known === name)
   if (kind !== undefined) return kind
-  return endUsage(`--fault is ${name}; allowed: ${faultKinds.join(', ')}`)
+  return exitWithUsageError(`--fault is ${name}; allowed: ${faultKinds.join(', ')}`)
 }
 
 process.exitCode = await main()

@@ -11,7 +11,7 @@ import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { type ControlServer, createControlServer } from '../../src/server/control-server.ts'
 import { gather } from '../support/gather.ts'
-import { createFolder, createMemoryIo, type Ran, runCli } from '../support/memory-io.ts'
+import { type CliResult, createFolder, createMemoryIo, runCli } from '../support/memory-io.ts'
 import { type ObservedNode, observeCommands, startMemoryNode } from '../support/memory-node.ts'
 
 /** One node behind a control socket for each name, so that the CLI sees several members of one cluster. */
@@ -32,7 +32,7 @@ async function setUp(t: Test, names: readonly string[] = ['data']) {
     await serve(name)
   }
   t.teardown(() => Promise.all([...servers.values()].map(server => server.close())))
-  const batch = (lines: readonly unknown[] | Readable, ...argv: string[]): Promise<Ran> => {
+  const batch = (lines: readonly unknown[] | Readable, ...argv: string[]): Promise<CliResult> => {
     const stdin =
       lines instanceof Readable ? lines : `${lines.map(line => JSON.stringify(line)).join('\n')}\n`
     return runCli(cwd, ['send-command', '--batch', '-', '--json', ...argv], { stdin })
@@ -42,7 +42,7 @@ async function setUp(t: Test, names: readonly string[] = ['data']) {
 }
 
 const add = (id: string, data: object = { by: 0 }) => ({ type: 'counter', id, command: 'Add', data })
-const parse = ({ out }: Ran): { [key: string]: unknown; line: number }[] =>
+const parse = ({ out }: CliResult): { [key: string]: unknown; line: number }[] =>
   out
     .trim()
     .split('\n')
@@ -263,7 +263,7 @@ t.test('a line that cannot be read ends the batch, after what was under way', as
 t.test('files that Windows and spreadsheets write are read, or the line says what to do', async t => {
   const { cwd, first } = await setUp(t)
   const text = `\ufeff${JSON.stringify(add('a'))}\r\n\r\n${JSON.stringify(add('b'))}\r\n\r\n`
-  const send = async (bytes: string | Buffer): Promise<Ran> => {
+  const send = async (bytes: string | Buffer): Promise<CliResult> => {
     await writeFile(join(cwd, 'windows.ndjson'), bytes)
     return await runCli(cwd, ['send-command', '--batch', 'windows.ndjson'])
   }

@@ -16,7 +16,7 @@ import { silentLog } from '../../src/core/log.ts'
 import { zonesOf } from '../../src/diagnosis/node-status.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { eventually } from '../support/eventually.ts'
-import { createFolder, createMemoryIo, type Ran, runCli } from '../support/memory-io.ts'
+import { type CliResult, createFolder, createMemoryIo, runCli } from '../support/memory-io.ts'
 import { changeStatus, type MemoryNode, recordCalls, startMemoryNode } from '../support/memory-node.ts'
 
 async function setUp(t: Test) {
@@ -30,7 +30,7 @@ async function setUp(t: Test) {
     log: silentLog,
   })
   t.teardown(() => server.close())
-  const cli = (line: string, options?: Parameters<typeof runCli>[2]): Promise<Ran> =>
+  const cli = (line: string, options?: Parameters<typeof runCli>[2]): Promise<CliResult> =>
     runCli(cwd, line.split(' '), options)
   return { cwd, node, server, cli }
 }
@@ -127,7 +127,7 @@ t.test('records are imported only where no handler of an older release would act
   const { cli, cwd, node } = await setUp(t)
   await writeFile(join(cwd, 'old.csv'), 'type,id,event,time\ncounter,old,Added,2019-03-01\n')
   const now = await node.status()
-  const importAt = async (level: number | undefined): Promise<Ran> => {
+  const importAt = async (level: number | undefined): Promise<CliResult> => {
     // The first release does not say its level.
     node.status = async () => ({ ...now, cluster: { ...now.cluster, level: level as number } })
     return await cli('import old.csv --records')
@@ -262,7 +262,7 @@ t.test(
 
 t.test('tokens are created, used, extended and revoked', async t => {
   const { cwd, cli, server } = await setUp(t)
-  const run = (...argv: readonly string[]): Promise<Ran> => runCli(cwd, argv)
+  const run = (...argv: readonly string[]): Promise<CliResult> => runCli(cwd, argv)
   t.match((await cli('token list')).out, /^no tokens; glyn-node token create makes one/)
   const may = ['--may', 'execute counter/* Add', '--may', 'load counter']
   const created = await run('token', 'create', 'billing', ...may, '--expires', '90d')
@@ -338,7 +338,7 @@ t.test('who removes a member is warned before something gets worse', async t => 
     members: members.map(member => ({ ...member, role: 'full' })),
     partitions: partitions.map(partition => ({ ...partition, voters: members.map(({ peerId }) => peerId) })),
   }))
-  const remove = async (name: string, flags: string, options = {}): Promise<Ran> => {
+  const remove = async (name: string, flags: string, options = {}): Promise<CliResult> => {
     await node.addMember(`12D3KooW${name}`, name)
     return await cli(`members remove 12D3KooW${name}${flags}`, options)
   }
@@ -901,7 +901,7 @@ t.test('help says which options are required, and who takes --peer', async t => 
 
 t.test('colours on a terminal only, and never with NO_COLOR', async t => {
   const { cli } = await setUp(t)
-  const isColoured = ({ out }: Ran): boolean => out.includes('\u001b[')
+  const isColoured = ({ out }: CliResult): boolean => out.includes('\u001b[')
   t.ok(isColoured(await cli('status', { isTTY: true })))
   t.notOk(isColoured(await cli('status', { isTTY: true, env: { NO_COLOR: '1' } })))
   t.notOk(isColoured(await cli('status')))

@@ -11,12 +11,12 @@ import { parentVariable, processIo } from '../../src/cli/io.ts'
 import { eventually } from '../e2e/real-node.ts'
 import { executable } from '../support/executable.ts'
 import { createFolder, createMemoryIo } from '../support/memory-io.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 /** Starts `demo --json` where temporary folders are the test's own. */
 async function start(t: Test, argv: readonly string[]) {
   const cwd = await createFolder(t)
-  const demo = spawn(...plainly(process.execPath, [executable, 'demo', '--json', ...argv]), {
+  const demo = spawn(...withoutTapHooks(process.execPath, [executable, 'demo', '--json', ...argv]), {
     cwd,
     env: { ...process.env, TMPDIR: cwd },
   })

@@ -5,7 +5,7 @@ import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createFolder, type Ran, runCli } from '../support/memory-io.ts'
+import { type CliResult, createFolder, runCli } from '../support/memory-io.ts'
 import { cappedCounter, recordCalls, startMemoryNode } from '../support/memory-node.ts'
 
 async function setUp(t: Test) {
@@ -23,7 +23,7 @@ async function setUp(t: Test) {
     log: silentLog,
   })
   t.teardown(() => server.close())
-  const cli = (line: string, options?: Parameters<typeof runCli>[2]): Promise<Ran> =>
+  const cli = (line: string, options?: Parameters<typeof runCli>[2]): Promise<CliResult> =>
     runCli(cwd, line.split(' '), options)
   return { node, server, cli, forgotten }
 }

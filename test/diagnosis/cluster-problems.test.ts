@@ -1,5 +1,5 @@
 import t from 'tap'
-import { problemWords } from '../../src/api/problem-words.ts'
+import { describeProblems } from '../../src/api/describe-problems.ts'
 import { emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
@@ -208,7 +208,7 @@ t.test('both nodes report a failure on one of them', t =>
       isPassing: false,
     })
     t.match(
-      problemWords(status, world.clock.wallTime()).find(({ what }) => /^query sum/.test(what)),
+      describeProblems(status, world.clock.wallTime()).find(({ what }) => /^query sum/.test(what)),
       { who: ['two'], todo: /./ },
     )
     t.notMatch((await first.status({ own: true })).problems, [/query sum/], 'what it sees itself')

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline'
 import t from 'tap'
 import { executable } from '../support/executable.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { repository } from './real-node.ts'
 
 t.setTimeout(600_000)
@@ -31,7 +31,7 @@ function shows(output: string, wanted: string): boolean {
 }
 
 async function start(folder: string, args: readonly string[]): Promise<ChildProcess> {
-  const child = spawn(...plainly(process.execPath, [executable, ...args]), {
+  const child = spawn(...withoutTapHooks(process.execPath, [executable, ...args]), {
     cwd: folder,
     stdio: ['ignore', 'pipe', 'pipe'],
   })

@@ -21,15 +21,15 @@ import { type BuildOptions, build } from 'esbuild'
 import t from 'tap'
 import { anyIn, anyInTypes } from '../package/any-in-types.ts'
 import { runTutorial } from '../package/run-tutorial.ts'
-import { plainly } from '../support/plainly.ts'
 import { postgresIsMissing, startPostgres } from '../support/postgres-server.ts'
 import { snippetsOf } from '../support/snippets.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { eventually } from './real-node.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const tools = join(root, 'node_modules', '.bin')
 const run = (file: string, args: readonly string[], options: { readonly cwd: string }) =>
-  promisify(execFile)(...plainly(file, args), options)
+  promisify(execFile)(...withoutTapHooks(file, args), options)
 const readyTimeoutMs = 60_000
 
 /** What `npm pack` reads, and what `prepack` needs to build. */
@@ -314,7 +314,7 @@ t.test('the packed tarball works in an empty directory', async t => {
     writeFileSync(join(home, 'app', 'config', 'queries', 'broken.ts'), query)
     const args = ['start', '--json', '--topic', 'pack', '--config', 'app/config', '--data-dir', 'data']
     args.push('--http', '127.0.0.1:0')
-    const node = spawn(...plainly(executable, args), {
+    const node = spawn(...withoutTapHooks(executable, args), {
       cwd: home,
       stdio: ['ignore', 'pipe', 'pipe'],
     })

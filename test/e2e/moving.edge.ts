@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { executable } from '../support/executable.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { ask, createWorkplace, eventually, type RealNode, repository, run, runHere } from './real-node.ts'
 
 const commands = 6000
@@ -28,7 +28,7 @@ async function killed(
   claim: () => Promise<boolean>,
   input?: Buffer,
 ): Promise<boolean> {
-  const child: ChildProcess = spawn(...plainly(process.execPath, [executable, ...args]), {
+  const child: ChildProcess = spawn(...withoutTapHooks(process.execPath, [executable, ...args]), {
     stdio: [input === undefined ? 'ignore' : 'pipe', 'ignore', 'ignore'],
   })
   // It may be killed before it has read everything.

@@ -8,8 +8,8 @@ import { createInterface } from 'node:readline'
 import t, { type Test } from 'tap'
 import { run } from '../../src/cli/main.ts'
 import { executable } from '../support/executable.ts'
-import { createFolder, createMemoryIo, type Ran, runCli } from '../support/memory-io.ts'
-import { plainly } from '../support/plainly.ts'
+import { type CliResult, createFolder, createMemoryIo, runCli } from '../support/memory-io.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { repository } from './real-node.ts'
 
 t.setTimeout(600_000)
@@ -113,7 +113,7 @@ function writeSource(folder: string, text: string): void {
 }
 
 async function start(folder: string, args: readonly string[]): Promise<ChildProcess> {
-  const child = spawn(...plainly(process.execPath, [executable, ...args]), {
+  const child = spawn(...withoutTapHooks(process.execPath, [executable, ...args]), {
     cwd: folder,
     stdio: ['ignore', 'pipe', 'pipe'],
   })
@@ -148,11 +148,11 @@ async function succeed(
     readonly line: string
     readonly wanted: string | null
   },
-): Promise<Ran> {
+): Promise<CliResult> {
   const { folder, args, line, wanted } = command
   // What fails at the same event again says so.
   const allowed = args[0] === 'queries' && args[1] === 'retry' ? [0, 1] : [0]
-  let last: Ran | undefined
+  let last: CliResult | undefined
   const ran = await untilItIs(
     async () => {
       last = await runCli(folder, args)

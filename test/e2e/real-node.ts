@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { executable } from '../support/executable.ts'
 import { runCli } from '../support/memory-io.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 export const repository = new URL('../..', import.meta.url).pathname
 const executableOf = (checkout: string): string =>
@@ -38,7 +38,7 @@ export function run(
   return new Promise((resolve, reject) => {
     const executable = executableOf(options.checkout ?? repository)
     const [program = '', ...words] = [...(options.through ?? []), process.execPath, executable, ...args]
-    const child = spawn(...plainly(program, words), {
+    const child = spawn(...withoutTapHooks(program, words), {
       cwd: options.cwd ?? repository,
       stdio: 'pipe',
     })
@@ -140,7 +140,7 @@ async function startNode(
       executableOf(present),
       ...all,
     ]
-    const child = spawn(...plainly(program, words), {
+    const child = spawn(...withoutTapHooks(program, words), {
       cwd: repository,
       stdio: ['ignore', 'pipe', 'pipe'],
     })

@@ -8,8 +8,8 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { createWorkplace, repository } from '../e2e/real-node.ts'
-import { plainly } from '../support/plainly.ts'
 import { freePort } from '../support/postgres-server.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 t.setTimeout(600_000)
 const place = createWorkplace()
@@ -28,7 +28,11 @@ async function run(file: string, ...args: readonly string[]): Promise<readonly [
     REDOCLY_TELEMETRY: 'off',
     REDOCLY_SUPPRESS_UPDATE_NOTICE: 'true',
   }
-  const running = promisify(execFile)(...plainly(file, args), { cwd: place.folder, env, timeout: 300_000 })
+  const running = promisify(execFile)(...withoutTapHooks(file, args), {
+    cwd: place.folder,
+    env,
+    timeout: 300_000,
+  })
   const ended = running.then(
     said => ({ code: 0, ...said }),
     (error: { readonly code: number; readonly stdout: string; readonly stderr: string }) => error,

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { connect } from '../../src/client/connect.ts'
 import { refusal, shell, slowShell } from '../chaos/shell.ts'
 import { run } from '../e2e/real-node.ts'
-import { endUsage, parseFlags } from '../support/parse-flags.ts'
+import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { startDeposits } from './deposits.ts'
 
 const usage = `npm run containers -- [--tool docker]
@@ -22,7 +22,8 @@ const { tool, image } = parseFlags(usage, {
   tool: { type: 'string', default: 'docker' },
   image: { type: 'string' },
 })
-if ((await refusal(tool, '--version')) !== null) endUsage(`--tool ${tool}: there is no such program here`)
+if ((await refusal(tool, '--version')) !== null)
+  exitWithUsageError(`--tool ${tool}: there is no such program here`)
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const print = (text: string): void => void process.stdout.write(`${text}\n`)

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { connect } from '../../src/client/connect.ts'
 import { refusal, shell, slowShell } from '../chaos/shell.ts'
 import { eventually, repository } from '../e2e/real-node.ts'
-import { endUsage, parseFlags } from '../support/parse-flags.ts'
+import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { startDeposits } from './deposits.ts'
 import { missingForKubernetes, pauseImage, runOnHost, startKubernetes } from './kubernetes-host.ts'
 
@@ -36,8 +36,10 @@ async function prepare(): Promise<number | null> {
   const missing = await missingForKubernetes()
   if ((await refusal(tool, '--version')) !== null) missing.push(tool)
   if (missing.length > 0)
-    endUsage(`not on this machine: ${missing.join(', ')}; CONTRIBUTING.md says where they come from`)
-  if (process.getuid?.() !== 0) endUsage('only root can make a host of its own')
+    exitWithUsageError(
+      `not on this machine: ${missing.join(', ')}; CONTRIBUTING.md says where they come from`,
+    )
+  if (process.getuid?.() !== 0) exitWithUsageError('only root can make a host of its own')
   const folder = mkdtempSync(join(tmpdir(), 'glyn-kubernetes-'))
   try {
     const [, name = ''] = /image: (\S+)/.exec(readFileSync(manifest, 'utf8')) ?? []

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { basename, delimiter, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { parseFlags } from '../support/parse-flags.ts'
-import { plainly } from '../support/plainly.ts'
 import { freePort } from '../support/postgres-server.ts'
 import { root } from '../support/snippets.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 const usage = `npm run managers -- [--only pnpm] [--node 22] [--from git]
 
@@ -74,7 +74,7 @@ const minutesMax = 15
 const folder = mkdtempSync(join(tmpdir(), 'glyn-managers-'))
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 const run = (place: string, path: string, file: string, ...args: readonly string[]) =>
-  promisify(execFile)(...plainly(file, args), {
+  promisify(execFile)(...withoutTapHooks(file, args), {
     cwd: place,
     env: { ...process.env, PATH: path, CI: 'true' },
     timeout: minutesMax * 60_000,

@@ -5,9 +5,9 @@ import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Test } from 'tap'
 import { eventually } from '../e2e/real-node.ts'
-import { plainly } from '../support/plainly.ts'
 import { freePort } from '../support/postgres-server.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 interface Running {
   readonly child: ChildProcess
@@ -44,7 +44,7 @@ export async function runTutorial(
   t.teardown(() => node?.stop())
 
   const runOnce = (line: string): Promise<{ readonly stdout: string; readonly stderr: string }> =>
-    promisify(execFile)(...plainly('sh', ['-c', line]), { cwd, env, timeout: 300_000 })
+    promisify(execFile)(...withoutTapHooks('sh', ['-c', line]), { cwd, env, timeout: 300_000 })
   /** Files that were just saved are loaded a moment later. */
   async function succeed(line: string): Promise<string> {
     if (!line.startsWith('npx glyn-node')) {
@@ -60,7 +60,7 @@ export async function runTutorial(
     return stdout
   }
   async function begin(line: string, ready: string): Promise<Running> {
-    const child = spawn(...plainly('sh', ['-c', `exec env ${line}`]), { cwd, env })
+    const child = spawn(...withoutTapHooks('sh', ['-c', `exec env ${line}`]), { cwd, env })
     let output = ''
     for (const stream of [child.stdout, child.stderr]) stream.on('data', chunk => (output += String(chunk)))
     const ended = new Promise<void>(resolve => child.once('exit', () => resolve()))

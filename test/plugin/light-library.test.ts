@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 const library = new URL('../../src/index.ts', import.meta.url).href
 
@@ -18,7 +18,7 @@ t.test('the library without a node loads no mesh, no database and no server', as
     })
     await import(${JSON.stringify(library)})`
   const args = ['--input-type=module', '--eval', program]
-  const { stdout } = await promisify(execFile)(...plainly(process.execPath, args))
+  const { stdout } = await promisify(execFile)(...withoutTapHooks(process.execPath, args))
   const modules = stdout.trim().split('\n')
   t.ok(modules.includes(library), 'what is loaded is seen')
   t.strictSame(

@@ -6,8 +6,8 @@ import { basename, dirname, join, relative } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { directoryOf } from '../support/directory-of.ts'
-import { plainly } from '../support/plainly.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 /** The documents whose programs are files, each with its name. */
 const documents = [
@@ -50,7 +50,7 @@ async function compile(folder: string): Promise<string> {
   }
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(configuration))
   const tsc = join(root, 'node_modules', '.bin', 'tsc')
-  const ran = await promisify(execFile)(...plainly(tsc, ['-p', folder])).catch(
+  const ran = await promisify(execFile)(...withoutTapHooks(tsc, ['-p', folder])).catch(
     (error: { readonly stdout: string }) => error,
   )
   return ran.stdout

@@ -8,8 +8,8 @@ import { silentLog } from '../../src/core/log.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { directoryOf } from '../support/directory-of.ts'
-import { plainly } from '../support/plainly.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 t.setTimeout(300_000)
 const hooks = join(root, 'test', 'support', 'resolve-glyn-node.ts')
@@ -24,7 +24,7 @@ t.test('the programs of docs/library.md', async t => {
   }
   cpSync(join(root, 'examples', 'library'), join(folder, 'examples', 'library'), { recursive: true })
   const run = async (file: string, ...args: string[]): Promise<{ stdout: string; stderr: string }> =>
-    await promisify(execFile)(...plainly(process.execPath, ['--import', hooks, file, ...args]), {
+    await promisify(execFile)(...withoutTapHooks(process.execPath, ['--import', hooks, file, ...args]), {
       cwd: folder,
       timeout: 120_000,
     })
@@ -41,7 +41,9 @@ t.test('the programs of docs/library.md', async t => {
       "console.log('ready')",
     ]
     writeFileSync(join(folder, 'signals.ts'), program.join('\n'))
-    const child = spawn(...plainly(process.execPath, ['--import', hooks, 'signals.ts']), { cwd: folder })
+    const child = spawn(...withoutTapHooks(process.execPath, ['--import', hooks, 'signals.ts']), {
+      cwd: folder,
+    })
     t.teardown(() => child.kill('SIGKILL'))
     const ended = new Promise(resolve => child.once('exit', (code, signal) => resolve({ code, signal })))
     await new Promise(resolve => child.stdout.once('data', resolve))

@@ -13,7 +13,7 @@ import { createControlServer } from '../../src/server/control-server.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
 import { runCli } from '../support/memory-io.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const document = readFileSync(join(root, 'docs', 'pubsub.md'), 'utf8')
@@ -125,7 +125,7 @@ t.test('the snippets of docs/pubsub.md', async t => {
     // Here the same package is installed under its former name.
     writeFileSync(file, program.replace("'@libp2p/gossipsub'", "'@chainsafe/libp2p-gossipsub'"))
     const child = spawn(
-      ...plainly(process.execPath, [file, node.addresses()[0] ?? '', '/glyn/default/bank_events']),
+      ...withoutTapHooks(process.execPath, [file, node.addresses()[0] ?? '', '/glyn/default/bank_events']),
       { stdio: ['ignore', 'pipe', 'pipe'] },
     )
     t.teardown(() => child.kill('SIGKILL'))

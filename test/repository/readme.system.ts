@@ -7,8 +7,8 @@ import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { run } from '../../src/cli/main.ts'
 import { createFolder, createMemoryIo, type MemoryIo, runCli } from '../support/memory-io.ts'
-import { plainly } from '../support/plainly.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 t.setTimeout(600_000)
 const patienceMs = 120_000
@@ -166,7 +166,9 @@ t.test('the commands run', async t => {
 async function curl(t: Test, folder: string, line: string): Promise<void> {
   const isStream = line.includes('/v1/events')
   const command = `${line} --silent --show-error --fail --max-time ${isStream ? 2 : 30}`
-  const { stdout, code } = await promisify(execFile)(...plainly('sh', ['-c', command]), { cwd: folder }).then(
+  const { stdout, code } = await promisify(execFile)(...withoutTapHooks('sh', ['-c', command]), {
+    cwd: folder,
+  }).then(
     ({ stdout }) => ({ stdout, code: 0 }),
     (error: { readonly stdout: string; readonly code: number }) => error,
   )

@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'nod
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const configuration = ['biome.json', 'lint', '.dependency-cruiser.cjs', 'tsconfig.json', 'package.json']
@@ -25,7 +25,7 @@ function plant(folder: string, files: Readonly<Record<string, string>>): string 
 }
 
 function tool(folder: string, name: string, args: readonly string[]): unknown {
-  const { stdout, stderr } = spawnSync(...plainly(join(root, 'node_modules', '.bin', name), args), {
+  const { stdout, stderr } = spawnSync(...withoutTapHooks(join(root, 'node_modules', '.bin', name), args), {
     cwd: folder,
     encoding: 'utf8',
   })

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { sharedStoreClaims } from '../../src/testing/shared-store/check-shared-store.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const examples = join(root, 'examples', 'store')
@@ -30,7 +30,10 @@ function setUp(t: Test): string {
 }
 
 function run(folder: string, parameters: readonly string[]) {
-  const [program, rest] = plainly(process.execPath, ['--disable-warning=ExperimentalWarning', ...parameters])
+  const [program, rest] = withoutTapHooks(process.execPath, [
+    '--disable-warning=ExperimentalWarning',
+    ...parameters,
+  ])
   return spawnSync(program, rest, { cwd: folder, encoding: 'utf8' })
 }
 

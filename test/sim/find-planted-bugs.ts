@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import Table from 'cli-table3'
-import { endUsage, parseFlags } from '../support/parse-flags.ts'
+import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { plant } from './plant.ts'
 import { type PlantedBug, plantedBugs } from './planted-bugs.ts'
 import type { Search } from './seeds-until-found.ts'
@@ -22,11 +22,12 @@ const flags = parseFlags(usage, {
 })
 const names = plantedBugs.map(({ name }) => name)
 for (const name of flags.only) {
-  if (!names.includes(name)) endUsage(`--only ${name}: there is no such bug; allowed: ${names.join(', ')}`)
+  if (!names.includes(name))
+    exitWithUsageError(`--only ${name}: there is no such bug; allowed: ${names.join(', ')}`)
 }
 const jobs = Number(flags.jobs)
 if (!Number.isSafeInteger(jobs) || jobs < 1)
-  endUsage(`--jobs is ${flags.jobs}; allowed: a whole number from 1`)
+  exitWithUsageError(`--jobs is ${flags.jobs}; allowed: a whole number from 1`)
 
 interface Result extends Search {
   readonly bug: PlantedBug

@@ -1,7 +1,7 @@
 // The command line of the simulator. It runs one seed with a live trace, or many seeds in parallel.
 import { Worker } from 'node:worker_threads'
 import { planOf, simulate } from '../../src/testing/simulate.ts'
-import { endUsage, parseFlags } from '../support/parse-flags.ts'
+import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { rememberFailedSeed } from './failed-seeds.ts'
 import type { SeedDone } from './seed-worker.ts'
 import { isWorldName, worlds } from './worlds.ts'
@@ -32,7 +32,7 @@ const values = parseFlags(usage, {
 })
 const world = isWorldName(values.world)
   ? values.world
-  : endUsage(`--world is ${values.world}; allowed: ${Object.keys(worlds).join(', ')}`)
+  : exitWithUsageError(`--world is ${values.world}; allowed: ${Object.keys(worlds).join(', ')}`)
 
 if (values.seed !== undefined) await replay(wholeNumber('seed', values.seed))
 else if (values.seeds !== undefined) {
@@ -146,7 +146,7 @@ function printFailure({ seed, violation, story }: Pick<SeedDone, 'seed' | 'viola
 function wholeNumber(name: string, text: string): number {
   const number = Number(text)
   if (Number.isSafeInteger(number) && number > 0) return number
-  return endUsage(`--${name} is ${text}; allowed: a whole number above 0`)
+  return exitWithUsageError(`--${name} is ${text}; allowed: a whole number above 0`)
 }
 
 function print(line: string): void {

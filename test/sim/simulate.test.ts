@@ -69,7 +69,7 @@ t.test('a process that stands still takes in later what came meanwhile, a dead o
   process.clock.after(20, () => seen.push(`timer at ${time.now()}`))
   process.clock.after(200, () => seen.push('dead'))
   process.pause()
-  process.take(() => seen.push('message'))
+  process.deliver(() => seen.push('message'))
   time.after(50, () => process.resume())
   time.after(90, () => process.kill())
   await time.run(() => false)

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 export interface Child {
   readonly process: ChildProcess
@@ -29,7 +29,7 @@ export function runChild(
     file,
     ...options.arguments,
   ]
-  const child = spawn(...plainly(program, rest), { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(...withoutTapHooks(program, rest), { stdio: ['ignore', 'pipe', 'pipe'] })
   const lines: string[] = []
   let errors = ''
   let isOver = false

@@ -9,7 +9,7 @@ import Database from 'better-sqlite3'
 import t from 'tap'
 import { sharedSqliteStore } from '../../src/store/sqlite/shared/shared-sqlite-store.ts'
 import { checkClaim, sharedStoreClaims } from '../../src/testing/shared-store/check-shared-store.ts'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { binding, checkFewAmongMany, deposit } from './shared-appends.ts'
 import { checkThreeProcesses } from './three-processes.ts'
 
@@ -55,7 +55,12 @@ t.test('what was acknowledged is there after kill -9', async t => {
   const script = fileURLToPath(new URL('./append-until-killed.ts', import.meta.url))
   for (let round = 0; round < 3; round += 1) {
     const child = spawn(
-      ...plainly(process.execPath, ['--disable-warning=ExperimentalWarning', script, path, `${round}`]),
+      ...withoutTapHooks(process.execPath, [
+        '--disable-warning=ExperimentalWarning',
+        script,
+        path,
+        `${round}`,
+      ]),
       {
         stdio: ['ignore', 'pipe', 'inherit'],
       },

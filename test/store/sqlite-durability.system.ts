@@ -6,7 +6,7 @@ import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import { startWriterClient } from '../../src/store/sqlite/writer-client.ts'
-import { countHeld } from '../support/let-go.ts'
+import { countRetained } from '../support/count-retained.ts'
 import { batchOf, createChain } from './entries.ts'
 import { runChild } from './run-child.ts'
 
@@ -144,7 +144,7 @@ t.test('what is durable is let go, also when something always waits', async t =>
     thread: new URL('./lagging-thread.ts', import.meta.url),
   })
   let before = client.write(batchOf({}))
-  const held = await countHeld(100, async () => {
+  const held = await countRetained(100, async () => {
     const ofTheWrite = {}
     const durable = Object.assign(before, { ofTheWrite })
     before = client.write(batchOf({}))

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Test } from 'tap'
-import { plainly } from '../support/plainly.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 const script = fileURLToPath(new URL('./append-and-follow.ts', import.meta.url))
 const callsEach = 25
@@ -14,7 +14,7 @@ const names = ['a', 'b', 'c']
 export async function checkThreeProcesses(t: Test, place: string): Promise<void> {
   const children = names.map(name => {
     const child = spawn(
-      ...plainly(process.execPath, [
+      ...withoutTapHooks(process.execPath, [
         '--disable-warning=ExperimentalWarning',
         script,
         place,

@@ -60,7 +60,7 @@ export function createMemoryIo(
   }
 }
 
-export interface Ran {
+export interface CliResult {
   readonly code: number
   readonly out: string
   readonly err: string
@@ -71,7 +71,7 @@ export async function runCli(
   cwd: string,
   argv: readonly string[],
   options: Parameters<typeof createMemoryIo>[1] = {},
-): Promise<Ran> {
+): Promise<CliResult> {
   const io = createMemoryIo(cwd, options)
   const code = await run(argv, io)
   return { code, out: io.out(), err: io.err() }

@@ -15,12 +15,12 @@ export function parseFlags<T extends Options>(usage: string, options: T): Values
   } catch (error) {
     if (!(error instanceof TypeError) || !('code' in error)) throw error
     const known = Object.keys(options).map(name => `--${name}`)
-    return endUsage(`${error.message.split('. ')[0]}; allowed: ${[...known, '--help'].join(', ')}`)
+    return exitWithUsageError(`${error.message.split('. ')[0]}; allowed: ${[...known, '--help'].join(', ')}`)
   }
 }
 
 /** Prints a usage error and exits with 2. */
-export function endUsage(message: string): never {
+export function exitWithUsageError(message: string): never {
   process.stderr.write(`${message}\n`)
   return process.exit(2)
 }

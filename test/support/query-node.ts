@@ -8,7 +8,7 @@ import { silentLog } from '../../src/core/log.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import type { NodeOptions } from '../../src/options/node-options.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
-import { createFolder, type Ran, runCli } from './memory-io.ts'
+import { type CliResult, createFolder, runCli } from './memory-io.ts'
 
 /** A till accepts any amount. `Poison` produces an event at which the test queries fail. */
 const till = `
@@ -27,7 +27,7 @@ export interface QueryNode {
   readonly folder: string
   readonly url: string
   /** Runs the CLI with these arguments. */
-  cli(argv: readonly string[], options?: Parameters<typeof runCli>[2]): Promise<Ran>
+  cli(argv: readonly string[], options?: Parameters<typeof runCli>[2]): Promise<CliResult>
 }
 
 /** Starts a node, and closes it when the test ends. */

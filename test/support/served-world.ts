@@ -12,7 +12,7 @@ import { createNodeHandle } from '../../src/testing/cluster/node-handle.ts'
 import { createVirtualWorld } from '../../src/testing/cluster/virtual-world.ts'
 import { pause } from '../../src/time/waiting.ts'
 import { openPackedStore } from '../store/packed-store.ts'
-import { createFolder, type Ran, runCli } from './memory-io.ts'
+import { type CliResult, createFolder, runCli } from './memory-io.ts'
 import { seed } from './seed.ts'
 import { createVirtualBucket } from './virtual-bucket.ts'
 
@@ -49,6 +49,6 @@ export async function createServedWorld(t: Test) {
       await drive(world.stop(name))
     },
     advance: (ms: number): Promise<void> => drive(pause(world.clock, ms)),
-    cli: (line: string): Promise<Ran> => runCli(cwd, line.split(' ')),
+    cli: (line: string): Promise<CliResult> => runCli(cwd, line.split(' ')),
   }
 }

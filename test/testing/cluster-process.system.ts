@@ -5,14 +5,14 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { plainly } from '../support/plainly.ts'
 import { root } from '../support/snippets.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 const hooks = join(root, 'test', 'support', 'resolve-glyn-node.ts')
 const urlOf = (path: string): string => JSON.stringify(pathToFileURL(join(root, path)).href)
 
 async function runNode(args: readonly string[]): Promise<string> {
-  const command = plainly(process.execPath, ['--import', hooks, ...args])
+  const command = withoutTapHooks(process.execPath, ['--import', hooks, ...args])
   return (await promisify(execFile)(...command, { timeout: 60_000 })).stdout
 }
 

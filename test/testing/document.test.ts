@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { directoryOf } from '../support/directory-of.ts'
-import { plainly } from '../support/plainly.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 t.test('docs/testing.md: given, when, then', async t => {
   const folder = directoryOf(t)
@@ -29,7 +29,7 @@ t.test('docs/testing.md: given, when, then', async t => {
   const hooks = join(root, 'test', 'support', 'resolve-glyn-node.ts')
   for (const file of files) {
     const args = ['--import', hooks, '--test-reporter=tap', join(folder, file)]
-    const { stdout } = await promisify(execFile)(...plainly(process.execPath, args)).catch(
+    const { stdout } = await promisify(execFile)(...withoutTapHooks(process.execPath, args)).catch(
       (error: { readonly stdout: string }) => error,
     )
     t.match(stdout, /^# fail 0$/m, stdout)

@@ -1,7 +1,7 @@
 // `status` shows the node, its cluster, its queries, handlers and processes, and their problems.
 import { Command } from 'commander'
+import { describeProblems } from '../../api/describe-problems.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
-import { problemWords } from '../../api/problem-words.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -63,7 +63,7 @@ const labels = { critical: 'problem:', warning: 'problem:', info: 'problem:', pa
 /** Lists each problem with its remedy below it. */
 function formatProblems(io: Io, status: NodeStatus): string {
   const paint = createPaint(io, io.stdout)
-  const descriptions = problemWords(status, Date.now())
+  const descriptions = describeProblems(status, Date.now())
   const fine =
     descriptions.length > 0
       ? []

@@ -16,7 +16,7 @@ import {
   removedEventType,
 } from '../../core/system-types.ts'
 import { reactedType } from '../../readers/process/process-aggregate.ts'
-import { checkpointKey, checkpointType } from '../../readers/reactions/checkpoint-aggregate.ts'
+import { checkpointPartKey, checkpointType } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { decodeRecord } from '../../store/record-codec.ts'
 import type { BackupHeader, BackupSummary, Gap } from './backup-contents.ts'
 import { type BackupProgress, readToEnd } from './save-backup.ts'
@@ -158,8 +158,8 @@ function addRecord(
   // Checkpoints are stored in numbered parts, and the search for the newest part relies on there being no missing number.
   if (aggregate.type === checkpointType)
     for (let part = Number(aggregate.id.split('.')[1]) - 1; part > 0; part -= 1) {
-      if (survey.streams.has(aggregateName(checkpointKey(partition, part)))) break
-      expect(checkpointKey(partition, part), 2)
+      if (survey.streams.has(aggregateName(checkpointPartKey(partition, part)))) break
+      expect(checkpointPartKey(partition, part), 2)
     }
   const stream = expect(aggregate, firstSequence)
   stream.sequence = firstSequence + events.length - 1

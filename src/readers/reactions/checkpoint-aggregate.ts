@@ -12,7 +12,7 @@ import type { ReactionLog } from './reaction.ts'
 export const checkpointType = `${systemPrefix}reactions`
 
 /** The aggregate lives in the partition that it describes, not where its key hashes. Parts are numbered from 1. */
-export const checkpointKey = (partition: number, part: number): AggregateKey => ({
+export const checkpointPartKey = (partition: number, part: number): AggregateKey => ({
   type: checkpointType,
   id: `${partition}.${part}`,
 })
@@ -157,7 +157,7 @@ export async function readPart(
   const state = emptyCheckpoint()
   for (let sequence = 0; ; ) {
     const range = { partition, fromSequence: sequence + 1, throughIndex, limit: pageEntries }
-    const rows = await store.readAggregate(checkpointKey(partition, part), range)
+    const rows = await store.readAggregate(checkpointPartKey(partition, part), range)
     if (rows.length === 0) return { state, sequence }
     for (const row of rows) {
       applyChange(state, JSON.parse(row.data) as CheckpointChange)
@@ -175,7 +175,7 @@ export async function lastPart(
 ): Promise<number> {
   const has = async (part: number): Promise<boolean> => {
     const range = { partition, fromSequence: 1, throughIndex, limit: 1 }
-    return (await store.readAggregate(checkpointKey(partition, part), range)).length > 0
+    return (await store.readAggregate(checkpointPartKey(partition, part), range)).length > 0
   }
   let low = 1
   while (await has(low * 2)) low *= 2
@@ -202,7 +202,7 @@ export async function firstPosition(
   ): Promise<number | undefined> {
     for (let fromSequence = 1; ; fromSequence += pageEntries) {
       const range = { partition, fromSequence, throughIndex, limit: pageEntries }
-      const rows = await store.readAggregate(checkpointKey(partition, part), range)
+      const rows = await store.readAggregate(checkpointPartKey(partition, part), range)
       for (const row of rows) {
         // Most entries hold only timers. The entry that completes the initial state also has positions.
         if (!row.data.includes('"positions":')) continue

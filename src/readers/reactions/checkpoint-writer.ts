@@ -7,7 +7,7 @@ import {
   type Checkpoint,
   type CheckpointChange,
   changesOf,
-  checkpointKey,
+  checkpointPartKey,
 } from './checkpoint-aggregate.ts'
 import { type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 
@@ -65,7 +65,7 @@ export function createCheckpointWriter(init: CheckpointWriterInit): CheckpointWr
   async function propose(change: CheckpointChange): Promise<void> {
     written += 1
     const envelope = {
-      aggregate: checkpointKey(partition, part),
+      aggregate: checkpointPartKey(partition, part),
       command: { type: 'Checkpoint', data: epoch === undefined ? change : { ...change, epoch } },
       commandId: `${ownIdPrefix}checkpoint/${scope}${partition}/${leadership}.${written}`,
       metadata: {},

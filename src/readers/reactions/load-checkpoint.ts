@@ -4,7 +4,7 @@
 import { ownIdPrefix } from '../../core/system-types.ts'
 import type { Truncation } from '../../store/shared-log.ts'
 import { nextTurn } from '../../time/waiting.ts'
-import { checkpointKey, type Loss, lastPart, readPart, resumedKey } from './checkpoint-aggregate.ts'
+import { checkpointPartKey, type Loss, lastPart, readPart, resumedKey } from './checkpoint-aggregate.ts'
 import type { CheckpointPositions } from './checkpoint-keys.ts'
 import type { KnownCheckpoint } from './checkpoint-writer.ts'
 import type { CheckpointerInit } from './checkpointer.ts'
@@ -47,7 +47,7 @@ export async function loadCheckpoint(init: LoadInit): Promise<LoadedCheckpoint> 
 async function readKnown({ environment, partition, commitIndex }: LoadInit): Promise<KnownCheckpoint> {
   const { store, clock } = environment
   // This throws until everything that earlier leaders wrote is readable here.
-  await environment.load(partition, checkpointKey(partition, 1))
+  await environment.load(partition, checkpointPartKey(partition, 1))
   const throughIndex = commitIndex()
   const last = await lastPart(store, partition, throughIndex)
   for (let part = last; ; part -= 1) {
@@ -76,7 +76,7 @@ async function openLoss(init: LoadInit, { state, part }: KnownCheckpoint): Promi
     Object.entries(state.positions).map(([key, index]) => [key, Math.min(index, keptIndex)]),
   )
   await environment.execute(partition, {
-    aggregate: checkpointKey(partition, part),
+    aggregate: checkpointPartKey(partition, part),
     // This epoch exceeds all lost ones, which fences off their late checkpoints.
     command: { type: 'Checkpoint', data: { positions, lost, epoch: timeMs } },
     commandId: `${ownIdPrefix}lost/${environment.checkpointScope?.() ?? ''}${partition}/${timeMs}`,

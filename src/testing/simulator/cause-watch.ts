@@ -8,9 +8,9 @@ import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { causationName, isSystemType } from '../../core/system-types.ts'
 import { parseToken } from '../../core/token.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
-import type { CommitOracle } from './canon.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 import { followOrder } from './order-watch.ts'
-import type { About } from './story.ts'
+import type { TraceSubject } from './trace.ts'
 
 export interface CauseWatch {
   /** The rows of one command were committed. */
@@ -28,7 +28,7 @@ export function createCauseWatch(init: {
   readonly refusedBecauseOf: (commandId: string) => string | undefined
   /** Returns the position token that a client sent with this command. */
   readonly afterOf: (aggregate: AggregateKey, commandId: string) => string | undefined
-  readonly violated: (text: string, about: About) => void
+  readonly violated: (text: string, about: TraceSubject) => void
 }): CauseWatch {
   const { now, violated } = init
   const committedMs = new Map<string, number>()

@@ -3,7 +3,7 @@
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { claimsOf } from '../../core/claims.ts'
-import { type AggregateHistory, hasEnded } from './canon.ts'
+import { type AggregateHistory, hasEnded } from './commit-oracle.ts'
 
 interface Holding {
   readonly by: string

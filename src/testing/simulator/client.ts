@@ -23,7 +23,7 @@ import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'
 import { isKeyStoreFailure } from './simulated-disk.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
-import type { About, Trace } from './story.ts'
+import type { Trace, TraceSubject } from './trace.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** The command options of a node, plus a limit on the number of attempts. */
@@ -92,7 +92,7 @@ export interface ClientInit {
   readonly nodes: () => readonly SimulatedNode[]
   /** The delay of the next request. The client may time out before the request arrives. */
   readonly requestDelayMs: () => number
-  readonly violated: (text: string, about: About) => void
+  readonly violated: (text: string, about: TraceSubject) => void
 }
 
 const timeoutMsMin = 300
@@ -105,7 +105,7 @@ export interface ClientHandle extends SimulatedClient {
   /** Retries every abandoned command until its outcome is known. */
   settle(): Promise<void>
   /** Reports an error of the workload as a violation, unless it concerns an abandoned command or removed events. */
-  complain(error: unknown): void
+  reportError(error: unknown): void
 }
 
 export function createClient(init: ClientInit): ClientHandle {
@@ -241,7 +241,7 @@ export function createClient(init: ClientInit): ClientHandle {
           },
         )
     },
-    complain(error) {
+    reportError(error) {
       if (!hasCode(error, 'OUTCOME_UNKNOWN') && !isPermanent(error))
         init.violated(`the workload failed: ${String(error)}`, {})
     },

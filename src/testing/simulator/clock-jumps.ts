@@ -2,7 +2,7 @@
 // choices of a seed.
 import type { Dice } from './seeded-random.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { Trace } from './story.ts'
+import type { Trace } from './trace.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const pauseMsMax = 600

@@ -6,7 +6,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { differenceOf } from './event-watch.ts'
-import type { About } from './story.ts'
+import type { TraceSubject } from './trace.ts'
 
 export interface ConsumerWatch {
   /** The events of one command were committed. */
@@ -35,7 +35,7 @@ export function createConsumerWatch(init: {
   readonly now: () => number
   /** The event was committed before a restore. The backup decides whether it is delivered again. */
   readonly isRestored: (row: StoredEvent) => boolean
-  readonly violated: (text: string, about: About) => void
+  readonly violated: (text: string, about: TraceSubject) => void
 }): ConsumerWatch {
   const streams = new Map<string, Stream>()
   /** By event id: its index in its stream. */

@@ -10,12 +10,12 @@ import type { Placement } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { RaftStatus } from '../../raft/raft.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import { type CommitOracle, sameBytes } from './canon.ts'
+import { type CommitOracle, sameBytes } from './commit-oracle.ts'
 import { dueTo, type FeedReader, handledBy, parkedBy } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import { decryptRow, decryptSnapshot } from './simulated-keys.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { About } from './story.ts'
+import type { TraceSubject } from './trace.ts'
 
 export interface ConvergenceInit {
   readonly oracle: CommitOracle
@@ -33,7 +33,9 @@ export interface ConvergenceInit {
 type Nodes = Pick<ConvergenceInit, 'nodes' | 'gone' | 'partitions'>
 
 /** Describes the first difference from the wanted placement, or returns null. Clients may still be active. */
-export function findMisplacement(init: Nodes): { readonly text: string; readonly about: About } | null {
+export function findMisplacement(
+  init: Nodes,
+): { readonly text: string; readonly about: TraceSubject } | null {
   const { nodes, partitions } = init
   for (const { peerId, state, failure } of nodes) {
     if (state !== 'ready')
@@ -63,7 +65,9 @@ export function findMisplacement(init: Nodes): { readonly text: string; readonly
 }
 
 /** Describes the first thing that has not converged, or returns null. */
-export function findPending(init: ConvergenceInit): { readonly text: string; readonly about: About } | null {
+export function findPending(
+  init: ConvergenceInit,
+): { readonly text: string; readonly about: TraceSubject } | null {
   const { oracle, nodes, partitions } = init
   const misplaced = findMisplacement(init)
   if (misplaced !== null) return misplaced
@@ -169,7 +173,7 @@ const names = (ids: readonly string[]): string => ids.map(peerIdOf).join(', ') |
 /** Describes the first replica or read model of a converged cluster that differs from the oracle, or returns null. */
 export function findDifference(
   init: ConvergenceInit,
-): { readonly text: string; readonly about: About } | null {
+): { readonly text: string; readonly about: TraceSubject } | null {
   const { oracle, nodes, partitions, queries } = init
   for (const node of nodes) {
     for (let partition = controllerPartition; partition <= partitions; partition += 1) {
@@ -220,7 +224,7 @@ function findLogDifference(
 function findStoreDifference(
   { oracle, aggregates }: ConvergenceInit,
   { peerId, disk, parts }: SimulatedNode,
-): { readonly text: string; readonly about: About } | null {
+): { readonly text: string; readonly about: TraceSubject } | null {
   for (const { key, partition, events, states } of oracle.aggregates()) {
     if (parts?.isLocal(partition) !== true) continue
     const about = { partition, aggregate: aggregateName(key) }

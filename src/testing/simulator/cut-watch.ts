@@ -3,8 +3,8 @@
 import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import type { CommitOracle } from './canon.ts'
-import type { About } from './story.ts'
+import type { CommitOracle } from './commit-oracle.ts'
+import type { TraceSubject } from './trace.ts'
 
 /** At most twenty cuts are written per second. The margin allows for a fast clock. */
 const paceMsMin = 45
@@ -19,7 +19,7 @@ export interface CutWatch {
   /** Starts the checks. Everything that was committed so far came from a backup. */
   begin(): void
   /** Marks this list of cuts as the active one, and checks that it refers only to committed entries. */
-  counts(list: string): void
+  activate(list: string): void
   /** Returns the last index that the newest list of cuts covers, or undefined if there is no cut. */
   reachOf(partition: number): number | undefined
 }
@@ -31,7 +31,7 @@ export function createCutWatch(init: {
   readonly isAskedFor: boolean
   /** Returns a member whose release does not support cuts. */
   readonly olderMember: () => string | undefined
-  readonly violated: (text: string, about: About) => void
+  readonly violated: (text: string, about: TraceSubject) => void
 }): CutWatch {
   const { oracle, now } = init
   const report = (text: string): void => init.violated(text, { partition: cutsPartition })
@@ -110,7 +110,7 @@ export function createCutWatch(init: {
     begin() {
       hasBegun = true
     },
-    counts(id) {
+    activate(id) {
       isAsked = true
       if (id === list) checkCommitted('the list of cuts that goes on', reached)
     },

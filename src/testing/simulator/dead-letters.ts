@@ -5,7 +5,7 @@ import { isGlynError } from '../../core/errors.ts'
 import { type RefusedCommands, refusedType } from '../../readers/dead-letters/refused-commands.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
-import type { CommitOracle } from './canon.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 import type { Fleet } from './fleet.ts'
 import type { Dice } from './seeded-random.ts'
 

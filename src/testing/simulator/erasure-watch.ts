@@ -17,12 +17,12 @@ import { referenceOf } from '../../store/event-cipher.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { forgettableSubjects, idsOfSubject, person, secretPrefix, subjectOfId } from '../erasure-setup.ts'
-import type { CommitOracle } from './canon.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 import type { Fleet } from './fleet.ts'
 import { createOperator, type OperatorInit } from './operator.ts'
 import { convergenceMsMax } from './phases.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { About, Trace } from './story.ts'
+import type { Trace, TraceSubject } from './trace.ts'
 
 const options = { timeoutMs: 2000 }
 const forgetPauseMsMax = 1500
@@ -54,7 +54,7 @@ export function createErasureWatch(
     readonly trace: Trace
     readonly restoredKeys: readonly KnownKeys[]
     readonly isRestored: (row: StoredEvent) => boolean
-    readonly violated: (text: string, about?: About) => void
+    readonly violated: (text: string, about?: TraceSubject) => void
   },
 ): ErasureWatch {
   const { dice, trace, violated } = init

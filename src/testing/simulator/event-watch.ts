@@ -9,13 +9,13 @@ import type { Positions } from '../../core/position.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { formatToken } from '../../core/token.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import type { CommitOracle } from './canon.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 import { followOrder } from './order-watch.ts'
-import type { About } from './story.ts'
+import type { TraceSubject } from './trace.ts'
 
 export interface EventWatchInit {
   readonly oracle: CommitOracle
-  readonly violated: (text: string, about: About) => void
+  readonly violated: (text: string, about: TraceSubject) => void
   /** Decides at random whether to inject an error into the query's code. */
   readonly mayThrow: () => boolean
 }
@@ -66,7 +66,7 @@ export class FeedReader {
   #dueInOrder: (() => readonly StoredEvent[]) | undefined
   readonly isInOrder: boolean
   /** The position token from which the reader resumes. Null until it has started. */
-  place: string | null = null
+  checkpoint: string | null = null
 
   constructor(name: string, init: EventWatchInit & { readonly kind: ReaderKind }) {
     this.#name = name
@@ -82,7 +82,7 @@ export class FeedReader {
     for (const partition of positions.keys())
       this.#read.set(partition, oracle.events(partition).filter(event => !isAfter(event)).length)
     if (this.isInOrder) this.#dueInOrder = followOrder(oracle, events => events.filter(isAfter))
-    this.place = positions.size === 0 ? 'start' : formatToken(positions)
+    this.checkpoint = positions.size === 0 ? 'start' : formatToken(positions)
   }
 
   reads(event: EventEnvelope): void {
@@ -106,7 +106,7 @@ export class FeedReader {
   /** Returns the number of events that the reader has not received yet. */
   lag(partitions: number): number {
     let lag = 0
-    for (let partition = 1; partition <= partitions && this.place !== null; partition += 1) {
+    for (let partition = 1; partition <= partitions && this.checkpoint !== null; partition += 1) {
       lag += this.#init.oracle.events(partition).length - (this.#read.get(partition) ?? 0)
     }
     return lag
@@ -123,7 +123,7 @@ export class FeedReader {
 export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on: string }): AnyQuery {
   const { oracle, on } = init
   const dueIn = followOrderingKeys(query, oracle)
-  const dueInOrder = hasOneOrder(query)
+  const dueInOrder = hasGlobalOrder(query)
     ? followOrder(oracle, events => dueTo(query, oracle, events.flatMap(oracle.toCurrent)))
     : undefined
   return {
@@ -171,7 +171,7 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
 }
 
 /** A query that parks events has no fixed order, because each node retries them at a different time. */
-export const hasOneOrder = ({ order, onError }: AnyQuery): boolean =>
+export const hasGlobalOrder = ({ order, onError }: AnyQuery): boolean =>
   order === 'cluster' && onError !== 'park'
 
 /**

@@ -55,7 +55,7 @@ export function startFeedReader(init: FeedReaderInit): void {
     isCurrent: () => boolean,
   ): Promise<boolean> {
     const { api, parts } = running
-    const checkpoint = reader.place ?? beginIn(parts.feed.heads())
+    const checkpoint = reader.checkpoint ?? beginIn(parts.feed.heads())
     if (checkpoint === null) return false
     // Sometimes the reader keeps only its positions, without the id of the order that they belong to.
     const from = dice.chance(0.5) ? checkpoint : checkpoint.replace(/@\w+/, '')
@@ -67,10 +67,10 @@ export function startFeedReader(init: FeedReaderInit): void {
         if (!isCurrent()) return false
         reader.reads(event)
         init.onEvent(event)
-        reader.place = batch.places[at] ?? reader.place
+        reader.checkpoint = batch.places[at] ?? reader.checkpoint
       }
       if (!isCurrent()) return false
-      reader.place = batch.end
+      reader.checkpoint = batch.end
       // A reader can be interrupted after any batch, not only while it waits.
       if (dice.chance(0.1)) return true
     }
@@ -85,7 +85,7 @@ export function startFeedReader(init: FeedReaderInit): void {
     reader.begin(
       new Map([...heads].map(([id, head]) => [id, dice.chance(0.5) ? head : dice.integer(0, head)])),
     )
-    return reader.place
+    return reader.checkpoint
   }
 
   connect()

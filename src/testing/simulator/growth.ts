@@ -3,7 +3,7 @@
 import { placeableNodes } from '../../cluster/cluster-state.ts'
 import type { Dice } from './seeded-random.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
-import type { Trace } from './story.ts'
+import type { Trace } from './trace.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** The size of the cluster after one step of growing or shrinking. */

@@ -20,9 +20,9 @@ import { forgottenEventType, removedEventType } from '../../core/system-types.ts
 import type { Configuration } from '../../raft/configuration.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { type AggregateHistory, type CommitOracle, hasEnded, sameBytes } from './canon.ts'
 import { ClaimWatch } from './claim-watch.ts'
-import type { About } from './story.ts'
+import { type AggregateHistory, type CommitOracle, hasEnded, sameBytes } from './commit-oracle.ts'
+import type { TraceSubject } from './trace.ts'
 
 export interface LedgerInit {
   readonly oracle: CommitOracle
@@ -39,11 +39,11 @@ export interface LedgerInit {
    * appended.
    */
   readonly configurationsFrom: (partition: number, index: number) => readonly Configuration[]
-  readonly violated: (text: string, about: About) => void
+  readonly violated: (text: string, about: TraceSubject) => void
 }
 
 /** What was known when a request was sent. */
-export interface Asked {
+export interface RequestSnapshot {
   readonly aggregate: AggregateKey
   /** The peer id of the node that received the request. */
   readonly of: string
@@ -107,7 +107,7 @@ export class Ledger {
   afterOf = (aggregate: AggregateKey, commandId: string): string | undefined =>
     this.#sent.get(keyOf(aggregate, commandId))?.after
 
-  sends(envelope: CommandEnvelope, of: string): Asked {
+  sends(envelope: CommandEnvelope, of: string): RequestSnapshot {
     const { aggregate, commandId } = envelope
     const key = keyOf(aggregate, commandId)
     const sent = this.#sent.get(key) ?? { attempts: 0, commands: new Set(), after: envelope.after }
@@ -130,7 +130,7 @@ export class Ledger {
     this.#contexts.set(key, contexts)
   }
 
-  reads(aggregate: AggregateKey, of: string): Asked {
+  reads(aggregate: AggregateKey, of: string): RequestSnapshot {
     return { aggregate, of, seen: this.seenOf(aggregate), wasCommitted: false, moment: this.#claims.now }
   }
 
@@ -160,7 +160,7 @@ export class Ledger {
     }
   }
 
-  answered(envelope: CommandEnvelope, asked: Asked, outcome: Outcome): void {
+  answered(envelope: CommandEnvelope, asked: RequestSnapshot, outcome: Outcome): void {
     if (outcome.type === 'rejected') this.#rejected(envelope, asked, outcome)
     else if (outcome.events.length === 0) this.#acceptedWithoutEvents(envelope, asked, outcome)
     else this.#acceptedWithEvents(envelope, asked, outcome)
@@ -199,7 +199,7 @@ export class Ledger {
     return text === undefined ? undefined : { ...(JSON.parse(text) as ToDecide), commandId }
   }
 
-  loaded(asked: Asked, loaded: Pick<LoadedState, 'sequence' | 'state'>): void {
+  loaded(asked: RequestSnapshot, loaded: Pick<LoadedState, 'sequence' | 'state'>): void {
     const { aggregate } = asked
     const history = this.#historyOf(aggregate)
     const name = `${aggregateName(aggregate)}, asked of ${asked.of},`
@@ -228,7 +228,7 @@ export class Ledger {
     this.saw(aggregate, sequence)
   }
 
-  #acceptedWithEvents(envelope: CommandEnvelope, asked: Asked, outcome: Accepted): void {
+  #acceptedWithEvents(envelope: CommandEnvelope, asked: RequestSnapshot, outcome: Accepted): void {
     const { aggregate, commandId } = envelope
     const { partition, index } = outcome.position
     const subject = `command ${commandId} of ${aggregateName(aggregate)}`
@@ -267,7 +267,7 @@ export class Ledger {
     this.saw(aggregate, outcome.sequence)
   }
 
-  #acceptedWithoutEvents(envelope: CommandEnvelope, asked: Asked, outcome: Accepted): void {
+  #acceptedWithoutEvents(envelope: CommandEnvelope, asked: RequestSnapshot, outcome: Accepted): void {
     const { aggregate, commandId } = envelope
     if (asked.wasCommitted) {
       this.#violated(
@@ -285,7 +285,7 @@ export class Ledger {
     this.saw(aggregate, Math.min(outcome.sequence, this.#historyOf(aggregate)?.events.length ?? 0))
   }
 
-  #rejected(envelope: CommandEnvelope, asked: Asked, outcome: Rejected): void {
+  #rejected(envelope: CommandEnvelope, asked: RequestSnapshot, outcome: Rejected): void {
     const { aggregate, commandId } = envelope
     if (asked.wasCommitted) {
       this.#violated(
@@ -339,7 +339,7 @@ export class Ledger {
    */
   #checkDecision(
     envelope: CommandEnvelope,
-    asked: Asked,
+    asked: RequestSnapshot,
     how: string,
     fits: (decided: ReturnType<typeof decide>) => boolean,
   ): void {

@@ -4,7 +4,7 @@ import type { Dice } from './seeded-random.ts'
 import { healthyDisk } from './simulated-disk.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { Trace } from './story.ts'
+import type { Trace } from './trace.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** All kinds of faults that the simulator can inject. */

@@ -8,9 +8,9 @@ import { silentLog } from '../../core/log.ts'
 import { eventSource } from '../../features/queries/index.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
-import type { CommitOracle } from './canon.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 import type { CutWatch } from './cut-watch.ts'
-import { digestOf, hasOneOrder } from './event-watch.ts'
+import { digestOf, hasGlobalOrder } from './event-watch.ts'
 import type { Fleet } from './fleet.ts'
 import { convergenceMsMax, type Phases } from './phases.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
@@ -18,7 +18,7 @@ import type { Dice } from './seeded-random.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { RunningNode } from './simulated-node.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
-import type { About, Trace } from './story.ts'
+import type { Trace, TraceSubject } from './trace.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 const noticedMsMax = 2000
@@ -38,13 +38,13 @@ export interface OrderPhases {
    * Disconnects the replicas of one partition for a while, and checks that the others make progress. `visit` starts
    * extra clients.
    */
-  standStill(visit: () => void): Promise<void>
+  stallPartition(visit: () => void): Promise<void>
   /** Checks that every node, and a newly built read model, has handled the same events in the same order. */
   rebuild(): Promise<void>
   /** Rebuilds these queries, and checks that the table named after each query has the same rows as on the nodes. */
   rebuildRows(names: readonly string[]): Promise<void>
   /** Checks that a position token from the global order of another cluster is refused. */
-  refusePlace(token: string): Promise<void>
+  checkRefusesToken(token: string): Promise<void>
 }
 
 export function createOrderPhases(init: {
@@ -60,7 +60,7 @@ export function createOrderPhases(init: {
   readonly phases: Pick<Phases, 'converge' | 'runUntil'>
   /** Returns the watched queries. `on` names their host in violations. */
   readonly queriesOf: (on: string) => readonly AnyQuery[]
-  readonly violated: (text: string, about?: About) => void
+  readonly violated: (text: string, about?: TraceSubject) => void
   readonly isViolated: () => boolean
 }): OrderPhases {
   const { plan, dice, time, trace, fleet, oracle, cuts, reactions, phases, violated, isViolated } = init
@@ -98,7 +98,7 @@ export function createOrderPhases(init: {
       if ((cuts.reachOf(partition) ?? 0) < index)
         violated(`no cut reaches ${partition}:${index} while partition ${stalled} stands still`)
     await pass(readMsMax)
-    const ordered = init.queriesOf('').filter(hasOneOrder)
+    const ordered = init.queriesOf('').filter(hasGlobalOrder)
     for (const { peerId, running } of fleet.ready())
       for (const { name, state, positions } of running?.queries.status() ?? []) {
         const isBlocked = ends.some(([partition, index]) => (positions[partition] ?? 0) < index)
@@ -178,7 +178,7 @@ export function createOrderPhases(init: {
       )
     },
 
-    async standStill(visit) {
+    async stallPartition(visit) {
       await waitUntil('the order begins', () => (cuts.reachOf(cutsPartition) === undefined ? 'no cut' : null))
       // If another partition had no leader, two partitions would be stalled.
       await waitUntil('all partitions are led', () => (partitions.every(isLed) ? null : 'one is not'))
@@ -198,10 +198,10 @@ export function createOrderPhases(init: {
       trace.record('its replicas hear each other again', { partition: stalled })
     },
 
-    rebuild: () => rebuild(hasOneOrder, digestOf),
+    rebuild: () => rebuild(hasGlobalOrder, digestOf),
     rebuildRows: names => rebuild(({ name }) => names.includes(name), rowsOf),
 
-    refusePlace: from =>
+    checkRefusesToken: from =>
       perform('to go on at a place from before the restore', async ({ api }) => {
         try {
           await api.subscribe({ from, until: 'now', order: 'cluster' })[Symbol.asyncIterator]().next()

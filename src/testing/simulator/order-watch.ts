@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { cutsAggregate, cutsPartition, type Reach, toCut } from '../../core/event-order.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import type { CommitOracle } from './canon.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 
 /**
  * Returns a function that lists the expected events in global order. The list grows with each cut. `wanted` filters the

@@ -7,15 +7,15 @@ import { type ConvergenceInit, findDifference, findMisplacement, findPending } f
 import { createDeadLetterRetries } from './dead-letters.ts'
 import type { Fleet } from './fleet.ts'
 import { createGrowth } from './growth.ts'
+import type { HealthWatch } from './health-watch.ts'
 import { createNemesis, type FaultKind, type NemesisInit } from './nemesis.ts'
-import type { PromiseWatch } from './promise-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import { retryParked } from './retry-parked.ts'
 import type { Dice } from './seeded-random.ts'
 import { firstWallTimeMs } from './simulated-node.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
 import { chooseSlowDisk, leadsAgainMsMax, othersLeadMsMax, placedMsMax, staysMs } from './slow-disk.ts'
-import type { About, Trace } from './story.ts'
+import type { Trace, TraceSubject } from './trace.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** Without faults, placement settles within this time after a few nodes join or leave. */
@@ -71,12 +71,12 @@ export function createPhases(init: {
   readonly handlers: readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
   readonly reactions: ReactionWatch
-  readonly health: Pick<PromiseWatch, 'findWrongReport' | 'reports'>
+  readonly health: Pick<HealthWatch, 'findWrongReport' | 'reports'>
   readonly victims: Omit<NemesisInit, 'dice' | 'kinds' | 'paceMs' | 'crashElected'>
   readonly converging: () => ConvergenceInit
   /** True while errors are injected into application code. */
   readonly isCodeBroken: () => boolean
-  readonly violated: (text: string, about?: About) => void
+  readonly violated: (text: string, about?: TraceSubject) => void
   readonly isViolated: () => boolean
 }): Phases {
   const { plan, dice, time, trace, fleet, reactions, health, converging, violated, isViolated } = init
@@ -165,7 +165,7 @@ export function createPhases(init: {
       if (slow === undefined) return
       const waitUntil = (withinMs: number, what: string, isDone: () => string | null): Promise<void> =>
         converge(withinMs, what, isDone, () => null)
-      await waitUntil(placedMsMax, 'leaderships get to their places', slow.whatItLacks)
+      await waitUntil(placedMsMax, 'leaderships get to their places', slow.findMissingLeadership)
       slow.slowDown()
       await waitUntil(othersLeadMsMax, 'others lead while a disk is slow', slow.findProblem)
       for (const untilMs = time.now() + staysMs; time.now() < untilMs && !isViolated(); ) {
@@ -175,7 +175,11 @@ export function createPhases(init: {
         if (wrong !== null) violated(`${wrong}, though that is still so`)
       }
       slow.repair()
-      await waitUntil(leadsAgainMsMax, 'a node whose disk is good again leads again', slow.whatItLacks)
+      await waitUntil(
+        leadsAgainMsMax,
+        'a node whose disk is good again leads again',
+        slow.findMissingLeadership,
+      )
     },
 
     async fireLateTimers() {

@@ -4,7 +4,7 @@
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { isSystemType } from '../../core/system-types.ts'
-import type { CommitOracle } from './canon.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'
 import type { SimulatedNode } from './simulated-node.ts'

@@ -11,8 +11,8 @@ import { decodeRaftFrame } from '../../replication/raft-frame.ts'
 import { isWithNext } from '../../store/record-codec.ts'
 import { isWithinRun } from '../../store/removed-entry.ts'
 import type { LocalStore, PartitionWrite, StoreBatch } from '../../store/store.ts'
-import { type CommitOracle, sameBytes } from './canon.ts'
-import type { Trace } from './story.ts'
+import { type CommitOracle, sameBytes } from './commit-oracle.ts'
+import type { Trace } from './trace.ts'
 
 /** One disk with its peer id. It is a replica of every partition that it holds. */
 export interface WatchedReplica {

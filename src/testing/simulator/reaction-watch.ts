@@ -24,9 +24,9 @@ import {
 import type { ParkedInput } from '../../readers/process/process-waiting.ts'
 import { idempotencyKeyOf } from '../../readers/reactions/restores.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
-import { type CommitOracle, hasEnded } from './canon.ts'
-import type { About } from './story.ts'
+import { type CommitOracle, hasEnded } from './commit-oracle.ts'
 import type { TakenBackup } from './taken-backup.ts'
+import type { TraceSubject } from './trace.ts'
 
 /** The simulation does not wait for timers with a longer delay. It moves the wall clocks forward instead. */
 const delayMsAwaited = 10_000
@@ -36,7 +36,7 @@ export interface ReactionWatchInit {
   readonly handlers: readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
   readonly isGrouped: (type: string) => boolean
-  readonly violated: (text: string, about: About) => void
+  readonly violated: (text: string, about: TraceSubject) => void
   /** Decides at random whether to inject an error into application code. */
   readonly mayThrow: () => boolean
   /** The latest time that a correct clock can show. */

@@ -5,11 +5,11 @@ import type { GlynNode } from '../../api/glyn-node.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { isSystemType } from '../../core/system-types.ts'
-import type { CommitOracle } from './canon.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 import { type ConsumerWatch, createConsumerWatch } from './consumer-watch.ts'
 import { createOperator, type OperatorInit } from './operator.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
-import type { About, Trace } from './story.ts'
+import type { Trace, TraceSubject } from './trace.ts'
 
 const workersPerConsumer = 2
 const options = { timeoutMs: 2000 }
@@ -43,7 +43,7 @@ export function createSimulatedConsumers(
     readonly oracle: () => CommitOracle
     readonly trace: Trace
     readonly isRestored: (row: StoredEvent) => boolean
-    readonly violated: (text: string, about?: About) => void
+    readonly violated: (text: string, about?: TraceSubject) => void
   },
 ): SimulatedConsumers {
   const { plan, time, dice, trace, isRestored, violated } = init

@@ -128,17 +128,17 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
         const error = failureOf(health.failure)
         // After a failed fsync, the content of the disk is unknown.
         if (health.failure === 'fails') hardenSome(group)
-        process.take(() => fail(group, error))
+        process.deliver(() => fail(group, error))
         return
       }
       Promise.all(group.map(({ batch }) => harden(batch))).then(
         () =>
-          process.take(() => {
+          process.deliver(() => {
             isBusy = false
             for (const { resolve } of group) resolve()
             sync()
           }),
-        (error: unknown) => process.take(() => fail(group, error)),
+        (error: unknown) => process.deliver(() => fail(group, error)),
       )
     }
 
@@ -180,7 +180,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
       new Promise<T>((resolve, reject) => {
         busyUntilMs = Math.max(busyUntilMs, time.now()) + keyDice.between(health.syncMsMin, health.syncMsMax)
         time.after(busyUntilMs - time.now(), () =>
-          process.take(() => {
+          process.deliver(() => {
             if (health.failure === 'none') write().then(resolve, reject)
             else reject(failureOf(health.failure, keyStoreName))
           }),

@@ -24,8 +24,8 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
   const whenRunning = <T>(promise: Promise<T>): Promise<T> =>
     new Promise<T>((resolve, reject) => {
       promise.then(
-        value => process.take(() => resolve(value)),
-        (error: unknown) => process.take(() => reject(error)),
+        value => process.deliver(() => resolve(value)),
+        (error: unknown) => process.deliver(() => reject(error)),
       )
     })
 
@@ -41,20 +41,20 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
     connect: (address, options) => whenRunning(mesh.connect(address, options)),
     resolve: address => whenRunning(mesh.resolve(address)),
     onPeerChange: listener =>
-      mesh.onPeerChange((peerId, connected) => process.take(() => listener(peerId, connected))),
+      mesh.onPeerChange((peerId, connected) => process.deliver(() => listener(peerId, connected))),
     send(to, channel, frame) {
       init.onSend(to, channel, frame)
       return mesh.send(to, channel, channel === 'rpc' ? frame : withoutSilent(to, frame))
     },
     handle: (channel, handler) =>
-      mesh.handle(channel, (from, frame) => process.take(() => handler(from, frame))),
+      mesh.handle(channel, (from, frame) => process.deliver(() => handler(from, frame))),
     subscribe: (topic, handler) =>
       mesh.subscribe(topic, {
         validate: (from, data) => (process.state === 'running' ? handler.validate(from, data) : 'accept'),
         handle(from, data) {
           for (const delayMs of init.gossipDelaysMs()) {
             init.after(delayMs, () =>
-              process.take(() => {
+              process.deliver(() => {
                 if (handler.validate(from, data) === 'accept') handler.handle(from, data)
               }),
             )
@@ -66,7 +66,7 @@ export function createSimulatedMesh(init: SimulatedMeshInit): Mesh {
         ...rules,
         validate: (key, value) =>
           new Promise<void>((resolve, reject) => {
-            process.take(() => void rules.validate(key, value).then(resolve, reject))
+            process.deliver(() => void rules.validate(key, value).then(resolve, reject))
           }),
       }),
     putRecord: (key, value, options) => whenRunning(mesh.putRecord(key, value, options)),

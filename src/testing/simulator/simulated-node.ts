@@ -31,7 +31,7 @@ import { keyBytesOf } from './simulated-keys.ts'
 import { createSimulatedMesh } from './simulated-mesh.ts'
 import { createSimulatedProcess, type SimulatedProcess } from './simulated-process.ts'
 import { createSimulatedReadModels } from './simulated-read-models.ts'
-import type { Trace } from './story.ts'
+import type { Trace } from './trace.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** A node that has started. Clients use `api`; the checks of the simulator may also inspect its parts. */
@@ -245,7 +245,7 @@ export function createSimulatedNode(
       },
       async startMesh() {
         // A process that was killed while it started must not take the address of its successor.
-        await new Promise<void>(resolve => own.take(resolve))
+        await new Promise<void>(resolve => own.deliver(resolve))
         const mesh = createSimulatedMesh({
           mesh: world.network.createMesh({ peerId, scope: world.settings.scope }),
           process: own,
@@ -440,7 +440,7 @@ export function createSimulatedNode(
           return
         }
         own.onKill(() => reject(new GlynError('OUTCOME_UNKNOWN', `${peerId} died`)))
-        own.take(() => {
+        own.deliver(() => {
           if (running === undefined) reject(new GlynError('UNAVAILABLE', `${peerId} does not serve yet`))
           else action(running).then(resolve, reject)
         })

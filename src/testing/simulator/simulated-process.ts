@@ -8,7 +8,7 @@ export interface SimulatedProcess {
   /**
    * Delivers an external input: at once if the process is running, on resume if it is paused, and never if it is dead.
    */
-  take(action: () => void): void
+  deliver(action: () => void): void
   /** Works like SIGSTOP. Inputs are queued until `resume`. */
   pause(): void
   resume(): void
@@ -68,7 +68,7 @@ export function createSimulatedProcess(init: SimulatedProcessInit): SimulatedPro
       after: (delayMs, action) => schedule(Math.max(1, delayMs), action),
       soon: action => schedule(0, action),
     },
-    take,
+    deliver: take,
     pause() {
       if (state === 'running') state = 'paused'
     },

@@ -21,19 +21,18 @@ import { restoredAggregate } from '../../readers/reactions/restores.ts'
 import { createArchiveWorld } from './archive/archive-world.ts'
 import { customer } from './archive/customers.ts'
 import { type Backups, restoreTo, startBackups } from './backups.ts'
-import { type AggregateHistory, CommitOracle } from './canon.ts'
 import { createCauseWatch } from './cause-watch.ts'
 import { type ClientHandle, createClient } from './client.ts'
 import { startClockJumps } from './clock-jumps.ts'
+import { type AggregateHistory, CommitOracle } from './commit-oracle.ts'
 import { type ConvergenceInit, findDifference, findPending } from './convergence.ts'
 import { createCutWatch } from './cut-watch.ts'
 import { refusedCommandsOf } from './dead-letters.ts'
-import { seeEndsThrough } from './end-phases.ts'
-import { createEndWatch } from './end-watch.ts'
 import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
 import { FeedReader, watchQuery } from './event-watch.ts'
 import { startFeedReader } from './feed-reader.ts'
 import { createFleet, type Fleet } from './fleet.ts'
+import { createHealthWatch } from './health-watch.ts'
 import { statesOf } from './invariant.ts'
 import { Ledger } from './ledger.ts'
 import { createNemesis, type NemesisInit } from './nemesis.ts'
@@ -41,15 +40,16 @@ import { createOrderPhases } from './order-phases.ts'
 import { hashOrder } from './order-watch.ts'
 import { clocksApartMs, convergenceMsMax, createPhases, type Phases } from './phases.ts'
 import { startProber } from './prober.ts'
-import { createPromiseWatch } from './promise-watch.ts'
 import { RaftWatch } from './raft-watch.ts'
 import { ReactionWatch } from './reaction-watch.ts'
+import { runRemovalPhases } from './removal-phases.ts'
+import { createRemovalWatch } from './removal-watch.ts'
 import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-consumers.ts'
 import { createSimulatedNetwork } from './simulated-network.ts'
 import { firstWallTimeMs, type SimulatedWorld } from './simulated-node.ts'
 import type { SimulationInit, SimulationReport } from './simulation-plan.ts'
-import { type About, createTrace } from './story.ts'
 import type { TakenBackup } from './taken-backup.ts'
+import { createTrace, type TraceSubject } from './trace.ts'
 import { createVirtualTime } from './virtual-time.ts'
 
 const scope = 'simulation'
@@ -73,7 +73,7 @@ export async function runSimulation(
   let pluginsThrow = 0
   let isOver = false
 
-  const violated = (text: string, about: About = {}): void => {
+  const violated = (text: string, about: TraceSubject = {}): void => {
     if (violation !== null) return
     trace.record(text, about)
     violation = { text, about, story: trace.linesAbout(about) }
@@ -159,7 +159,7 @@ export async function runSimulation(
     fleet: () => fleet,
     restoredKeys: restored?.keys ?? [],
   })
-  const ends = createEndWatch({
+  const ends = createRemovalWatch({
     aggregates: init.aggregates,
     queries: init.queries,
     processes: init.processes,
@@ -238,7 +238,7 @@ export async function runSimulation(
   const { present, ready } = fleet
   let cluster: ClusterSettings | undefined
   function entered(peerId: string, found: ClusterSettings): void {
-    if (cluster === undefined && found.cuts !== undefined) cuts.counts(found.cuts)
+    if (cluster === undefined && found.cuts !== undefined) cuts.activate(found.cuts)
     cluster ??= found
     if (found.clusterId !== cluster.clusterId)
       violated(`two clusters: ${peerId} belongs to ${found.clusterId}, others to ${cluster.clusterId}`)
@@ -268,7 +268,7 @@ export async function runSimulation(
     reactions,
   })
 
-  const health = createPromiseWatch({
+  const health = createHealthWatch({
     time,
     network,
     present,
@@ -359,7 +359,7 @@ export async function runSimulation(
       try {
         await action()
       } catch (error) {
-        client.complain(error)
+        client.reportError(error)
       }
     }
     for (let round = 0; round < roundsMax && !isEnding; round += 1) {
@@ -396,7 +396,7 @@ export async function runSimulation(
     }
     await converge(formingMsMax, 'the cluster forms', () => null)
     if (typeof restored?.orderToken === 'string' && !isViolated())
-      await orderPhases.refusePlace(restored.orderToken)
+      await orderPhases.checkRefusesToken(restored.orderToken)
     await consumers.start()
     const setClocksRight = plan.clockJumps
       ? startClockJumps({ time, trace, dice: dice.apart('clocks'), nodes: () => fleet.nodes })
@@ -414,7 +414,7 @@ export async function runSimulation(
     health.start()
     if (plan.upgrades && !isViolated()) await orderPhases.upgrade()
     if (plan.standstill && isOrdered && !isViolated())
-      await orderPhases.standStill(() => {
+      await orderPhases.stallPartition(() => {
         working += visitors
         for (let index = 0; index < visitors; index += 1) void work(clientOf(2 * plan.clients + index), 1)
       })
@@ -432,7 +432,7 @@ export async function runSimulation(
         dice: dice.apart('backups'),
         isWithoutPoint: !plan.restorePoints,
         orderToken: () =>
-          readers.map(({ place: token }) => token).find(token => orderOf(token ?? '') !== '') ?? null,
+          readers.map(({ checkpoint: token }) => token).find(token => orderOf(token ?? '') !== '') ?? null,
         nodes: ready,
         disks: () => fleet.nodes.map(({ disk }) => disk),
         isOver: () => isEnding,
@@ -458,7 +458,7 @@ export async function runSimulation(
     await phases.fireLateTimers()
     if (!isViolated()) await phases.handleParked()
     if (ends.hasRules && !isViolated())
-      await seeEndsThrough({
+      await runRemovalPhases({
         dice: dice.apart('ends'),
         trace,
         fleet,
@@ -527,7 +527,7 @@ const ownAggregates = (processes: readonly AnyProcess[]): readonly AnyAggregate[
 
 interface Violation {
   readonly text: string
-  readonly about: About
+  readonly about: TraceSubject
   readonly story: readonly string[]
 }
 

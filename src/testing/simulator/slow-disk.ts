@@ -4,7 +4,7 @@ import { peerIdOf } from '../../core/replica-id.ts'
 import type { Dice } from './seeded-random.ts'
 import { healthyDisk, simulatedPace } from './simulated-disk.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { Trace } from './story.ts'
+import type { Trace } from './trace.ts'
 
 /** Without faults, each partition is led by its preferred node within this time. */
 export const placedMsMax = 60_000
@@ -17,7 +17,7 @@ export const leadsAgainMsMax = simulatedPace.goodMsMin + 70_000
 
 export interface SlowDiskPhase {
   /** Names the partitions that the healthy node should lead but does not. Returns null if there are none. */
-  whatItLacks(): string | null
+  findMissingLeadership(): string | null
   slowDown(): void
   /** Returns a problem if the slow node still leads a partition or does not report its disk, and otherwise null. */
   findProblem(): string | null
@@ -51,7 +51,7 @@ export function chooseSlowDisk(init: {
     [1000, 10_000],
   ] as const)
   return {
-    whatItLacks() {
+    findMissingLeadership() {
       const missing = wantedAt(node).filter(partition => !leads(partition))
       return missing.length === 0 ? null : `${peerId} does not lead partition ${missing.join(', ')}`
     },

@@ -2,7 +2,7 @@
 import type { AggregateKey } from '../../core/command.ts'
 import type { Positions } from '../../core/position.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
-import type { CommittedEntry } from './canon.ts'
+import type { CommittedEntry } from './commit-oracle.ts'
 
 /** A backup, and what the simulation knew about its cluster. */
 export interface TakenBackup {

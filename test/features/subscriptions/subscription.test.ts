@@ -8,8 +8,8 @@ import type { FollowInit } from '../../../src/features/subscriptions/follow-feed
 import { subscribeToFeed } from '../../../src/features/subscriptions/subscription.ts'
 import type { Feed } from '../../../src/pubsub/feed.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
+import { countRetained } from '../../support/count-retained.ts'
 import { gather } from '../../support/gather.ts'
-import { countHeld } from '../../support/let-go.ts'
 
 const pageEvents = 50
 
@@ -255,7 +255,7 @@ t.test('a subscription leaves nothing behind while its caller and the node live 
   grow(1, 3)
   const caller = new AbortController()
   const node = new AbortController()
-  const held = await countHeld(50, async () => {
+  const held = await countRetained(50, async () => {
     let signal: object = {}
     const watched: Pick<Feed, 'heads' | 'onAdvance' | 'read'> = {
       heads: feed.heads,

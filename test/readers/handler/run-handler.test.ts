@@ -7,7 +7,7 @@ import { normalizeHandler } from '../../../src/readers/handler/define-handler.ts
 import { runHandler } from '../../../src/readers/handler/run-handler.ts'
 import { withCause } from '../../../src/readers/reactions/cause.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
-import { countHeld } from '../../support/let-go.ts'
+import { countRetained } from '../../support/count-retained.ts'
 
 const call = { event: { id: 'e-1', metadata: {} } as EventEnvelope, idempotencyKey: 'mail:e-1', attempt: 1 }
 
@@ -40,7 +40,7 @@ t.test(
   'a call leaves nothing behind while the leadership goes on, also when its handler listens',
   async t => {
     const over = new AbortController()
-    const held = await countHeld(50, async () => {
+    const held = await countRetained(50, async () => {
       let given: object = {}
       const handler = normalizeHandler({
         name: 'mail',

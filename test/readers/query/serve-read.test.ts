@@ -3,7 +3,7 @@ import t from 'tap'
 import { serveRead } from '../../../src/readers/query/host/serve-read.ts'
 import type { EventSource } from '../../../src/readers/query/query.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
-import { countHeld } from '../../support/let-go.ts'
+import { countRetained } from '../../support/count-retained.ts'
 
 const request = { type: 'read', id: 7, partition: 1, afterIndex: 3, limit: 10 } as const
 
@@ -50,7 +50,7 @@ t.test('a read that takes too long fails, and one of a runner that is gone is no
 
 t.test('a read leaves nothing behind while its runner lives on', async t => {
   const ended = new AbortController()
-  const held = await countHeld(50, async () => {
+  const held = await countRetained(50, async () => {
     let signal: object = {}
     const source = sourceThat(async (_partition, _range, options) => {
       signal = options.signal

@@ -6,7 +6,7 @@ import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import type { Outcome } from '../../../src/core/outcome.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
-import { checkpointKey, emptyCheckpoint } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import { checkpointPartKey, emptyCheckpoint } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
 import { createCheckpointNotes } from '../../../src/readers/reactions/checkpoint-notes.ts'
 import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.ts'
 import type { PositionStore, ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
@@ -177,7 +177,7 @@ t.test('what cannot be kept beside the log goes into it', async t => {
       kept: async () => ({}),
     },
     async execute(_partition, { aggregate, command }) {
-      t.strictSame(aggregate, checkpointKey(3, 1))
+      t.strictSame(aggregate, checkpointPartKey(3, 1))
       logged.push(command.data)
       return {} as Outcome
     },

@@ -9,7 +9,7 @@ import {
   applyChange,
   type Checkpoint,
   type CheckpointChange,
-  checkpointKey,
+  checkpointPartKey,
   emptyCheckpoint,
   lastPart,
   type PendingTimer,
@@ -91,8 +91,11 @@ t.test('a part begins with all that is known, and the next one after so many ent
   const last = await world.last()
   t.ok(last > 2, `${last} parts`)
   for (let part = 1; part <= last; part += 1)
-    t.ok((world.parts.get(checkpointKey(partition, part).id)?.sequence ?? 0) <= 4, `part ${part} is short`)
-  const { state } = world.parts.get(checkpointKey(partition, last).id) ?? { state: emptyCheckpoint() }
+    t.ok(
+      (world.parts.get(checkpointPartKey(partition, part).id)?.sequence ?? 0) <= 4,
+      `part ${part} is short`,
+    )
+  const { state } = world.parts.get(checkpointPartKey(partition, last).id) ?? { state: emptyCheckpoint() }
   t.strictSame(state, {
     positions: { 'handler/a': 10, 'handler/rare': 7 },
     timers: timersOf(timer(9), timer(10)),
@@ -138,7 +141,7 @@ t.test('an instance that ends with very many timers does not stop the checkpoint
   checkpointer.set(timer(1))
   checkpointer.note('process/p/timers', 6, done)
   await checkpointer.flush()
-  const last = world.parts.get(checkpointKey(partition, await world.last()).id)
+  const last = world.parts.get(checkpointPartKey(partition, await world.last()).id)
   t.strictSame(last?.state.positions, { 'process/p/timers': 6 })
   t.strictSame(last?.state.timers, timersOf(timer(1)))
 })

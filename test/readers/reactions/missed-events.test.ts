@@ -3,7 +3,7 @@ import t from 'tap'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { end, send } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
-import { checkpointKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
 import { createPartition } from './one-partition.ts'
 
 type Wants = Partial<Parameters<typeof defineHandler>[0]> & { readonly backfill?: true | readonly string[] }
@@ -112,7 +112,12 @@ t.test('a handler of an earlier release, which has not written down what it read
     happen(`b${at}`, 'Paid')
     const command = { type: 'Checkpoint', data: { positions: { 'handler/mail': place } } }
     await lead(['None'], { name: 'other' })
-    await partition.execute({ aggregate: checkpointKey(1, 1), command, commandId: `c${at}`, metadata: {} })
+    await partition.execute({
+      aggregate: checkpointPartKey(1, 1),
+      command,
+      commandId: `c${at}`,
+      metadata: {},
+    })
   }
   const wanted = ['Placed', 'Paid']
   t.same(await lead(wanted, { backfill: ['Paid'] }), ['a/2', 'b0/2', 'b1/1', 'b1/2'])

@@ -5,10 +5,10 @@ import type { Log } from '../../../core/log.ts'
 import { controllerPartition } from '../../../core/partition-of.ts'
 import type { Positions } from '../../../core/position.ts'
 import { repeat } from '../../../time/waiting.ts'
-import type { CommitOracle } from '../canon.ts'
+import type { CommitOracle } from '../commit-oracle.ts'
 import type { Ledger } from '../ledger.ts'
 import type { SimulatedNode } from '../simulated-node.ts'
-import type { Trace } from '../story.ts'
+import type { Trace } from '../trace.ts'
 import type { FaultyBucket } from './faulty-bucket.ts'
 import {
   findLostEntry,

@@ -1,7 +1,7 @@
 // Breaks the archive and the key location, as the seed decides, and heals them.
 import { sortObjects } from '../../../features/archive/format/archive-names.ts'
 import type { Dice } from '../seeded-random.ts'
-import type { Trace } from '../story.ts'
+import type { Trace } from '../trace.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 import type { StorageFaultKind } from './archive-plan.ts'
 import { type BucketHealth, type Damage, type FaultyBucket, healthyBucket } from './faulty-bucket.ts'

@@ -15,19 +15,19 @@ import {
 } from '../../readers/process/process-aggregate.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { readsType } from '../../readers/reader.ts'
-import type { AggregateHistory, CommitOracle, Release } from './canon.ts'
+import type { AggregateHistory, CommitOracle, Release } from './commit-oracle.ts'
 import { dueTo } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import type { SimulatedConsumers } from './simulated-consumers.ts'
 import type { SimulatedNode } from './simulated-node.ts'
-import type { About } from './story.ts'
+import type { TraceSubject } from './trace.ts'
 
 /** The simulation does not wait for longer retention periods. */
 const keepMsAwaited = 10_000
 
 type Reason = NonNullable<Removed['reason']>
 
-export interface EndWatch {
+export interface RemovalWatch {
   /** True if any definition has a finite retention period. */
   readonly hasRules: boolean
   /** Some query needs the events that `ends` or `carry` would remove. */
@@ -41,7 +41,7 @@ export interface EndWatch {
   findOverdueRemoval(): string | null
 }
 
-export function createEndWatch(init: {
+export function createRemovalWatch(init: {
   readonly oracle: () => CommitOracle
   readonly aggregates: readonly AnyAggregate[]
   readonly queries: readonly AnyQuery[]
@@ -55,8 +55,8 @@ export function createEndWatch(init: {
   readonly clockDriftMax: number
   /** True if the event was committed before the restore, so the original cluster has checked it. */
   readonly isRestored: (row: StoredEvent) => boolean
-  readonly violated: (text: string, about: About) => void
-}): EndWatch {
+  readonly violated: (text: string, about: TraceSubject) => void
+}): RemovalWatch {
   const { now } = init
   const definitions = new Map(init.aggregates.map(definition => [definition.type, definition]))
   const keepFor = new Map<string, string | undefined>([

@@ -7,7 +7,7 @@ const collect = runInNewContext('gc') as () => void
 const attemptsMax = 20
 
 /** Runs the action `times` times. Resolves with the number of its results that are still reachable. */
-export async function countHeld(times: number, action: () => Promise<object>): Promise<number> {
+export async function countRetained(times: number, action: () => Promise<object>): Promise<number> {
   const references: WeakRef<object>[] = []
   for (let time = 0; time < times; time += 1) references.push(new WeakRef(await action()))
   const held = (): number => references.filter(one => one.deref() !== undefined).length

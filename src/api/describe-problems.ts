@@ -17,7 +17,7 @@ const order: readonly FormattedProblem['weight'][] = ['critical', 'warning', 'in
 const shownDurationMsMin = 60_000
 
 /** Returns the problems, most severe first. Earlier releases report only strings. */
-export function problemWords(status: NodeStatus, nowMs: number): readonly FormattedProblem[] {
+export function describeProblems(status: NodeStatus, nowMs: number): readonly FormattedProblem[] {
   const details = status.problemDetails as NodeStatus['problemDetails'] | undefined
   if (details === undefined)
     return status.problems.map(what => ({ weight: 'warning', who: [], what, todo: null }))

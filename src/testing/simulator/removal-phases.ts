@@ -1,25 +1,26 @@
 // The final phases of a simulation that removes events: wait for all due removals, replace a node, and retry commands
 // whose events were removed.
-import type { CommitOracle } from './canon.ts'
+
 import type { ClientHandle } from './client.ts'
+import type { CommitOracle } from './commit-oracle.ts'
 import { refusedCommandsOf } from './dead-letters.ts'
-import type { EndWatch } from './end-watch.ts'
 import type { Fleet } from './fleet.ts'
 import type { Ledger } from './ledger.ts'
 import { convergenceMsMax, type Phases } from './phases.ts'
+import type { RemovalWatch } from './removal-watch.ts'
 import type { Dice } from './seeded-random.ts'
-import type { Trace } from './story.ts'
+import type { Trace } from './trace.ts'
 
 const dropTimeoutMs = 3000
 const lateRetriesMax = 12
 
-export async function seeEndsThrough(init: {
+export async function runRemovalPhases(init: {
   readonly dice: Dice
   readonly trace: Trace
   readonly fleet: Fleet
   readonly oracle: CommitOracle
   readonly ledger: Ledger
-  readonly ends: EndWatch
+  readonly ends: RemovalWatch
   readonly client: ClientHandle
   readonly phases: Pick<Phases, 'converge'>
   readonly isViolated: () => boolean
@@ -56,7 +57,7 @@ export async function seeEndsThrough(init: {
     await awaitRemovals('a new machine has what is left')
     if (isViolated()) return
     // The node exits once it has left, which may fail this call.
-    old.call(({ api }) => api.leave()).catch(error => old.isGone || client.complain(error))
+    old.call(({ api }) => api.leave()).catch(error => old.isGone || client.reportError(error))
     await awaitRemovals('the old machine leaves', () => (old.isGone ? null : `${old.peerId} is a member`))
     if (isViolated()) return
   }
@@ -70,7 +71,7 @@ export async function seeEndsThrough(init: {
   for (const { aggregate, command, commandId } of Array.from({ length: open }, () => dice.pick(removed)))
     void client
       .execute(aggregate.type, aggregate.id, command, { commandId, retry: true })
-      .catch(client.complain)
+      .catch(client.reportError)
       .finally(() => (open -= 1))
   await awaitRemovals('late retries are answered', () => (open === 0 ? null : `${open} are not`))
 }

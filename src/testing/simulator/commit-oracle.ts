@@ -22,7 +22,7 @@ import { type Configuration, decodeConfiguration } from '../../raft/configuratio
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import { decodeRecord, isWithNext } from '../../store/record-codec.ts'
 import { decryptRow } from './simulated-keys.ts'
-import type { About } from './story.ts'
+import type { TraceSubject } from './trace.ts'
 
 export interface CanonicalEntry {
   readonly entry: Entry
@@ -64,7 +64,7 @@ export interface CommitOracleInit {
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   /** True if a client or a process manager has sent this command to this aggregate. */
   readonly wasAsked: (aggregate: AggregateKey, commandId: string) => boolean
-  readonly violated: (text: string, about: About) => void
+  readonly violated: (text: string, about: TraceSubject) => void
   /** The positions of the backup that the cluster was restored from. The next entry may replace all voters. */
   readonly restoredThrough?: Positions | undefined
   /**

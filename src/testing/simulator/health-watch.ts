@@ -22,7 +22,7 @@ const replicasDefault = 3
 
 type Problems = NonNullable<NodeStatus['problemDetails']>
 
-export interface PromiseWatch {
+export interface HealthWatch {
   start(): void
   /** Whether the latest status of the node reports a problem with this health check. */
   reports(node: SimulatedNode, check: string): boolean
@@ -33,7 +33,7 @@ export interface PromiseWatch {
   findWrongReport(options: { readonly mayBeParked: boolean }): string | null
 }
 
-export function createPromiseWatch(init: {
+export function createHealthWatch(init: {
   readonly time: VirtualTime
   readonly network: Pick<SimulatedNetwork, 'isWhole'>
   /** Every node that has ever existed. */
@@ -49,7 +49,7 @@ export function createPromiseWatch(init: {
   /** The wanted number of replicas. */
   readonly replicas: () => number
   readonly violated: (text: string) => void
-}): PromiseWatch {
+}): HealthWatch {
   const { time, network, violated } = init
   /** The state of each node, and the time at which it entered that state. */
   const since = new Map<

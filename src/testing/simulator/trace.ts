@@ -2,23 +2,23 @@
 // violation.
 
 /** The subject of a line. A line without a subject is relevant to every violation. */
-export interface About {
+export interface TraceSubject {
   readonly partition?: number
   /** The aggregate, as `<type>/<id>`. */
   readonly aggregate?: string
 }
 
 export interface Trace {
-  record(text: string, about?: About): void
+  record(text: string, about?: TraceSubject): void
   /** Returns the last lines that are relevant to this subject, oldest first. */
-  linesAbout(about: About): readonly string[]
+  linesAbout(about: TraceSubject): readonly string[]
   /** Returns a hash of the whole trace. Identical runs have the same hash. */
   hash(): string
   /** Adds a number to the hash without recording a line. */
   note(number: number): void
 }
 
-interface Line extends About {
+interface Line extends TraceSubject {
   readonly atMs: number
   readonly text: string
 }

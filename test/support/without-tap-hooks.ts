@@ -2,6 +2,9 @@
 // slow down each process, and some tools cannot load with them.
 
 /** `spawn(...withoutTapHooks(file, args), options)` runs `file` under the spawned pid, without tap's NODE_OPTIONS. */
-export function plainly(file: string, args: readonly string[]): [file: string, args: readonly string[]] {
+export function withoutTapHooks(
+  file: string,
+  args: readonly string[],
+): [file: string, args: readonly string[]] {
   return ['env', ['-u', 'NODE_OPTIONS', file, ...args]]
 }
